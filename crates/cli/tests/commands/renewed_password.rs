@@ -73,3 +73,28 @@ fn the_exporter_the_page_the_recorders_and_a_watch_outlast_a_new_password() {
         running.end().ok();
     }
 }
+
+#[test]
+fn a_command_stays_with_its_cluster_when_its_file_names_another() {
+    let mut first = Server::start();
+    let second = Server::start();
+    let file = second.folder.path().join("client");
+    fs::write(&file, format!("bootstrap.servers={}", first.bootstrap)).unwrap();
+    first.run(&["topic", "create", "t"]).ok();
+    first.run(&["group", "create", "billing", "0", "--topic", "t", "--yes"]).ok();
+    let line = format!("exporter --listen 0 --interval 0.2 --timeout 2 --client-config {}", file.display());
+    let mut exporter = second.spawn(&Vec::from_iter(line.split(' ')));
+    let port = word(&exporter.line(), "listen=");
+
+    fs::write(&file, format!("bootstrap.servers={}", second.bootstrap)).unwrap();
+    first.stop();
+    eventually("the poll fails", || !series(&port, &["milepost_exporter_up 0"]).is_empty());
+    let data = std::mem::replace(&mut first.folder, tempfile::tempdir().unwrap());
+    let _restarted = Server::start_with(data, &["--listen", &first.bootstrap]);
+
+    eventually("the group is back", || {
+        series(&port, &["kafka_consumergroup_lag"]).concat().contains("billing")
+    });
+    exporter.signal("TERM");
+    exporter.end().ok();
+}

@@ -69,21 +69,26 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Closes all connections, and connects with these options. With the same addresses as before, it also
-    /// tries the other brokers that it knows, so that it outlasts a restart of the only named one.
+    /// Closes all connections, and logs in with these options. It outlasts a restart of a broker as a request
+    /// does, also if that is the only named one.
     ///
     /// # Errors
-    /// The error of the last address, if none answers.
-    pub fn reconnect(&mut self, bootstrap: Vec<Address>, options: Options) -> Result<(), ClientError> {
-        if bootstrap != self.bootstrap {
-            *self = Self::connect(bootstrap, options)?;
-            return Ok(());
-        }
-
+    /// If a broker refuses the login, or none answers in time.
+    pub fn reconnect(&mut self, options: Options) -> Result<(), ClientError> {
+        let last_used = self.connections.iter().find(|(_, connection)| is_idle(connection));
+        let first = last_used.map(|(address, _)| address).or(self.bootstrap.first()).cloned();
         self.connections.clear();
         self.options = options;
-        self.any_broker(self.deadline())?;
-        Ok(())
+
+        // One broker gets the whole timeout, because a share of it may be too short for a slow login.
+        if let Some(first) = first {
+            match self.connection_to(&first, self.deadline()) {
+                Ok(_) => return Ok(()),
+                Err(error @ ClientError::Authentication { .. }) => return Err(error),
+                Err(_) => {}
+            }
+        }
+        self.with(Target::Any, self.deadline(), |_| Ok(()))
     }
 
     /// Creates another instance with its own connections and its own stop, for another thread.

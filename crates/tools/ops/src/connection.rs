@@ -87,7 +87,7 @@ impl KeptConnection {
     }
 
     /// Runs `work` on the cluster. If the work fails, the next use logs in again.
-    pub fn with<T>(
+    pub(crate) fn with<T>(
         &mut self,
         work: impl FnOnce(&mut Cluster) -> Result<T, ClientError>,
     ) -> Result<T, ClusterError> {
@@ -98,8 +98,13 @@ impl KeptConnection {
         result.map_err(ClusterError::Client)
     }
 
+    /// Runs an operation of this crate on the cluster. If it fails, the next use logs in again.
+    pub fn run<T>(&mut self, operation: impl FnOnce(&mut Cluster) -> Result<T, Error>) -> Result<T, Error> {
+        operation(self.cluster()?).inspect_err(|_| self.note_failure())
+    }
+
     /// Makes the next use log in again.
-    pub const fn note_failure(&mut self) {
+    pub(crate) const fn note_failure(&mut self) {
         self.logged_in_at = None;
     }
 
@@ -111,31 +116,45 @@ impl KeptConnection {
 
 /// Reads the settings and credentials again, and logs in with them.
 pub(crate) fn reconnect(session: &Session, cluster: &mut Cluster) -> Result<(), ClusterError> {
-    // The first connection has given the notes about the settings.
-    let (quiet_session, _) = session.with_notes();
     let old_options = cluster.options().clone();
 
-    let (bootstrap, options) = match quiet_session.brokers_and_options(old_options.timeout) {
-        Ok(settings) => settings,
-        // A script may remove its file of secrets after the start. That matters only once the old ones fail.
-        Err(error) => {
-            let result = cluster.reconnect(cluster.bootstrap().to_vec(), old_options);
-            return result.map_err(|_| ClusterError::Settings(error));
+    let options = match read_options(session, cluster) {
+        Ok(options) => options,
+        // A script may remove or reuse its file after the start. That matters only once the old login fails.
+        Err(unread) => {
+            return cluster.reconnect(old_options).map_err(|error| match error {
+                ClientError::Authentication { .. } => ClusterError::Settings(unread),
+                error => ClusterError::Client(error),
+            });
         }
     };
 
     // Identity providers limit and bill tokens, so a token stays in use for as long as it works.
     let has_token = |options: &Options| matches!(options.security.login, Some(Login::Token { .. }));
-    if has_token(&old_options) && has_token(&options) && cluster.bootstrap() == bootstrap {
+    if has_token(&old_options) && has_token(&options) {
         let mut with_old_token = options.clone();
         with_old_token.security.login = old_options.security.login;
-        match cluster.reconnect(bootstrap.clone(), with_old_token) {
+        match cluster.reconnect(with_old_token) {
             Err(ClientError::Authentication { .. }) => {}
             result => return result.map_err(ClusterError::Client),
         }
     }
 
-    log_in(options, |options| cluster.reconnect(bootstrap.clone(), options)).map_err(ClusterError::Client)
+    log_in(options, |options| cluster.reconnect(options)).map_err(ClusterError::Client)
+}
+
+/// Reads the options for a cluster again. A command never changes its cluster, and a password that is meant for
+/// another one must not go to this one.
+fn read_options(session: &Session, cluster: &Cluster) -> Result<Options, Error> {
+    // The first connection has given the notes about the settings.
+    let (quiet_session, _) = session.with_notes();
+    let (bootstrap, options) = quiet_session.brokers_and_options(cluster.options().timeout)?;
+
+    if !bootstrap.iter().any(|address| cluster.bootstrap().contains(address)) {
+        let message = "the login is refused, and the settings name other brokers by now; restart the command";
+        return Err(Error::Usage(message.to_owned()));
+    }
+    Ok(options)
 }
 
 /// Calls `connect`. A properties file does not name its encoding, so a login that is refused in Latin-1 is

@@ -10,7 +10,7 @@ use milepost_model::{Offset, PartitionIndex};
 use milepost_ops::recorded::past::Past;
 
 use super::Consume;
-use super::from::Place;
+use super::from::StartingPoint;
 use super::printer::{Demand, Printer};
 use crate::cluster_flags::StoreFlags;
 use crate::failure::Failure;
@@ -43,9 +43,9 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     }
 
     let mut reader = Reader::new(cluster.options(), isolation);
-    let starts = match consume.from.as_ref().unwrap_or(&Place::InLog(Start::Earliest)) {
-        Place::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
-        Place::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
+    let starts = match consume.from.as_ref().unwrap_or(&StartingPoint::InLog(Start::Earliest)) {
+        StartingPoint::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
+        StartingPoint::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
     };
     reader.assign(starts);
 

@@ -10,16 +10,16 @@ use crate::typed;
 
 /// Where `consume` starts.
 #[derive(Clone, Debug)]
-pub(super) enum Place {
+pub(super) enum StartingPoint {
     InLog(Start),
     /// Where a group was.
     Past(PastTarget),
 }
 
-pub(super) fn parse_place(text: &str) -> Result<Place, String> {
+pub(super) fn parse_place(text: &str) -> Result<StartingPoint, String> {
     match PastTarget::parse(text, host::now()) {
-        Some(past) => past.map(Place::Past).map_err(|error| typed::correction(&error)),
-        None => parse(text).map(Place::InLog),
+        Some(past) => past.map(StartingPoint::Past).map_err(|error| typed::correction(&error)),
+        None => parse(text).map(StartingPoint::InLog),
     }
 }
 

@@ -15,7 +15,7 @@ use milepost_model::Offset;
 use milepost_ops::quote;
 
 use super::Consume;
-use super::from::Place;
+use super::from::StartingPoint;
 use super::printer::{Demand, Printer};
 use crate::failure::{self, Failure};
 
@@ -39,8 +39,8 @@ struct Consumer<'a> {
 
 pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     let reset = match &consume.from {
-        None | Some(Place::InLog(Start::Earliest)) => ResetPolicy::Earliest,
-        Some(Place::InLog(Start::Latest)) => ResetPolicy::Latest,
+        None | Some(StartingPoint::InLog(Start::Earliest)) => ResetPolicy::Earliest,
+        Some(StartingPoint::InLog(Start::Latest)) => ResetPolicy::Latest,
         Some(other) => {
             let message =
                 "with --group, --from must be earliest or latest; to start elsewhere, move the group first";
@@ -70,14 +70,14 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
 }
 
 /// The command that moves the group to this place. `None` for a place that a reset does not have.
-fn reset_command(consume: &Consume, group: &str, from: &Place) -> Option<String> {
+fn reset_command(consume: &Consume, group: &str, from: &StartingPoint) -> Option<String> {
     let target = match from {
-        Place::InLog(Start::Earliest) => "earliest".to_owned(),
-        Place::InLog(Start::Latest) => "latest".to_owned(),
-        Place::InLog(Start::At(offset)) => offset.to_string(),
-        Place::InLog(Start::Since(time)) => format!("@{}", write_time(*time)),
-        Place::InLog(Start::BeforeEnd(_)) => return None,
-        Place::Past(past) => {
+        StartingPoint::InLog(Start::Earliest) => "earliest".to_owned(),
+        StartingPoint::InLog(Start::Latest) => "latest".to_owned(),
+        StartingPoint::InLog(Start::At(offset)) => offset.to_string(),
+        StartingPoint::InLog(Start::Since(time)) => format!("@{}", write_time(*time)),
+        StartingPoint::InLog(Start::BeforeEnd(_)) => return None,
+        StartingPoint::Past(past) => {
             let group_suffix = past.group.as_ref().map(|group| format!(":{group}")).unwrap_or_default();
             format!("position{group_suffix}@{}", write_time(past.time))
         }
@@ -91,7 +91,7 @@ fn say_where_from_is_ignored(
     consume: &Consume,
     cluster: &mut Cluster,
     group: &str,
-    from: &Place,
+    from: &StartingPoint,
 ) -> Result<(), Failure> {
     let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
     let is_read = |partition: &TopicPartition| consume.topics.iter().any(|topic| **topic == *partition.topic);

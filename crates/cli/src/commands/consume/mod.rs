@@ -12,7 +12,7 @@ use milepost_client::Isolation;
 
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, RegistryFlags};
 use crate::failure::Failure;
-use from::Place;
+use from::StartingPoint;
 use milepost_client::start::Start;
 use milepost_history::EventId;
 use milepost_kafka_admin::TopicFilter;
@@ -57,7 +57,7 @@ pub(crate) struct Consume {
     /// With --group, only earliest and latest are allowed, and they apply to partitions without a committed offset. To move a
     /// group, use `milepost group reset`.
     #[arg(long, short, value_name = "PLACE", value_parser = from::parse_place, allow_hyphen_values = true)]
-    from: Option<Place>,
+    from: Option<StartingPoint>,
     /// Read only this partition
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..), conflicts_with = "group")]
     partition: Option<i32>,

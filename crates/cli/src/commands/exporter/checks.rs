@@ -1,7 +1,6 @@
-//! Runs the checks of a watcher beside its polls, on a thread of their own.
+//! Runs the checks of a watcher and its reads of expiries beside the polls, on threads of their own.
 
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use milepost_doctor::Finding;
@@ -14,7 +13,7 @@ use crate::failure::{Failure, say};
 const REST: u32 = 20;
 
 /// What the metrics show of the last check.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct LastCheck {
     pub(super) found: Vec<Finding>,
     /// Why the check has failed, wholly or in part.
@@ -25,48 +24,32 @@ pub(super) struct LastCheck {
 
 /// The thread of the checks, and their last result.
 pub(super) struct Checks {
-    results: Receiver<Result<LastCheck, Error>>,
-    pub(super) last: LastCheck,
+    newest: Arc<Mutex<Arc<LastCheck>>>,
+    pub(super) last: Arc<LastCheck>,
 }
 
 impl Checks {
     pub(super) fn start(watcher: &Arc<Watcher>, interval: Duration) -> Result<Self, Failure> {
-        // The thread waits while a result is not taken, so checks never outrun the polls.
-        let (sender, results) = sync_channel(1);
-        let watcher = Arc::clone(watcher);
-        let run = move || {
-            let session = watcher.session();
-            let mut schedule = Schedule::new(Pace { interval, rest: REST }, &session.clock);
-            while schedule.wait(&session.stop) {
-                let result = check(&watcher);
-                let has_failed = result.is_err();
-                if has_failed {
+        let newest: Arc<Mutex<Arc<LastCheck>>> = Arc::default();
+        let shared = Arc::clone(&newest);
+        repeat_on_thread(watcher, Pace { interval, rest: REST }, move |watcher, schedule| {
+            let result = check(watcher);
+            let mut newest = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            match result {
+                Ok(checked) => *newest = Arc::new(checked),
+                // The old findings stay.
+                Err(error) => {
+                    Arc::make_mut(&mut newest).failure = Some(error.to_string());
                     schedule.end_in_failure();
-                } else {
-                    schedule.end(Duration::ZERO);
-                }
-
-                if sender.send(result).is_err() {
-                    return;
-                }
-                if !has_failed {
-                    read_missing_expiries(&watcher);
                 }
             }
-        };
-
-        let thread = std::thread::Builder::new().name("check".to_owned()).spawn(run);
-        thread.map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
-        Ok(Self { results, last: LastCheck::default() })
+        })?;
+        Ok(Self { newest, last: Arc::default() })
     }
 
-    /// Takes the result of a check that ends within this time. If the check has failed, the old findings stay.
-    pub(super) fn receive(&mut self, timeout: Duration) {
-        match self.results.recv_timeout(timeout) {
-            Ok(Ok(last)) => self.last = last,
-            Ok(Err(error)) => self.last.failure = Some(error.to_string()),
-            Err(_) => {}
-        }
+    /// Takes the result of the last check that has ended.
+    pub(super) fn take_result(&mut self) {
+        self.last = Arc::clone(&self.newest.lock().unwrap_or_else(PoisonError::into_inner));
     }
 }
 
@@ -76,11 +59,36 @@ fn check(watcher: &Watcher) -> Result<LastCheck, Error> {
     Ok(LastCheck { found: checked.examined.found, failure, refusal: checked.refusal })
 }
 
-fn read_missing_expiries(watcher: &Watcher) {
-    match watcher.read_missing_expiries() {
-        Ok(()) | Err(Error::Stopped) => {}
-        Err(error) => say(&format!(
-            "the expiry of some offsets may be missing: {error}; --expiry-interval 0 stops looking for it"
-        )),
-    }
+/// Starts the thread that reads the expiries which no check has found. It reports each problem once.
+pub(super) fn start_reading_expiries(watcher: &Arc<Watcher>, interval: Duration) -> Result<(), Failure> {
+    let mut last_reported = String::new();
+    repeat_on_thread(watcher, Pace::every(interval), move |watcher, _| {
+        let problem = match watcher.read_missing_expiries() {
+            Ok(()) | Err(Error::Stopped) => return,
+            Err(error) => error.to_string(),
+        };
+        if problem != last_reported {
+            say(&format!(
+                "the expiry of some offsets may be missing: {problem}; --expiry-interval 0 stops looking for it"
+            ));
+            last_reported = problem;
+        }
+    })
+}
+
+fn repeat_on_thread(
+    watcher: &Arc<Watcher>,
+    pace: Pace,
+    mut work: impl FnMut(&Watcher, &mut Schedule) + Send + 'static,
+) -> Result<(), Failure> {
+    let watcher = Arc::clone(watcher);
+    let thread = std::thread::Builder::new().name("check".to_owned()).spawn(move || {
+        let session = watcher.session();
+        let mut schedule = Schedule::new(pace, &session.clock);
+        while schedule.wait(&session.stop) {
+            work(&watcher, &mut schedule);
+        }
+    });
+    thread.map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
+    Ok(())
 }

@@ -141,11 +141,6 @@ pub(crate) fn run(exporter: &Exporter) -> Result<(), Failure> {
 
     let started_at = SystemTime::now();
     let mut reported = Vec::new();
-    if let Some(kafka) = &mut kafka {
-        // Only a check finds the skips, and a script may scrape only once.
-        kafka.checks.receive(TIMEOUT);
-    }
-
     let mut schedule = Schedule::new(Pace::every(exporter.interval), &session.clock);
     while schedule.wait(&session.stop) {
         let mut polled = kafka.as_mut().map(KafkaCluster::poll).unwrap_or_default();
@@ -204,7 +199,11 @@ impl Exporter {
             } else {
                 Some(self.expiry_interval)
             },
-            metrics: Some(MetricSettings { series_max: self.series_max, interval: Duration::ZERO }),
+            metrics: Some(MetricSettings {
+                series_max: self.series_max,
+                interval: Duration::ZERO,
+                reads_skips: true,
+            }),
             ..Settings::default()
         }
     }
@@ -256,12 +255,13 @@ impl KafkaCluster {
         let monitor = Monitor::new(&session.clock).only_for_lagging().assessing(memory);
         let watcher = Arc::new(Watcher::for_cluster(connect(&session)?, monitor, settings));
         let checks = Checks::start(&watcher, exporter.interval)?;
+        checks::start_reading_expiries(&watcher, exporter.interval)?;
         Ok(Self { watcher, last_poll: PollResult::default(), checks, recorder })
     }
 
     fn poll(&mut self) -> Polled {
         self.last_poll = self.watcher.poll_with(|_| {}, |_, _| {});
-        self.checks.receive(Duration::ZERO);
+        self.checks.take_result();
         self.last_poll.metrics.take().unwrap_or_default()
     }
 }
@@ -319,7 +319,7 @@ impl OtherSystems {
         recorded?;
 
         if let Some(checks) = &mut self.checks {
-            checks.receive(Duration::ZERO);
+            checks.take_result();
         }
         Ok(self.last_poll.metrics.take().unwrap_or_default())
     }

@@ -20,7 +20,7 @@ use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
 use milepost_model::Timestamp;
 
-use super::suspects::{self, SUSPECTS_MAX, Sources};
+use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
 use super::{Examined, FixFlags, Judge, Query};
 use crate::assess::Past;
@@ -46,24 +46,22 @@ pub(super) struct Scope<'a> {
 }
 
 /// Collects the facts about the groups of one cluster, watches the suspect ones, and applies the rules.
-pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
+pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Examined, Error> {
     let Scope { query, groups, session } = *scope;
-    let mut cluster = session.connect()?;
     let mut names = groups.to_vec();
     let mut listing_errors = Vec::new();
     if groups.is_empty() {
-        let listed = query.selection.filter.list(&mut cluster)?;
+        let listed = query.selection.filter.list(cluster)?;
         names = listed.groups.into_keys().collect();
         listing_errors = listed.refused;
     }
 
     let begun = session.clock.instant();
     let mut watch = begin_watch(scope)?;
-    let (mut checkup, mut outages) = gather(scope, &mut cluster, &names, watch.as_mut())?;
-    let (offsets_topic, recorded) = read_logs(scope, &mut cluster, &checkup)?;
+    let (mut checkup, mut outages) = gather(scope, cluster, &names, watch.as_mut())?;
+    let (offsets_topic, recorded) = read_logs(scope, cluster, &checkup)?;
     checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
-    let (suspects, pasts) =
-        find_suspects(scope, &mut cluster, &mut checkup, &offsets_topic.ledger, &recorded)?;
+    let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &offsets_topic.ledger, &recorded)?;
 
     if let Some(watch) = &mut watch {
         watch.add_suspects(suspects, &pasts)?;
@@ -72,24 +70,24 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
             let left = between.saturating_sub(session.clock.since(begun));
             session.note(&format!("first check done; checking again in {}s", left.as_secs_f32().ceil()));
             watch.follow_until(begun + between)?;
-            reconnect(session, &mut cluster)?;
+            reconnect(session, cluster)?;
 
             let elapsed_ms = i64::try_from(session.clock.since(begun).as_millis()).unwrap_or(i64::MAX);
             let first_checkup = checkup;
-            (checkup, outages) = gather(scope, &mut cluster, &names, Some(watch))?;
+            (checkup, outages) = gather(scope, cluster, &names, Some(watch))?;
             checkup.note_earlier(first_checkup, elapsed_ms);
             checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
         }
         watch.confirm(first_look)?;
     }
 
-    checkup.look_at_suspect_commits(&mut cluster)?;
-    let truncated = truncation::find(&mut cluster, &mut checkup.facts.groups);
+    checkup.look_at_suspect_commits(cluster)?;
+    let truncated = truncation::find(cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(session.clock.now());
     note_history_problems(scope, &recorded, &mut checkup);
-    note_skips(scope, &mut cluster, &recorded, &mut checkup)?;
-    note_lost_offsets(scope, &mut cluster, &recorded, &mut checkup)?;
+    note_skips(scope, cluster, &recorded, &mut checkup)?;
+    note_lost_offsets(scope, cluster, &recorded, &mut checkup)?;
     note_unchecked(&recorded, &mut checkup);
 
     for error in listing_errors {
@@ -117,7 +115,6 @@ pub(super) fn examine_cluster(scope: &Scope<'_>) -> Result<Examined, Error> {
         unseen: checkup.unseen(),
         has_read_offsets_topic: !query.history.is_zero(),
         lacks_history,
-        history_notes: recorded.notes,
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
         statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
@@ -233,7 +230,7 @@ fn find_suspects(
         names.extend(checkup.facts.groups.iter().take(room).map(|group| group.group.clone()));
     }
 
-    let sources = Sources { ledger, read_at: now, has_history: !recorded.sources.is_empty() };
+    let sources = ReadLogs { ledger, read_at: now, has_history: !recorded.sources.is_empty() };
     let pasts = match suspects::pasts(scope.session, cluster, &suspects, &sources) {
         Ok(pasts) => pasts,
         Err(Error::Stopped) => return Err(Error::Stopped),

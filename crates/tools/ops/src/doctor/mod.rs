@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use milepost_client::Cluster;
 use milepost_doctor::{Finding, Severity, visibility};
 use milepost_kafka_admin::{Reason, counted, few, shown_name};
 use milepost_model::words::format_ms;
@@ -90,8 +91,6 @@ pub struct Examined {
     pub has_read_offsets_topic: bool,
     /// Whether the history may lack skips that a later check finds again.
     pub lacks_history: bool,
-    /// What is wrong with the history.
-    pub history_notes: Vec<String>,
     /// An error of the command itself, such as a named group or reader that does not exist.
     pub missed: Option<Reason>,
     /// The number of groups or readers that were checked.
@@ -171,7 +170,7 @@ pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
     let pipeline = query.selection.pipeline(session)?;
     let mut parts = match &pipeline {
         Some(pipeline) => pipeline::examine_pipeline(query, pipeline)?,
-        None => vec![examine_cluster(session, query)?],
+        None => vec![examine_cluster(session, &mut session.connect()?, query)?],
     };
 
     let mut ignored_count = 0;
@@ -185,8 +184,12 @@ pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
 }
 
 /// Checks groups of the session's cluster.
-pub fn examine_cluster(session: &Session, query: &Query) -> Result<Examined, Error> {
-    kafka::examine_cluster(&kafka::Scope { query, session, groups: &query.selection.names })
+pub(crate) fn examine_cluster(
+    session: &Session,
+    cluster: &mut Cluster,
+    query: &Query,
+) -> Result<Examined, Error> {
+    kafka::examine_cluster(&kafka::Scope { query, session, groups: &query.selection.names }, cluster)
 }
 
 impl Examination {

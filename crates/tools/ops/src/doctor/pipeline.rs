@@ -65,7 +65,8 @@ fn examine_kafka_addresses(
     let groups = named_groups.unwrap_or_default();
     let session = pipeline.kafka_session(addresses[0]);
 
-    match examine_cluster(&Scope { query, session: &session, groups: &groups }) {
+    let scope = Scope { query, session: &session, groups: &groups };
+    match session.connect().and_then(|mut cluster| examine_cluster(&scope, &mut cluster)) {
         // One cluster that fails must not hide the findings of the others.
         Err(failure @ (Error::Unreachable(_) | Error::Failed(_))) => {
             let mut examined = Examined::default();

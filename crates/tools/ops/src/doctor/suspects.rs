@@ -83,7 +83,7 @@ pub(super) fn find(facts: &Facts, now: Timestamp) -> Vec<&GroupFacts> {
 }
 
 /// What a check has read already.
-pub(super) struct Sources<'a> {
+pub(super) struct ReadLogs<'a> {
     /// The commits and members that `__consumer_offsets` still has.
     pub(super) ledger: &'a Ledger,
     /// When the ledger was complete.
@@ -97,7 +97,7 @@ pub(super) fn pasts(
     session: &Session,
     cluster: &mut Cluster,
     groups: &[&GroupFacts],
-    sources: &Sources<'_>,
+    sources: &ReadLogs<'_>,
 ) -> Result<BTreeMap<String, Past>, Error> {
     if groups.is_empty() {
         return Ok(BTreeMap::new());
@@ -156,7 +156,7 @@ fn load_samples(
 }
 
 /// Puts together the past of one group, from its samples in the history and its records in `__consumer_offsets`.
-fn group_past(group: &GroupFacts, history: &History, sources: &Sources<'_>) -> Past {
+fn group_past(group: &GroupFacts, history: &History, sources: &ReadLogs<'_>) -> Past {
     let is_in_ledger = group.partitions.iter().any(|partition| partition.commits.is_some());
     let trace = if is_in_ledger { sources.ledger.trace(&group.group) } else { None };
 

@@ -1,15 +1,28 @@
-//! The records that groups have skipped, as the checks find them.
+//! The records that groups have skipped, from whichever history the exporter writes or finds.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use milepost_client::Cluster;
 use milepost_doctor::{Blindness, Facts};
+use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
 
 use crate::doctor::Examined;
+use crate::log::events::unconfirmed_skips;
+use crate::recorded::{self, Wanted};
+use crate::select::Filter;
+use crate::watcher::{Pace, Schedule};
+use crate::{Error, Session};
+
+/// A read of the history begins only after this many times as long as the last one took, so that a large history does not keep the exporter busy.
+const REST_FACTOR: u32 = 20;
 
 /// What the last read of the history has shown.
 pub(crate) struct Skips {
+    session: Session,
+    schedule: Schedule,
     pub(crate) skipped: Vec<Skipped>,
     /// The causes for which the history may lack skips, as values of a label.
     pub(crate) blindness_causes: BTreeSet<&'static str>,
@@ -17,16 +30,63 @@ pub(crate) struct Skips {
     pub(crate) reasons: Vec<Reason>,
 }
 
-impl Default for Skips {
-    /// Until the first check, the history counts as stale.
-    fn default() -> Self {
-        Self { skipped: Vec::new(), blindness_causes: ["stale"].into(), reasons: Vec::new() }
-    }
-}
-
 impl Skips {
+    /// Until the first read, the history counts as stale.
+    pub(crate) fn new(session: Session) -> Self {
+        Self {
+            schedule: Schedule::new(Pace { interval: Duration::ZERO, rest: REST_FACTOR }, &session.clock),
+            session,
+            skipped: Vec::new(),
+            blindness_causes: ["stale"].into(),
+            reasons: Vec::new(),
+        }
+    }
+
+    /// Reads the history again, if that is due.
+    pub(crate) fn refresh(&mut self, cluster: &mut Cluster, filter: &Filter) {
+        if !self.schedule.begin_if_due() {
+            return;
+        }
+
+        match self.read(cluster, filter) {
+            Ok(()) => {}
+            Err(Error::Failed(why)) => {
+                self.blindness_causes = ["damage"].into();
+                self.skipped = Vec::new();
+                self.reasons = vec![Reason::other(why)];
+            }
+            // The poll of the groups notices a signal or a lost cluster too, and reports it.
+            Err(_) => return self.schedule.end_in_failure(),
+        }
+        self.schedule.end(Duration::ZERO);
+    }
+
+    /// Replaces the skips by those that the history shows. After an error, nothing has changed.
+    fn read(&mut self, cluster: &mut Cluster, filter: &Filter) -> Result<(), Error> {
+        let found = recorded::load(&self.session, cluster, &Wanted::default())?;
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;
+        let listed = filter.list(cluster)?;
+        let groups: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
+        self.blindness_causes =
+            found.blindness(&groups, self.session.clock.now()).iter().map(cause_label).collect();
+
+        let mut totals = SkipTotals::default();
+        for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {
+            totals.add(
+                &skip.event.group,
+                &skip.place.topic,
+                skip.evidence == Evidence::Certain,
+                skip.count(),
+            );
+        }
+        self.skipped = totals.into_series();
+        self.reasons = found.notes.into_iter().map(Reason::other).collect();
+        Ok(())
+    }
+
+    /// Takes the skips from a check of `doctor`, which has read the same history. This replaces [`Skips::refresh`].
     pub(crate) fn learn(&mut self, examined: &Examined) {
-        self.reasons = examined.history_notes.iter().map(Reason::other).collect();
         let Facts { cluster, groups, .. } = &examined.facts;
         self.blindness_causes = cluster.blindness.iter().map(cause_label).collect();
 
@@ -35,15 +95,6 @@ impl Skips {
             for skip in &group.skips {
                 let records = skip.offsets.end.0.abs_diff(skip.offsets.start.0);
                 totals.add(&group.group, &skip.topic, skip.is_certain, records);
-            }
-        }
-        // A check that lacks the history cannot tell that a skip has ended.
-        if examined.lacks_history {
-            for earlier in &self.skipped {
-                totals
-                    .0
-                    .entry((&earlier.group, &earlier.topic, earlier.is_certain))
-                    .or_insert(earlier.records);
             }
         }
         self.skipped = totals.into_series();

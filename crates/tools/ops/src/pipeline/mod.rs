@@ -120,11 +120,13 @@ impl Pipeline {
         })
     }
 
-    /// Reads the logins in the profile again. If the profile cannot be read any more, the old ones stay.
+    /// Reads the logins in the profile again. The old ones stay if the profile cannot be read any more, or
+    /// if its passwords are meant for other addresses by now.
     pub(crate) fn read_settings_again(&mut self) {
-        if let Ok(fresh) = Self::with(&self.session, Vec::new()) {
+        if let Ok(fresh) = Self::with(&self.session, Vec::new())
+            && self.profile_addresses.iter().all(|address| fresh.profile_addresses.contains(address))
+        {
             self.settings = fresh.settings;
-            self.profile_addresses = fresh.profile_addresses;
         }
     }
 

@@ -18,6 +18,8 @@ use milepost_systems::{Opened, System};
 use super::Pipeline;
 use crate::Error;
 
+/// After so many failed polls in a row, the cause may be a certificate, so the adapter is opened again.
+const FAILURES_BEFORE_REOPENING: u32 = 4;
 /// How many addresses are read at the same time.
 const THREADS_MAX: usize = 16;
 /// How long to wait before checking whether a signal arrived.
@@ -87,8 +89,10 @@ impl Poll {
 /// An adapter for each address, which keeps its connection between polls.
 pub struct Poller {
     pipeline: Pipeline,
-    /// An address has no adapter after a failure, so that the next poll reads its credentials again.
+    /// An address has no adapter after a refusal, so that the next poll reads its credentials again.
     adapters: BTreeMap<Address, Box<dyn Adapter>>,
+    /// How many polls of each adapter have failed in a row.
+    failures: BTreeMap<Address, u32>,
 }
 
 impl Poller {
@@ -109,7 +113,7 @@ impl Poller {
 
     /// Makes a poller whose first poll opens the adapters.
     pub const fn unopened(pipeline: Pipeline) -> Self {
-        Self { pipeline, adapters: BTreeMap::new() }
+        Self { pipeline, adapters: BTreeMap::new(), failures: BTreeMap::new() }
     }
 
     pub(crate) const fn pipeline(&self) -> &Pipeline {
@@ -129,15 +133,28 @@ impl Poller {
         })?;
 
         for ((address, adapter), result) in adapters.into_iter().zip(results) {
-            match (adapter, result) {
-                (Ok(adapter), Ok(listing)) => {
-                    self.adapters.insert(address, adapter);
-                    poll.listings.push(listing);
-                }
-                (Err(problem), _) | (_, Err(problem)) => poll.failed.push((address, problem)),
+            if let Ok(adapter) = adapter {
+                self.keep_if_usable(&address, adapter, result.as_ref().err());
+            }
+            match result {
+                Ok(listing) => poll.listings.push(listing),
+                Err(problem) => poll.failed.push((address, problem)),
             }
         }
         Ok(poll)
+    }
+
+    /// Keeps an adapter for the next poll, with what it has learned, unless it may need new credentials.
+    fn keep_if_usable(&mut self, address: &Address, adapter: Box<dyn Adapter>, problem: Option<&Problem>) {
+        let earlier_failures = self.failures.remove(address).unwrap_or_default();
+        if let Some(problem) = problem {
+            let failures = earlier_failures + 1;
+            if problem.cause == Cause::Denied || failures >= FAILURES_BEFORE_REOPENING {
+                return;
+            }
+            self.failures.insert(address.clone(), failures);
+        }
+        self.adapters.insert(address.clone(), adapter);
     }
 
     /// Polls like [`Poller::poll`], and turns an error into a failure of each address.

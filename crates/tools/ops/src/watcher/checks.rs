@@ -1,12 +1,15 @@
 //! The checks of a watcher, which give the findings about settings, skips and expiries.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+
+use milepost_client::Options;
 
 use super::{Watcher, lock};
 use crate::doctor::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
 use crate::select::Selection;
-use crate::{Error, ledger};
+use crate::{Error, KeptConnection, Session, ledger};
 
 /// What a check has found. The most severe findings come first.
 pub struct Checked {
@@ -19,12 +22,34 @@ pub struct Checked {
 }
 
 /// What the checks keep from one to the next.
-#[derive(Default)]
 pub(super) struct Checks {
     continuity: Continuity,
     refusal: Option<String>,
-    offsets_topic_read_at: Option<Instant>,
-    expiries_read_at: Option<Instant>,
+    reader: OffsetsTopicReader,
+}
+
+impl Checks {
+    pub(super) fn new(session: &Session) -> Self {
+        Self { continuity: Continuity::default(), refusal: None, reader: OffsetsTopicReader::new(session) }
+    }
+}
+
+/// A connection for work that may read `__consumer_offsets`, and when it last did.
+pub(super) struct OffsetsTopicReader {
+    connection: KeptConnection,
+    read_at: Option<Instant>,
+}
+
+impl OffsetsTopicReader {
+    pub(super) fn new(session: &Session) -> Self {
+        Self { connection: another_connection(session), read_at: None }
+    }
+}
+
+/// Makes a connection beside that of the polls, which has given the notes about the settings.
+fn another_connection(session: &Session) -> KeptConnection {
+    let (quiet_session, _) = session.with_notes();
+    KeptConnection::new(&quiet_session, Options::default().timeout)
 }
 
 impl Watcher {
@@ -33,46 +58,51 @@ impl Watcher {
         let clock = &self.session.clock;
         let mut checks = lock(&self.checks);
 
-        let judge = Judge::Monitor {
-            well_known: self.with_monitor(|monitor| monitor.memory().well_known(clock.now().0)),
-            earlier: checks.continuity.earlier(),
-        };
+        let judge = Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier() };
         let mut query = Query { selection: self.settings.scope.selection.clone(), judge, ..Query::default() };
-        if !self.may_read_offsets_topic(checks.offsets_topic_read_at) {
+        if !self.may_read_offsets_topic(checks.reader.read_at) {
             query.history = Duration::ZERO;
         }
-        let mut checked = self.examine(&query)?;
+        let mut checked = self.examine(&mut checks.reader.connection, &query)?;
         checks.continuity.apply(&mut checked.examined, clock.now());
 
         if checked.examined.has_read_offsets_topic {
-            checks.offsets_topic_read_at = Some(clock.instant());
-        } else if checks.offsets_topic_read_at.is_some() && checked.refusal.is_none() {
+            checks.reader.read_at = Some(clock.instant());
+        } else if checks.reader.read_at.is_some() && checked.refusal.is_none() {
             // This check has left `__consumer_offsets` out, so it cannot tell that the right to it is there.
             checked.refusal = checks.refusal.take();
         }
         checks.refusal.clone_from(&checked.refusal);
 
-        if self.settings.metrics.is_some() {
+        if let Some(metrics) = self.settings.metrics {
             let measuring = &mut lock(&self.polls).measuring;
-            measuring.skips.learn(&checked.examined);
+            if !metrics.reads_skips {
+                measuring.skips.learn(&checked.examined);
+            }
             measuring.expiries.learn(&checked.examined.facts, clock.now());
         }
         Ok(checked)
     }
 
+    /// Returns the groups that the polls know so well that a check need not read their recorded commits.
+    pub fn well_known(&self) -> BTreeSet<String> {
+        self.with_monitor(|monitor| monitor.memory().well_known(self.session.clock.now().0))
+    }
+
     /// Checks some groups of a Kafka cluster between two checks of all.
-    pub fn check_groups(&self, names: &[String]) -> Result<Checked, Error> {
-        let now = self.session.clock.now();
-        let well_known = self.with_monitor(|monitor| monitor.memory().well_known(now.0));
-        self.examine(&Query {
-            selection: Selection { names: names.to_vec(), ..Selection::default() },
-            judge: Judge::Monitor { well_known, earlier: None },
-            ..Query::default()
-        })
+    pub fn check_groups(&self, names: &[String], well_known: BTreeSet<String>) -> Result<Checked, Error> {
+        self.examine(
+            &mut another_connection(&self.session),
+            &Query {
+                selection: Selection { names: names.to_vec(), ..Selection::default() },
+                judge: Judge::Monitor { well_known, earlier: None },
+                ..Query::default()
+            },
+        )
     }
 
     /// Runs the rules, and gives the monitor the recorded commits that were read for them.
-    fn examine(&self, query: &Query) -> Result<Checked, Error> {
+    fn examine(&self, connection: &mut KeptConnection, query: &Query) -> Result<Checked, Error> {
         let (session, notes) = self.session.with_notes();
         let mut examined = match self.pipeline.clone() {
             Some(mut pipeline) => {
@@ -80,7 +110,7 @@ impl Watcher {
                 pipeline.read_settings_again();
                 examine_readers(query, &pipeline)?
             }
-            None => examine_cluster(&session, query)?,
+            None => connection.run(|cluster| examine_cluster(&session, cluster, query))?,
         };
 
         for (group, past) in &examined.pasts {
@@ -102,16 +132,20 @@ impl Watcher {
     /// `__consumer_offsets` to the end, which can take minutes. It fails if any expiry may still be missing.
     pub fn read_missing_expiries(&self) -> Result<(), Error> {
         let clock = &self.session.clock;
-        let mut checks = lock(&self.checks);
+        let mut reader = lock(&self.expiry_reader);
+        if !self.may_read_offsets_topic(reader.read_at) {
+            return Ok(());
+        }
         let groups = lock(&self.polls).measuring.expiries.wanted(clock.now());
-        if groups.is_empty() || !self.may_read_offsets_topic(checks.expiries_read_at) {
+        if groups.is_empty() {
             return Ok(());
         }
 
         let (session, _) = self.session.with_notes();
-        let mut cluster = session.connect()?;
-        checks.expiries_read_at = Some(clock.instant());
-        let checkup = ledger::with_commits(&session, &mut cluster, &groups)?;
+        // The next call tries again if the cluster is away, because nothing was read then.
+        reader.connection.cluster()?;
+        reader.read_at = Some(clock.instant());
+        let checkup = reader.connection.with(|cluster| ledger::with_commits(&session, cluster, &groups))?;
         lock(&self.polls).measuring.expiries.learn(&checkup.facts, clock.now());
         session.fail(checkup.unseen())
     }

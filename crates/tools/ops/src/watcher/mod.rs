@@ -21,7 +21,7 @@ use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::Freshness;
 use crate::{Error, KeptConnection, Session};
 pub use checks::Checked;
-use checks::Checks;
+use checks::{Checks, OffsetsTopicReader};
 pub use polls::PollResult;
 use polls::{Polls, Target};
 pub use schedule::{Pace, Schedule};
@@ -66,6 +66,8 @@ pub struct MetricSettings {
     pub series_max: usize,
     /// The shortest time between two collections from a Kafka cluster.
     pub interval: Duration,
+    /// Whether the polls read the skips from the history. Otherwise the metrics wait for the next check.
+    pub reads_skips: bool,
 }
 
 /// Watches the groups of one Kafka cluster, or the readers at some addresses.
@@ -76,22 +78,38 @@ pub struct Watcher {
     settings: Settings,
     polls: Mutex<Polls>,
     checks: Mutex<Checks>,
+    expiry_reader: Mutex<OffsetsTopicReader>,
 }
 
 impl Watcher {
     /// Watches the groups of a Kafka cluster.
     pub fn for_cluster(connection: KeptConnection, monitor: Monitor, settings: Settings) -> Self {
         let session = connection.session().clone();
-        let polls = Polls::new(Target::Cluster(Box::new(connection)), monitor, &session.clock);
-        Self { session, pipeline: None, settings, polls: Mutex::new(polls), checks: Mutex::default() }
+        Self::new(session, None, Target::Cluster(Box::new(connection)), monitor, settings)
     }
 
     /// Watches the readers at the addresses of a poller.
     pub fn for_addresses(poller: Poller, monitor: Monitor, settings: Settings) -> Self {
         let session = poller.pipeline().session.clone();
         let pipeline = Some(poller.pipeline().clone());
-        let polls = Polls::new(Target::Addresses(Box::new(poller)), monitor, &session.clock);
-        Self { session, pipeline, settings, polls: Mutex::new(polls), checks: Mutex::default() }
+        Self::new(session, pipeline, Target::Addresses(Box::new(poller)), monitor, settings)
+    }
+
+    fn new(
+        session: Session,
+        pipeline: Option<Pipeline>,
+        target: Target,
+        monitor: Monitor,
+        settings: Settings,
+    ) -> Self {
+        Self {
+            polls: Mutex::new(Polls::new(target, monitor, &session)),
+            checks: Mutex::new(Checks::new(&session)),
+            expiry_reader: Mutex::new(OffsetsTopicReader::new(&session)),
+            session,
+            pipeline,
+            settings,
+        }
     }
 
     /// Returns the session, with the clock and the stop.

@@ -17,7 +17,7 @@ use crate::export::{Polled, Skips};
 use crate::monitor::{Ended, Monitor, ReaderStatus};
 use crate::pipeline::{Poll, Poller};
 use crate::recorded::Freshness;
-use crate::{ClusterError, Error, KeptConnection};
+use crate::{ClusterError, Error, KeptConnection, Session};
 
 /// What a poll has found, beside the statuses.
 #[derive(Default)]
@@ -58,15 +58,16 @@ pub(super) struct Polls {
 /// Turns the answers of a poll into statuses and metrics.
 pub(super) struct Measuring {
     pub(super) monitor: Monitor,
-    /// The checks find the skips and the expiries that the metrics show.
     pub(super) skips: Skips,
     pub(super) expiries: Expiries,
 }
 
 impl Polls {
-    pub(super) fn new(target: Target, monitor: Monitor, clock: &Clock) -> Self {
+    pub(super) fn new(target: Target, monitor: Monitor, session: &Session) -> Self {
+        let clock = &session.clock;
         let now = clock.instant();
-        let measuring = Measuring { monitor, skips: Skips::default(), expiries: Expiries::default() };
+        let measuring =
+            Measuring { monitor, skips: Skips::new(session.clone()), expiries: Expiries::default() };
         Self { target, measuring, clock: clock.clone(), succeeded_at: now, metrics_due: now }
     }
 
@@ -150,6 +151,9 @@ impl Measuring {
         let mut metrics = Polled::default();
         let mut collecting = None;
         if are_metrics_due && let Some(metric_settings) = settings.metrics {
+            if metric_settings.reads_skips {
+                self.skips.refresh(cluster, &settings.scope.selection.filter);
+            }
             let series_max = metric_settings.series_max;
             collecting = Some(Collecting::new(&self.skips.skipped, series_max, &mut self.expiries));
         }
@@ -182,6 +186,8 @@ impl Measuring {
         let mut exported = collecting.finish(cluster)?;
         // Nobody knows how many groups a broker has failed to list, so each failure counts as one.
         exported.missing += result.ended.listing_failures;
+        // A poll with any other gap is not complete either.
+        exported.missing = exported.missing.max(result.ended.gaps.len());
         exported.reasons.extend(result.ended.gaps.iter().map(Reason::other));
         exported.reasons.extend_from_slice(&self.skips.reasons);
 

@@ -246,7 +246,8 @@ impl Principal {
 
     /// Checks some groups of a Kafka cluster.
     fn check_groups(&self, source: usize, names: &[String]) -> Result<Checks, Problem> {
-        Ok(checks::results_for_groups(&self.places[source].watcher.check_groups(names)?))
+        let watcher = &self.places[source].watcher;
+        Ok(checks::results_for_groups(&watcher.check_groups(names, watcher.well_known())?))
     }
 
     /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the place with the index `source` whose
@@ -348,9 +349,7 @@ impl Backend for Principal {
         // The notes about the history are dropped, because the check of all groups reports them.
         let (session, _) = self.own_session(session).with_notes();
         let (skip_news, connection) = &mut *lock(&state.skip_news);
-        let changed = skip_news
-            .changed_groups(&session, connection.cluster()?)
-            .inspect_err(|_| connection.note_failure())?;
+        let changed = connection.run(|cluster| skip_news.changed_groups(&session, cluster))?;
 
         let Some(mut changed) = changed else { return Ok(None) };
         if let Some(only_group) = only_group {
@@ -361,7 +360,9 @@ impl Backend for Principal {
             return Ok(Some(BTreeMap::new()));
         }
 
-        let mut checks = self.check_groups(source, &changed)?;
+        // Naming all these groups as well known keeps the check from reading their recorded commits.
+        let well_known = changed.iter().cloned().collect();
+        let mut checks = checks::results_for_groups(&state.watcher.check_groups(&changed, well_known)?);
         // A check that lacks facts could end a finding that still holds.
         if checks.unreachable.is_some() || checks.lacks_history {
             return Ok(Some(BTreeMap::new()));

@@ -224,7 +224,8 @@ impl Setup {
 
     /// Lets the polls, which come at this interval, collect metrics too.
     pub fn export(&mut self, series_max: usize, interval: Duration) {
-        self.export = Some(MetricSettings { series_max, interval: slow_interval(interval) });
+        self.export =
+            Some(MetricSettings { series_max, interval: slow_interval(interval), reads_skips: false });
     }
 
     /// Lets the polls keep what they learn about the readers across a restart.

@@ -53,7 +53,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         )));
     }
     warn_of_mistakes(session, &request);
-    let skip_remedy = skip_remedy(&session, &request);
+    let skip_remedy = skip_remedy(session, &request);
 
     let mut prepared = plan_by_kind(session, request, &options)?;
     if let Some(live) = options.live {
