@@ -78,6 +78,10 @@ pub(crate) fn fetch(pom: &Path, folder: &Path) -> Result<PathBuf, TaskError> {
     if same_text(pom, &fetched) {
         return Ok(jars);
     }
+    // If the download fails, a later run with the earlier pom must fetch its jars again.
+    if fetched.exists() {
+        fs::remove_file(&fetched).map_err(TaskError::file(&fetched))?;
+    }
     if jars.exists() {
         fs::remove_dir_all(&jars).map_err(TaskError::file(&jars))?;
     }
@@ -94,4 +98,21 @@ pub(crate) fn fetch(pom: &Path, folder: &Path) -> Result<PathBuf, TaskError> {
     // Written last, so that an interrupted download is repeated.
     fs::copy(pom, &fetched).map_err(TaskError::file(&fetched))?;
     Ok(jars)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_failed_download_the_earlier_pom_no_longer_counts_as_fetched() {
+        let cache = tempfile::tempdir().unwrap();
+        let fetched = cache.path().join("pom.xml");
+        let broken = cache.path().join("broken.xml");
+        fs::write(&fetched, "the earlier pom").unwrap();
+        fs::write(&broken, "not a pom").unwrap();
+
+        assert!(fetch(&broken, cache.path()).is_err());
+        assert!(!fetched.exists());
+    }
 }

@@ -20,6 +20,10 @@ pub(crate) fn set_up(workspace: &Workspace) -> Result<PathBuf, TaskError> {
     fs::create_dir_all(&folder).map_err(TaskError::file(&folder))?;
     let fetched = folder.join("fetched-lock.json");
     if !same_text(&source.join(LOCK), &fetched) {
+        // npm removes the packages first. If it then fails, a later run with the earlier lock file must fetch them again.
+        if fetched.exists() {
+            fs::remove_file(&fetched).map_err(TaskError::file(&fetched))?;
+        }
         copy(&source, &folder, |name| name.ends_with(".json"))?;
         let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
         process::run(Command::new("npm").current_dir(&folder).args(install))?;
@@ -59,4 +63,26 @@ fn copy(from: &Path, to: &Path, wanted: impl Fn(&str) -> bool) -> Result<(), Tas
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_failed_download_the_earlier_lock_file_no_longer_counts_as_fetched() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut workspace = Workspace::find().unwrap();
+        workspace.root = folder.path().to_owned();
+        workspace.target = folder.path().join("target");
+        let fetched = workspace.interop_cache().join("js/fetched-lock.json");
+        let broken = workspace.root.join("interop/js/package.json");
+        for file in [&fetched, &broken] {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "not JSON").unwrap();
+        }
+
+        assert!(set_up(&workspace).is_err());
+        assert!(!fetched.exists());
+    }
 }
