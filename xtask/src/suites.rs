@@ -106,6 +106,23 @@ mod tests {
     }
 
     #[test]
+    fn a_suite_covers_the_commands_and_plans_that_it_tests() {
+        let suites = Suites::read(root()).unwrap();
+        for (suite, file) in [
+            ("live", "crates/tools/kafka-admin/src/plan/live.rs"),
+            ("live", "crates/cli/src/commands/group/pause.rs"),
+            ("monitoring", "crates/tools/kafka-admin/src/watch/mod.rs"),
+            ("monitoring", "crates/cli/src/commands/exporter.rs"),
+            ("history", "crates/cli/src/commands/record.rs"),
+            ("test-mode", "crates/cli/src/commands/control.rs"),
+            ("clusters", "crates/cli/src/commands/backup.rs"),
+            ("clusters", "interop/faults/load.py"),
+        ] {
+            assert!(suites.find(suite).unwrap().covers(file), "{file} does not call for {suite}");
+        }
+    }
+
+    #[test]
     fn each_path_of_a_suite_exists() {
         for suite in Suites::read(root()).unwrap().beyond_gate() {
             assert!(!suite.paths.is_empty(), "no change calls for {}", suite.name);
