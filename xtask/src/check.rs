@@ -145,6 +145,8 @@ fn mentions_in_sources(file: &str) -> Vec<String> {
         ["tests", folder, ..] => vec![format!("../tests/{folder}")],
         ["fuzz", ..] => vec!["\"fuzz".to_owned()],
         ["crates", _, package, "tests", "fixtures", ..] => vec![format!("{package}/tests/fixtures")],
+        // The fuzzers include source files of other packages with `#[path]`.
+        ["crates", ..] => vec![file.replacen("crates", "..", 1)],
         // The tests of generated pages join the name of each page to the folder.
         ["docs", ..] => vec![format!("../{file}"), "../docs\"".to_owned()],
         _ => vec![format!("../{file}")],
@@ -165,6 +167,7 @@ mod tests {
         assert_eq!(touched("crates/broker/engine-shared/src/lib.rs"), ["milepost-engine-shared"]);
         assert!(touched("tests/scenarios/new.txt").contains(&"milepost-groups"));
         assert!(touched("fuzz/corpus/decode_request/new").contains(&"milepost-fuzzing"));
+        assert!(touched("crates/cli/src/json_input.rs").contains(&"milepost-fuzzing"));
         assert!(touched("docs/compatibility.md").contains(&"milepost-node-tests"));
         assert!(touched("docs/cli/doctor.md").contains(&"milepost-systems"));
         assert!(touched("interop/stories/test_live.py").is_empty());
