@@ -6,6 +6,7 @@ import socket
 import socketserver
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -176,10 +177,9 @@ def stepping(step):
         while not is_over.is_set():
             step()
 
-    thread = threading.Thread(target=run)
-    thread.start()
+    thread = ThreadPoolExecutor(1).submit(run)
     try:
         yield
     finally:
         is_over.set()
-        thread.join()
+        thread.result()

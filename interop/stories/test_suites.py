@@ -29,6 +29,9 @@ def test_each_story_has_one_place_and_each_pattern_names_a_story(pytestconfig: p
     misplaced = {story: places(story) for story in stories if len(places(story)) != 1}
     assert not misplaced, "give each of these stories one place in interop/suites.toml"
 
+    files = {str(path.relative_to(pytestconfig.rootpath)) for path in pytestconfig.rootpath.glob("stories/**/*.py")}
+    assert files - {story.partition("::")[0] for story in stories} == {"stories/__init__.py"}, "these files have no story"
+
     patterns = [pattern for suite in SUITES.values() for pattern in suite["stories"] + suite.get("repeats", [])]
     assert [pattern for pattern in patterns if not any(matches(pattern, story) for story in stories)] == []
 

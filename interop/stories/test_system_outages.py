@@ -7,6 +7,7 @@ import shlex
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -402,8 +403,7 @@ def test_a_move_to_the_end_of_a_busy_server(cli, database):
         while not done.is_set():
             database.sql(writes)
 
-    writer = threading.Thread(target=write)
-    writer.start()
+    writer = ThreadPoolExecutor(1).submit(write)
     try:
         wait_until(lambda: database.sql("select count(*) from noise") != "0")
         for flag in ["--dry-run"] * 5 + ["--yes"]:
@@ -411,7 +411,7 @@ def test_a_move_to_the_end_of_a_busy_server(cli, database):
         assert "beyond the end" in cli.run("group", "reset", copy.address, "FF/0", "--yes").err
     finally:
         done.set()
-        writer.join()
+        writer.result()
     assert copy.catch_up() == [3]
 
 
