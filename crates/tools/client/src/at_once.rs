@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::thread;
-use std::time::Instant;
 
 use crate::address::Address;
 use crate::cluster::{Cluster, is_idle};
@@ -67,7 +66,7 @@ impl Cluster {
             let connection = self.connections.remove(address).filter(is_idle);
             let until = match &connection {
                 Some(_) => Ok(deadline),
-                None => self.silent_brokers.ask(address, deadline, Instant::now()),
+                None => self.silent_brokers.ask(address, deadline, self.options.clock.instant()),
             };
             let (until, outcome) = match until {
                 Ok(until) => (Some(until), Ok(())),
@@ -99,7 +98,7 @@ impl Cluster {
                 return Err(ClientError::Stopped);
             }
             if task.until.is_some() {
-                self.silent_brokers.note(task.address, &task.outcome, Instant::now());
+                self.silent_brokers.note(task.address, &task.outcome, self.options.clock.instant());
             }
             answers.push((task.found, task.outcome));
         }

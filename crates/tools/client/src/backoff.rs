@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::clock::Clock;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::options::Options;
 use crate::stop::Stop;
 
 const FIRST: Duration = Duration::from_millis(20);
@@ -14,11 +15,13 @@ const LONGEST: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Backoff {
     next: Duration,
+    /// The sum of the pauses, including the one that is about to begin.
+    paused: Duration,
 }
 
 impl Default for Backoff {
     fn default() -> Self {
-        Self { next: FIRST }
+        Self { next: FIRST, paused: Duration::ZERO }
     }
 }
 
@@ -27,15 +30,17 @@ impl Backoff {
     pub(crate) fn wait(
         &mut self,
         deadline: Deadline,
-        stop: &Stop,
+        options: &Options,
         error: ClientError,
     ) -> Result<(), ClientError> {
         let pause = self.next;
         self.next = (self.next * 2).min(LONGEST);
-        if deadline.left().is_none_or(|left| left <= pause) {
+        self.paused += pause;
+        // Pauses on a simulated clock bring the deadline no nearer, so their sum counts too.
+        if self.paused >= deadline.whole() || deadline.left().is_none_or(|left| left <= pause) {
             return Err(error);
         }
-        sleep(pause, stop)
+        if options.clock.pause(pause, &options.stop) { Ok(()) } else { Err(ClientError::Stopped) }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use milepost_model::{Now, Timestamp};
@@ -21,6 +22,11 @@ pub trait TimeSource: Send + Sync {
 
     /// Lets time pass. It may return early, and the clock then calls it again.
     fn sleep(&self, pause: Duration);
+
+    /// Starts a thread that sleeps on this clock. A simulation must know it, to let no time pass while it works.
+    fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> JoinHandle<()> {
+        std::thread::spawn(work)
+    }
 }
 
 struct RealTime;
@@ -87,6 +93,11 @@ impl Clock {
     pub fn now_from(&self, origin: Instant) -> Now {
         let elapsed_us = u64::try_from(self.since(origin).as_micros()).unwrap_or(u64::MAX);
         Now { monotonic: milepost_model::Instant(elapsed_us), wall: self.now() }
+    }
+
+    /// Starts a thread that pauses on this clock.
+    pub(crate) fn spawn(&self, work: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
+        self.0.spawn(Box::new(work))
     }
 
     /// Sleeps for this long. Returns false if the stop comes first.

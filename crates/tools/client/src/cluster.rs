@@ -158,7 +158,7 @@ impl Cluster {
                 Err(error) => return Err(error),
             };
             self.forget(target);
-            backoff.wait(deadline, &self.options.stop, error)?;
+            backoff.wait(deadline, &self.options, error)?;
         }
     }
 
@@ -187,7 +187,7 @@ impl Cluster {
             let metadata = self.metadata(Some(topics))?;
             match check_leaders(&metadata, topics) {
                 Ok(()) => return Ok(metadata),
-                Err(error) if error.is_transient() => backoff.wait(deadline, &self.options.stop, error)?,
+                Err(error) if error.is_transient() => backoff.wait(deadline, &self.options, error)?,
                 Err(error) => return Err(error),
             }
         }

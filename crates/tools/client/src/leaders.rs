@@ -33,7 +33,7 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
     + Sync,
 ) -> Result<PerPartition<T>, ClientError> {
     let deadline = cluster.deadline();
-    let retry_deadline = cluster.silent_brokers.until(deadline);
+    let retry_deadline = cluster.silent_brokers.until(deadline, cluster.clock().instant());
     let offline_deadline = retry_deadline.or_after(OFFLINE_WAIT);
     let mut backoff = Backoff::default();
     let mut settled: PerPartition<T> = BTreeMap::new();
@@ -61,13 +61,13 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
         // A partition may stay offline until a disk is repaired, so the wait for it is short.
         let are_all_offline = failed.values().all(ClientError::is_offline);
         let until = if are_all_offline { offline_deadline } else { retry_deadline };
-        match backoff.wait(until, &cluster.options().stop, error) {
+        match backoff.wait(until, cluster.options(), error) {
             Ok(()) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             // There is no time for another round, so each failed partition keeps its last error.
             Err(_) => {
                 if !are_all_offline {
-                    cluster.silent_brokers.give_up();
+                    cluster.silent_brokers.give_up(cluster.clock().instant());
                 }
                 settled.extend(failed.into_iter().map(|(partition, error)| (partition, Err(error))));
             }

@@ -18,7 +18,7 @@ pub fn read_back(
     let mut backoff = Backoff::default();
     while !is_visible(cluster)? {
         let late = ClientError::refused("the change is not visible", ErrorCode::RequestTimedOut, None);
-        backoff.wait(deadline, &cluster.options().stop, late)?;
+        backoff.wait(deadline, cluster.options(), late)?;
     }
     Ok(())
 }

@@ -30,8 +30,8 @@ pub(crate) struct SilentBrokers {
 
 impl SilentBrokers {
     /// The deadline until which an operation retries after temporary errors. It is short if another operation has just waited in vain.
-    pub(crate) fn until(&self, deadline: Deadline) -> Deadline {
-        if self.has_given_up() { deadline.or_after(SHORT) } else { deadline }
+    pub(crate) fn until(&self, deadline: Deadline, now: Instant) -> Deadline {
+        if self.has_given_up(now) { deadline.or_after(SHORT) } else { deadline }
     }
 
     /// The deadline for a request to this broker.
@@ -44,7 +44,7 @@ impl SilentBrokers {
         deadline: Deadline,
         now: Instant,
     ) -> Result<Deadline, ClientError> {
-        if !self.has_given_up() {
+        if !self.has_given_up(now) {
             return Ok(deadline);
         }
         let Some((last_asked, error)) = self.silent.get(address) else { return Ok(deadline) };
@@ -67,16 +67,16 @@ impl SilentBrokers {
     }
 
     /// Notes that an operation has reached its deadline without some answers.
-    pub(crate) fn give_up(&mut self) {
+    pub(crate) fn give_up(&mut self, now: Instant) {
         // Operations that follow at once do not extend the time: it counts from the one that waited.
-        if !self.has_given_up() {
-            self.gave_up = Some(Instant::now());
+        if !self.has_given_up(now) {
+            self.gave_up = Some(now);
         }
     }
 
     /// Whether an operation has waited in vain until its deadline within the last [`REMEMBERED`].
-    fn has_given_up(&self) -> bool {
-        self.gave_up.is_some_and(|at| at.elapsed() < REMEMBERED)
+    fn has_given_up(&self, now: Instant) -> bool {
+        self.gave_up.is_some_and(|at| now.duration_since(at) < REMEMBERED)
     }
 }
 
@@ -96,7 +96,7 @@ mod tests {
             brokers.ask(&address, deadline, begin).is_ok(),
             "no operation has waited until its deadline yet"
         );
-        brokers.give_up();
+        brokers.give_up(begin);
         assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN / 2).is_err());
         let until = brokers.ask(&address, deadline, begin + TRIED_AGAIN).unwrap();
         assert!(until.left().is_none_or(|left| left <= SHORT), "the broker is tried only for a moment");

@@ -78,8 +78,8 @@ pub(super) fn join(
     let deadline = Deadline::after(JOIN_TIMEOUT);
     // Temporary errors must end within the time of an operation. Waiting for other members may take longer.
     let mut retry_deadline = cluster.deadline();
+    let mut retry_backoff = Backoff::default();
     let mut backoff = Backoff::default();
-    let stop = cluster.options().stop.clone();
     let mut refusals = 0;
     loop {
         match attempt(cluster, options, topics, member_id, deadline)? {
@@ -92,13 +92,14 @@ pub(super) fn join(
                 refusals += 1;
                 if refusals > REFUSALS_AT_ONCE {
                     let error = ClientError::refused(group(options), ErrorCode::RebalanceInProgress, None);
-                    backoff.wait(deadline, &stop, error)?;
+                    backoff.wait(deadline, cluster.options(), error)?;
                 }
                 retry_deadline = cluster.deadline();
+                retry_backoff = Backoff::default();
             }
             Attempt::Failed(error) => {
                 cluster.forget(Target::Coordinator(&options.group));
-                backoff.wait(retry_deadline, &stop, error)?;
+                retry_backoff.wait(retry_deadline, cluster.options(), error)?;
             }
         }
     }

@@ -108,8 +108,7 @@ fn ask_each(
     filter: &ListFilter,
     deadline: Deadline,
 ) -> Result<Listed, ClientError> {
-    let until = cluster.silent_brokers.until(deadline);
-    let stop = cluster.options().stop.clone();
+    let until = cluster.silent_brokers.until(deadline, cluster.clock().instant());
     let mut backoff = Backoff::default();
     let mut pending: BTreeMap<Address, ()> = brokers.into_iter().map(|broker| (broker.address, ())).collect();
     let mut listed = Listed::default();
@@ -135,12 +134,12 @@ fn ask_each(
         }
 
         let Some(error) = failed.values().next().cloned() else { break };
-        match backoff.wait(until, &stop, error) {
+        match backoff.wait(until, cluster.options(), error) {
             Ok(()) => pending = failed.into_keys().map(|address| (address, ())).collect(),
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             // There is no time for another round, so the groups of the failed brokers stay missing.
             Err(_) => {
-                cluster.silent_brokers.give_up();
+                cluster.silent_brokers.give_up(cluster.clock().instant());
                 listed.refused.extend(failed.into_values());
                 break;
             }

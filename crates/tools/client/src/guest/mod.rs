@@ -9,12 +9,13 @@ mod commit;
 mod consumer;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use milepost_records::consumer_protocol::{GUEST_PREFIX, PAUSING_GUEST_PREFIX, is_guest};
 
+use crate::clock::Clock;
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
 use crate::groups::remove::Removal;
@@ -81,7 +82,10 @@ type State = Mutex<Option<Result<Membership, ClientError>>>;
 pub struct Guest {
     state: Arc<State>,
     stop: Stop,
-    thread: Option<JoinHandle<Result<(), ClientError>>>,
+    clock: Clock,
+    thread: Option<JoinHandle<()>>,
+    /// Whether the thread could leave the group. It sets this last.
+    departure: Arc<OnceLock<Result<(), ClientError>>>,
 }
 
 impl Guest {
@@ -113,7 +117,10 @@ impl Guest {
 
         let group = group.to_owned();
         let shared = Arc::clone(&state);
-        let thread = std::thread::spawn(move || {
+        let departure = Arc::new(OnceLock::new());
+        let shared_departure = Arc::clone(&departure);
+        let clock = cluster.clock().clone();
+        let thread = clock.spawn(move || {
             let Err(error) = match &protocol {
                 Protocol::Classic(assignor) => {
                     stay(&mut cluster, &group, &mut classic::Leader::new(&group, assignor, &topics), &shared)
@@ -123,9 +130,9 @@ impl Guest {
                 }
             };
             *lock(&shared) = Some(Err(error));
-            leave(&mut cluster, &group)
+            shared_departure.get_or_init(|| leave(&mut cluster, &group));
         });
-        Ok(Self { state, stop, thread: Some(thread) })
+        Ok(Self { state, stop, clock, thread: Some(thread), departure })
     }
 
     /// Waits until it has joined. The stop of `cluster` ends the wait.
@@ -152,7 +159,12 @@ impl Guest {
     pub fn leave(&mut self) -> Result<(), ClientError> {
         self.stop.set();
         let Some(thread) = self.thread.take() else { return Ok(()) };
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        // On a simulated clock, the thread wakes only while this one sleeps.
+        while self.departure.get().is_none() && !thread.is_finished() {
+            self.clock.pause(POLL_INTERVAL, &Stop::default());
+        }
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        self.departure.wait().clone()
     }
 }
 

@@ -53,8 +53,7 @@ pub(super) fn flush(producer: &mut Producer, cluster: &mut Cluster) -> Result<()
         match outcome {
             Ok(()) => {}
             Err(error) if error.is_transient() => {
-                let stop = cluster.options().stop.clone();
-                backoff.wait(deadline, &stop, error)?;
+                backoff.wait(deadline, cluster.options(), error)?;
                 match cluster.topics_with_leaders(&[&producer.topic]) {
                     Ok(metadata) => producer.metadata = metadata,
                     // The next round tries this partition again after a pause.

@@ -38,6 +38,8 @@ const PARTITION_BYTES: i32 = 1 << 20;
 const ISOLATION_FROM: i16 = 4;
 /// How long to wait for one leader before the next one is checked, if there are several.
 const WAIT_PER_LEADER: Duration = Duration::from_millis(5);
+/// The pause after all leaders have answered without records, in case they have not waited for any.
+const EMPTY_ANSWER_PAUSE: Duration = Duration::from_millis(1);
 /// How long a broker may take for a Fetch beyond the requested wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -153,7 +155,7 @@ impl Reader {
                 }
                 let timeout = self.options.timeout;
                 let until = *self.failing_until.get_or_insert_with(|| Deadline::after(timeout));
-                self.backoff.wait(until, &self.options.stop, error)?;
+                self.backoff.wait(until, &self.options, error)?;
                 Ok(Polled::default())
             }
             Err(error) => Err(error),
@@ -162,6 +164,7 @@ impl Reader {
 
     /// Keeps a Fetch going to each leader, until one has records, a leader is unknown, or the deadline has passed.
     fn poll_once(&mut self, cluster: &mut Cluster, deadline: Deadline) -> Result<Polled, ClientError> {
+        let begin = self.options.clock.instant();
         self.find_leaders(cluster)?;
         self.send_fetches()?;
         loop {
@@ -176,15 +179,16 @@ impl Reader {
                 }
             }
 
+            if addresses.is_empty() {
+                self.options.clock.pause_until(begin + deadline.whole(), &self.options.stop);
+            } else if self.fetchers.values().all(|fetcher| fetcher.answer_deadline.is_none()) {
+                self.options.clock.pause(EMPTY_ANSWER_PAUSE, &self.options.stop);
+            }
             if self.options.stop.is_set() {
                 return Err(ClientError::Stopped);
             }
-            if addresses.is_empty() {
-                let pause = deadline.left().unwrap_or_default();
-                crate::backoff::sleep(pause, &self.options.stop)?;
-            }
-            if deadline.left().is_none() || self.positions.values().any(|position| position.leader.is_none())
-            {
+            let is_over = self.options.clock.since(begin) >= deadline.whole();
+            if is_over || self.positions.values().any(|position| position.leader.is_none()) {
                 return Ok(Polled::default());
             }
             self.send_fetches()?;

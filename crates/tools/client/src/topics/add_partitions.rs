@@ -88,7 +88,6 @@ fn await_partitions(
         if i32::try_from(found).is_ok_and(|found| found >= count) {
             return Ok(());
         }
-        let stop = cluster.options().stop.clone();
-        backoff.wait(deadline, &stop, pending.clone())?;
+        backoff.wait(deadline, cluster.options(), pending.clone())?;
     }
 }

@@ -80,7 +80,6 @@ fn await_leaders(cluster: &mut Cluster, name: &str, deadline: Deadline) -> Resul
             Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => error,
             Err(error) => return Err(error),
         };
-        let stop = cluster.options().stop.clone();
-        backoff.wait(deadline, &stop, error)?;
+        backoff.wait(deadline, cluster.options(), error)?;
     }
 }

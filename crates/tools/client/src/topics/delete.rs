@@ -38,9 +38,8 @@ pub fn delete(cluster: &mut Cluster, name: &str) -> Result<(), ClientError> {
         if error == ErrorCode::UnknownTopicOrPartition {
             return Ok(());
         }
-        let stop = cluster.options().stop.clone();
         let still_visible = ClientError::refused(name, ErrorCode::RequestTimedOut, None);
-        match backoff.wait(deadline, &stop, still_visible) {
+        match backoff.wait(deadline, cluster.options(), still_visible) {
             // The deadline has passed. The controller has deleted the topic, so it will disappear.
             Err(ClientError::Refused { .. }) => return Ok(()),
             other => other?,
