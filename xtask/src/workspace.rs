@@ -118,6 +118,7 @@ mod tests {
             "milepost-measure",
             "milepost-sim",
             "milepost-storage",
+            "milepost-tools-sim",
             "xtask",
         ];
         assert_eq!(left_out, expected);

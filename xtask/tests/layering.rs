@@ -255,6 +255,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "node",
         ],
     ),
+    // It reaches the tools only through the command line, and takes only the clock from `client`.
+    ("tools-sim", &["model", "wire", "batch", "records", "engine", "config", "node", "client", "cli"]),
     (
         "fuzzing",
         &[

@@ -1,0 +1,205 @@
+//! A model of one application: its topics with their producers, and the members of its group.
+
+mod member;
+mod membership;
+mod topic;
+
+use std::rc::Rc;
+
+use fastrand::Rng;
+
+use crate::cluster::Broker;
+use crate::cluster::admin::LogEdge;
+use crate::setup::{TOPIC_PREFIX, pick};
+use crate::time::{DAY, SECOND};
+use member::Member;
+pub(crate) use topic::Topic;
+
+/// How often a member sends a heartbeat, and processes records.
+const POLL_INTERVAL_MS: i64 = 5 * SECOND;
+/// How long the supervisor takes to start a member that has crashed.
+const RESTART_MS: i64 = 20 * SECOND;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Classic,
+    /// KIP-848.
+    Consumer,
+    /// `assign()`, without membership.
+    Assign,
+}
+
+/// When a member commits. It also does when it closes or gives partitions up, unless it never commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Commits {
+    EachPoll,
+    Timer { interval_ms: i64 },
+    FullBatch { records: usize },
+    Never,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnBadRecord {
+    Retry,
+    Crash,
+    /// The member processes none of the records that it has fetched along with the bad one.
+    RetryBatch,
+}
+
+/// How an application behaves. A story may change this while the application runs.
+#[derive(Clone, Debug)]
+pub(crate) struct Behaviour {
+    pub(crate) protocol: Protocol,
+    pub(crate) offset_reset: LogEdge,
+    pub(crate) commits: Commits,
+    /// As Java's automatic commits, it passes markers and commits partitions without new records too.
+    /// Otherwise it commits only the offset after a record that it has processed.
+    pub(crate) commits_all: bool,
+    pub(crate) on_bad_record: OnBadRecord,
+    /// The most records that it processes in each partition.
+    pub(crate) records_per_minute: f64,
+    /// It processes a record only when the record is this old.
+    pub(crate) delay_ms: i64,
+    /// It deletes the records that it has committed, as Kafka Streams does in its own topics.
+    pub(crate) purges: bool,
+    /// The partitions whose handler does not return.
+    pub(crate) hung: Vec<i32>,
+    /// The partition that the classic assignor leaves out.
+    pub(crate) unassigned: Option<i32>,
+}
+
+/// What a story chooses before its application starts.
+#[derive(Clone, Debug)]
+pub(crate) struct Shape {
+    /// Each listener has its own topic and members.
+    pub(crate) listeners: usize,
+    pub(crate) members_per_listener: usize,
+    pub(crate) partitions: i32,
+    /// The last partitions get no records, so a group may have no commit there.
+    pub(crate) idle_partitions: i32,
+    pub(crate) retention_ms: i64,
+    pub(crate) is_compacted: bool,
+    /// The mean time between two records of a partition.
+    pub(crate) record_gap_ms: i64,
+}
+
+impl Behaviour {
+    pub(crate) fn draw(rng: &mut Rng) -> Self {
+        Self {
+            protocol: pick(rng, &[Protocol::Classic, Protocol::Consumer]),
+            offset_reset: pick(rng, &[LogEdge::Latest, LogEdge::Latest, LogEdge::Earliest]),
+            commits: Commits::EachPoll,
+            commits_all: rng.bool(),
+            on_bad_record: OnBadRecord::Retry,
+            records_per_minute: pick(rng, &[24.0, 60.0, 600.0]),
+            delay_ms: 0,
+            purges: false,
+            hung: Vec::new(),
+            unassigned: None,
+        }
+    }
+}
+
+impl Shape {
+    pub(crate) fn draw(rng: &mut Rng) -> Self {
+        Self {
+            listeners: 1,
+            members_per_listener: pick(rng, &[1, 1, 1, 2]),
+            partitions: pick(rng, &[1, 1, 2, 2, 3]),
+            idle_partitions: 0,
+            retention_ms: 365 * DAY,
+            is_compacted: false,
+            record_gap_ms: pick(rng, &[15, 30, 30]) * SECOND,
+        }
+    }
+}
+
+/// A topic and the members that read it.
+pub(crate) struct Listener {
+    pub(crate) topic: Topic,
+    members: Vec<Member>,
+}
+
+pub(crate) struct Application {
+    pub(crate) group: String,
+    pub(crate) shape: Shape,
+    pub(crate) behaviour: Behaviour,
+    pub(crate) listeners: Vec<Listener>,
+    broker: Rc<Broker>,
+    started_members: usize,
+}
+
+impl Application {
+    pub(crate) fn draw(broker: &Rc<Broker>, group: &str, rng: &mut Rng) -> Self {
+        Self {
+            group: group.to_owned(),
+            shape: Shape::draw(rng),
+            behaviour: Behaviour::draw(rng),
+            listeners: Vec::new(),
+            broker: Rc::clone(broker),
+            started_members: 0,
+        }
+    }
+
+    pub(crate) fn create_topics(&mut self, story: &str, rng: &mut Rng) {
+        for letter in ('a'..).take(self.shape.listeners) {
+            let name = format!("{TOPIC_PREFIX}{story}.{letter}");
+            let topic = Topic::create(&self.broker, name, &self.shape, rng.fork());
+            self.listeners.push(Listener { topic, members: Vec::new() });
+        }
+    }
+
+    /// Starts the members that do not run.
+    pub(crate) fn start(&mut self) {
+        let shares_partitions = self.behaviour.protocol != Protocol::Assign;
+        let count = if shares_partitions { self.shape.members_per_listener } else { 1 };
+        for listener in &mut self.listeners {
+            while listener.members.len() < count {
+                self.started_members += 1;
+                listener.members.push(Member::new(&self.broker, &self.group, self.started_members, 0));
+            }
+        }
+    }
+
+    pub(crate) fn stop_listener(&mut self, index: usize) {
+        let listener = &mut self.listeners[index];
+        for mut member in listener.members.drain(..) {
+            member.close(&self.behaviour, &mut listener.topic);
+        }
+    }
+
+    pub(crate) fn stop(&mut self) {
+        for index in 0..self.listeners.len() {
+            self.stop_listener(index);
+        }
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.listeners.iter().any(|listener| !listener.members.is_empty())
+    }
+
+    pub(crate) fn step(&mut self, now_ms: i64) {
+        for listener in &mut self.listeners {
+            listener.topic.step(now_ms);
+            for member in &mut listener.members {
+                member.step(&self.behaviour, &mut listener.topic, now_ms);
+                if member.has_crashed {
+                    member.close(&self.behaviour, &mut listener.topic);
+                    self.started_members += 1;
+                    *member =
+                        Member::new(&self.broker, &self.group, self.started_members, now_ms + RESTART_MS);
+                }
+            }
+        }
+    }
+
+    /// Whether the members stand after each record that had arrived by this time.
+    pub(crate) fn has_passed(&self, time_ms: i64) -> bool {
+        self.listeners.iter().all(|listener| {
+            let records = listener.topic.ledger.records.iter().rev();
+            records.filter(|record| record.arrived_ms <= time_ms && record.is_committed()).all(|record| {
+                listener.members.iter().any(|member| member.has_passed(record.partition, record.offset))
+            })
+        })
+    }
+}

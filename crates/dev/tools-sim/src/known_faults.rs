@@ -1,0 +1,134 @@
+//! The failures that the product still has. Any other failure fails the test.
+
+use crate::oracle::Symptom::{
+    Accused, BeganTwice, EndedEarly, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords,
+    FixSpoiledRecords, Missed, NeverEnded, RecipeFailed, Repeated, Unannounced,
+};
+use crate::oracle::{Failure, Symptom};
+use crate::setup::ClusterKind;
+use Area::{Advice, Rights, Waiting};
+
+/// The part of the product that must be repaired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Area {
+    /// The judgement of waiting records.
+    Waiting,
+    /// Plans and printed fixes.
+    Advice,
+    /// Working with a consumer's rights, and on hosted Kafka. These faults are known only on such clusters.
+    Rights,
+}
+
+impl Area {
+    pub(crate) const ALL: &[Self] = &[Self::Waiting, Self::Advice, Self::Rights];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Advice => "advice",
+            Self::Rights => "rights",
+        }
+    }
+}
+
+pub(crate) struct KnownFault {
+    pub(crate) area: Area,
+    symptoms: &'static [Symptom],
+    subject: &'static str,
+    stories: &'static [&'static str],
+}
+
+impl KnownFault {
+    pub(crate) fn covers(&self, cluster: ClusterKind, story: &str, failure: &Failure) -> bool {
+        let is_on_cluster = self.area != Area::Rights || cluster.is_restricted();
+        is_on_cluster
+            && self.symptoms.contains(&failure.symptom)
+            && self.subject == failure.subject
+            && (self.stories == ANY_STORY || self.stories.contains(&story))
+    }
+}
+
+const fn fault(
+    area: Area,
+    symptoms: &'static [Symptom],
+    subject: &'static str,
+    stories: &'static [&'static str],
+) -> KnownFault {
+    KnownFault { area, symptoms, subject, stories }
+}
+
+const ANY_STORY: &[&str] = &[];
+const DEAD_LISTENERS: &[&str] = &["dead_listener", "dead_listener_until_loss"];
+const LOSSES: &[&str] = &["stop_until_loss", "dead_listener_until_loss"];
+/// A consumer without an offset misses records with `latest`, and repeats them with `earliest`.
+const MISPLACED: &[Symptom] = &[Missed, Repeated];
+const MISPLACED_BY_FIX: &[Symptom] = &[FixLostRecords, FixRepeatedRecords];
+
+pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
+    // The topic of a dead listener counts as dropped on purpose.
+    fault(Waiting, &[Unannounced], "waiting", &["dead_listener", "listener_expiry"]),
+    fault(Waiting, &[Unannounced], "coming loss", &["dead_listener_until_loss"]),
+    fault(Waiting, &[Unannounced], "loss", &["dead_listener_until_loss"]),
+    // Any progress counts as enough, also progress in other partitions.
+    fault(Waiting, &[Unannounced], "waiting", &["slowdown", "bad_record_in_backlog"]),
+    // A partition without a commit is not judged.
+    fault(Waiting, &[Unannounced], "waiting", &["hang_before_commit", "unassigned_new_partition"]),
+    // Records behind an open transaction do not count as waiting.
+    fault(Waiting, &[Unannounced], "waiting", &["open_transaction"]),
+    // A standstill is taken for a bad record at the committed offset.
+    fault(
+        Advice,
+        &[FixLostRecords, FixFailed, EndedEarly],
+        "stuck: skip",
+        &["hang", "bad_batch", "unassigned_partition"],
+    ),
+    // Such a skip ends the alert, which then begins again.
+    fault(Advice, &[BeganTwice], "stuck", &["hang", "bad_batch"]),
+    // A skip into an open transaction has no warning.
+    fault(Advice, &[Missed], "skip", &["open_transaction"]),
+    // The resend after a skip hashes the keys again, and puts old values over new ones.
+    fault(Advice, &[FixSpoiledRecords], "partition", &["bad_batch"]),
+    fault(Advice, &[FixSpoiledRecords], "newer value", &["bad_batch"]),
+    // A fix deletes offsets at which records wait, and the plan does not warn.
+    fault(Advice, MISPLACED_BY_FIX, "unread-topic: delete-offsets", DEAD_LISTENERS),
+    fault(Advice, &[FixFailed, FixMovedTwice], "unread-topic: delete-offsets", DEAD_LISTENERS),
+    fault(Advice, MISPLACED, "delete-offsets", &["delete_waiting_offsets"]),
+    // The undo of an expiry restores only the offsets that have expired together.
+    fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),
+    fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]),
+    // Plans ignore partitions without an offset, and records that expire before the kept offsets.
+    fault(Advice, &[Missed], "retention", &["keep_partly_committed", "keep_beyond_records"]),
+    fault(Advice, &[Missed], "copy", &["rename_partly_committed"]),
+    // The clean-up deletes a kept group, and a snapshot lacks its retention.
+    fault(Advice, MISPLACED, "delete", &["keep_and_clean_up"]),
+    fault(Advice, MISPLACED, "snapshot", &["keep_delete_and_restore"]),
+    // A renewal sets a deadline that passes while the group runs.
+    fault(Advice, MISPLACED, "renew", &["renew_and_run"]),
+    // A live renewal writes the offsets of its plan, although the group has read on.
+    fault(Advice, &[Repeated], "renew", &["old_commit"]),
+    fault(Advice, &[FixRepeatedRecords, FixMovedTwice], "expires-at-stop: reset", &["renew_and_run"]),
+    // A refused import advises `--live`, which rewinds a healthy group.
+    fault(Advice, &[FixRepeatedRecords], "refusal: import", &["restore_neighbour"]),
+    // These fixes lack `--live` for a running group.
+    fault(Advice, &[FixFailed], "skipped-records: undo", ANY_STORY),
+    fault(Advice, &[FixFailed], "below-log-start: reset", &["dead_listener_until_loss"]),
+    // These fixes rewind the group when somebody runs them again.
+    fault(Advice, &[FixMovedTwice], "skipped-records: undo", ANY_STORY),
+    fault(Advice, &[FixMovedTwice], "lost-offsets: undo", ANY_STORY),
+    fault(Advice, &[FixMovedTwice], "below-log-start: reset", LOSSES),
+    fault(Advice, &[FixMovedTwice], "partly-committed: reset", &["partly_committed"]),
+    // A move ends the retention that `group retention` has set.
+    fault(Rights, MISPLACED, "reset", &["keep_and_move"]),
+    // Polls take a reset for reading, and the undo then reports success for an older event.
+    fault(Rights, &[Unannounced], "lost place", &["quick_foreign_reset"]),
+    fault(Rights, &[Missed], "undo", &["quick_foreign_reset"]),
+    // The undo does not know milepost's own operations.
+    fault(Rights, &[RecipeFailed], "undo", &["reset_and_undo", "live_reset_and_undo", "delete_and_undo"]),
+    // Nothing says which checks are off, and a missing right is a warning.
+    fault(Rights, &[Unannounced], "near-expiry is off", &["near_expiry"]),
+    fault(Rights, &[Unannounced], "near-loss is off", LOSSES),
+    fault(Rights, &[Accused], "check-refused", &["cluster"]),
+    // With a polled history, these alerts outlast an undo and an acknowledgement.
+    fault(Rights, &[NeverEnded], "lost-offsets", ANY_STORY),
+    fault(Rights, &[NeverEnded], "skipped-records", ANY_STORY),
+];

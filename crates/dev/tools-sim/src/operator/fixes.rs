@@ -1,0 +1,139 @@
+//! Follows the commands that findings, alerts and results print: at once, late, or twice.
+
+use serde_json::Value;
+
+use super::lag_limit_flag;
+use super::shell::COMMAND_MS_MAX;
+use crate::case::Case;
+use crate::oracle::change::{Origin, written_moves};
+use crate::oracle::{Symptom, alerts, list, text};
+use crate::setup::CHECK_INTERVAL_MS;
+
+#[derive(Clone)]
+pub(crate) struct Fix {
+    /// The rule or command that has printed it.
+    source: String,
+    line: String,
+    /// Nobody has asked for a move of this group.
+    pub(crate) must_stay: bool,
+    /// The consumers have started since milepost chose it, so a refusal is right.
+    is_outdated: bool,
+}
+
+impl Fix {
+    /// Returns `None` for advice in words.
+    pub(crate) fn parse(source: &str, advice: &str) -> Option<Self> {
+        let is_command = advice.starts_with("milepost ");
+        is_command.then(|| Self {
+            source: source.to_owned(),
+            line: advice.to_owned(),
+            must_stay: false,
+            is_outdated: false,
+        })
+    }
+}
+
+impl Case {
+    pub(crate) async fn doctor_of_cluster(&mut self) -> Value {
+        self.doctor("").await
+    }
+
+    async fn doctor(&mut self, group: &str) -> Value {
+        let ran = self.run(&format!("milepost doctor {group} {} --format json", lag_limit_flag())).await;
+        if !ran.document["findings"].is_array() {
+            self.fail(Symptom::RecipeFailed, "doctor", ran.last_error());
+        }
+        ran.document
+    }
+
+    /// The commands that `doctor` prints for the group, also in notices.
+    pub(crate) async fn fixes_from_doctor(&mut self) -> Vec<Fix> {
+        let group = self.app.group.clone();
+        let may_be_gone = !self.app.is_running() && self.committed_offsets().iter().all(Option::is_none);
+        let document = self.doctor(if may_be_gone { "" } else { &group }).await;
+
+        let mut fixes = Vec::new();
+        for finding in list(&document["findings"]).iter().filter(|finding| finding["group"] == group) {
+            let rule = text(&finding["rule"]);
+            if self.is_healthy() && finding["severity"] != "notice" {
+                self.fail(Symptom::Accused, &format!("doctor: {rule}"), text(&finding["says"]));
+            }
+            fixes.extend(Fix::parse(rule, text(&finding["read"])));
+            if finding["is_command"] == true {
+                fixes.extend(Fix::parse(rule, text(&finding["fix"])));
+            }
+        }
+        fixes
+    }
+
+    /// Follows the open alerts, or `doctor`. Returns whether any of their commands has done more than a renewal.
+    pub(crate) async fn follow_advice(&mut self) -> bool {
+        let open = alerts::open(&self.alerts());
+        let mut fixes = Vec::new();
+        if open.is_empty() || self.rng.bool() {
+            fixes = self.fixes_from_doctor().await;
+        } else {
+            for alert in open {
+                fixes.extend(Fix::parse(&alert.rule, &alert.read));
+                let is_outdated = alert.time_ms < self.started_ms + CHECK_INTERVAL_MS;
+                fixes.extend(Fix::parse(&alert.rule, &alert.fix).map(|fix| Fix { is_outdated, ..fix }));
+            }
+        }
+
+        let is_late = self.rng.u8(..3) == 0;
+        if is_late {
+            self.wait_minutes(1..=3).await;
+        }
+        let changes_before = self.changes.len();
+        self.follow_all(fixes).await;
+        self.changes[changes_before..].iter().any(|change| !change.must_stay)
+    }
+
+    /// Returns whether any of the commands has made a change.
+    pub(crate) async fn follow_all(&mut self, fixes: Vec<Fix>) -> bool {
+        let changes_before = self.changes.len();
+        for (index, fix) in fixes.iter().enumerate() {
+            // The findings of several partitions can have the same command.
+            if fixes[..index].iter().all(|earlier| earlier.line != fix.line) {
+                self.follow(fix).await;
+            }
+        }
+        self.changes.len() > changes_before
+    }
+
+    pub(crate) async fn follow(&mut self, fix: &Fix) {
+        let ran = self.run_confirmed(&fix.line).await;
+        let subject = format!("{}: {}", fix.source, ran.name());
+        self.note_change(&ran, Origin::Fix, &subject, fix.must_stay);
+        let is_right_refusal = ran.exit_code == 1 && fix.is_outdated;
+        if ran.exit_code != 0 && !is_right_refusal && !ran.lacks_right(self.world.setup.cluster) {
+            self.fail(Symptom::FixFailed, &subject, ran.last_error());
+        }
+
+        let has_written = !written_moves(&ran.document, &self.app.group).is_empty();
+        if has_written && !fix.must_stay && self.rng.bool() {
+            self.fixes_to_repeat.push(fix.clone());
+        }
+    }
+
+    /// A second person runs the same commands, after the group has read on.
+    pub(crate) async fn repeat_fixes(&mut self) {
+        self.wait_minutes(1..=2).await;
+        for fix in std::mem::take(&mut self.fixes_to_repeat) {
+            self.avoid_outages(COMMAND_MS_MAX).await;
+            if !fix.line.contains("--live") && self.app.is_running() {
+                self.stop();
+            }
+            let ran = self.run_confirmed(&fix.line).await;
+            let subject = format!("{}: {}", fix.source, ran.name());
+            self.note_change(&ran, Origin::Fix, &subject, false);
+
+            // A refusal does nothing too. Only an undo that was already done must also succeed.
+            if written_moves(&ran.document, &self.app.group).iter().any(|row| row.old != row.new) {
+                self.fail(Symptom::FixMovedTwice, &subject, &fix.line);
+            } else if ran.exit_code != 0 && ran.name() == "undo" {
+                self.fail(Symptom::FixFailed, &format!("{subject} again"), ran.last_error());
+            }
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Judges the tools by what was produced, processed and staged. It uses no code or threshold of the product,
+//! and reads only the product's JSON, exit codes and printed commands.
+
+pub(crate) mod alerts;
+pub(crate) mod change;
+pub(crate) mod ledger;
+pub(crate) mod records;
+
+#[cfg(test)]
+mod tests;
+
+use serde_json::Value;
+
+/// A way in which the tools can break one of the four properties.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Symptom {
+    /// A healthy reader or cluster has got a warning.
+    Accused,
+    Unannounced,
+    /// No alert was open any more, although the harm went on.
+    EndedEarly,
+    BeganTwice,
+    NeverEnded,
+    /// The consumer has missed records that no plan had named.
+    Missed,
+    /// The consumer has repeated records that no plan had named.
+    Repeated,
+    /// `--strict` has refused a harmless plan.
+    StrictRefused,
+    RecipeFailed,
+    /// The consumer does not catch up, although all commands have succeeded.
+    StillBlocked,
+    FixFailed,
+    FixLostRecords,
+    FixRepeatedRecords,
+    FixMovedTwice,
+    /// A record has come in another partition, or has replaced a newer value of its key.
+    FixSpoiledRecords,
+}
+
+impl Symptom {
+    pub(crate) fn property(self) -> &'static str {
+        match self {
+            Self::Accused => "quiet",
+            Self::Unannounced | Self::EndedEarly | Self::BeganTwice | Self::NeverEnded => "announced",
+            Self::Missed | Self::Repeated | Self::StrictRefused | Self::RecipeFailed | Self::StillBlocked => {
+                "as planned"
+            }
+            Self::FixFailed
+            | Self::FixLostRecords
+            | Self::FixRepeatedRecords
+            | Self::FixMovedTwice
+            | Self::FixSpoiledRecords => "no harm",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) symptom: Symptom,
+    /// The rule, command or harm in question. With the symptom and the story, it makes the failure's kind.
+    pub(crate) subject: String,
+    pub(crate) details: String,
+}
+
+impl Failure {
+    pub(crate) fn new(symptom: Symptom, subject: &str, details: impl Into<String>) -> Self {
+        Self { symptom, subject: subject.to_owned(), details: details.into() }
+    }
+}
+
+/// The elements of a JSON list, which may be absent.
+pub(crate) fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The content of a JSON string, which may be absent.
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

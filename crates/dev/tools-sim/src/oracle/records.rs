@@ -1,0 +1,139 @@
+//! The properties *as planned* and *no harm*: compares what a consumer got with what the plans said.
+
+use std::collections::BTreeMap;
+
+use super::change::{Change, Move, Origin};
+use super::ledger::{Ledger, Record};
+use super::{Failure, Symptom};
+
+/// The subject of a failure that no command explains. It points to a fault of a model or of the node.
+const NO_COMMAND: &str = "no command";
+
+/// Judges the records that had arrived by this time. The consumer must have passed them.
+pub(crate) fn judge(ledger: &Ledger, changes: &[Change], until_ms: i64) -> Vec<Failure> {
+    let mut harmed: BTreeMap<(Symptom, &str), Vec<&Record>> = BTreeMap::new();
+    for record in &ledger.records {
+        if record.arrived_ms > until_ms || record.is_bad || !record.is_committed() {
+            continue;
+        }
+        let fate = Fate { ledger, record, changes };
+        for kind in [fate.loss(), fate.repeat(), fate.damage()].into_iter().flatten() {
+            harmed.entry(kind).or_default().push(record);
+        }
+    }
+
+    let describe = |records: &[&Record]| {
+        let Record { partition, offset, .. } = records[0];
+        format!("{} records, the first at offset {offset} of {}:{partition}", records.len(), ledger.topic)
+    };
+    harmed
+        .iter()
+        .map(|((symptom, subject), records)| Failure::new(*symptom, subject, describe(records)))
+        .collect()
+}
+
+/// One good record, and the changes that may have affected it.
+struct Fate<'a> {
+    ledger: &'a Ledger,
+    record: &'a Record,
+    changes: &'a [Change],
+}
+
+impl<'a> Fate<'a> {
+    fn loss(&self) -> Option<(Symptom, &'a str)> {
+        // A plan that promises to replay a record owes it again.
+        let last_replay = self.commands().rfind(|change| self.is_replayed_by(change));
+        let owed_since_ms = last_replay.map_or(0, |change| change.begin_ms);
+        let is_delivered = self.record.deliveries.iter().any(|delivery| delivery.time_ms >= owed_since_ms);
+        if is_delivered
+            || self.record.is_written_off
+            || self.ledger.newer_values(self.record).next().is_some()
+        {
+            return None;
+        }
+
+        let last_undo = self.changes.iter().rposition(|change| change.is_undo);
+        let in_force = &self.changes[last_undo.unwrap_or(0)..];
+        if in_force.iter().any(|change| self.is_loss_accepted(change)) {
+            return None;
+        }
+        let culprit = in_force.iter().find(|change| self.is_skipped_by(change) || self.is_deleted_by(change));
+        Some(blame(culprit.or(self.commands().next_back()), Symptom::Missed, Symptom::FixLostRecords))
+    }
+
+    fn repeat(&self) -> Option<(Symptom, &'a str)> {
+        let planned = self.changes.iter().filter(|change| self.is_repeat_accepted(change)).count();
+        let surplus = self.record.deliveries.get(1 + self.record.abandoned + planned)?;
+        let mut earlier = self.commands().filter(|change| change.begin_ms <= surplus.time_ms);
+        Some(blame(earlier.next_back(), Symptom::Repeated, Symptom::FixRepeatedRecords))
+    }
+
+    /// Judges the copy of a record that was sent again.
+    fn damage(&self) -> Option<(Symptom, &'a str)> {
+        let copy = self.record.deliveries.last()?;
+        if copy.partition != self.record.partition {
+            return Some((Symptom::FixSpoiledRecords, "partition"));
+        }
+        let mut warnings = self.changes.iter().flat_map(|change| &change.warnings);
+        if copy.offset == self.record.offset || warnings.any(|warning| warning["code"] == "out-of-order") {
+            return None;
+        }
+        let hides_newer_value = self.ledger.newer_values(self.record).any(|newer| newer.offset < copy.offset);
+        hides_newer_value.then_some((Symptom::FixSpoiledRecords, "newer value"))
+    }
+
+    fn is_loss_accepted(&self, change: &Change) -> bool {
+        if change.origin != Origin::Recipe {
+            return false;
+        }
+        // A record of an open transaction blocks nobody by itself, so only a warning excuses its skip.
+        let was_readable = self.record.committed_ms.is_some_and(|time_ms| time_ms < change.end_ms);
+        self.is_warned_by(change) || (self.is_skipped_by(change) && was_readable && !change.must_stay)
+    }
+
+    fn is_repeat_accepted(&self, change: &Change) -> bool {
+        if change.origin == Origin::Recipe && self.is_warned_by(change) {
+            return true;
+        }
+        let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
+        // A running group reads on after the plan, so a rewind also repeats records beyond the old offset.
+        let was_processed =
+            self.record.deliveries.first().is_some_and(|first| first.time_ms <= change.end_ms);
+        let goes_back = old.is_none_or(|old| new < old);
+        !change.must_stay && goes_back && was_processed && self.record.offset >= new
+    }
+
+    fn is_replayed_by(&self, change: &Change) -> bool {
+        let Some(&Move { old: Some(old), new: Some(new), .. }) = self.row(change) else { return false };
+        (new..old).contains(&self.record.offset)
+    }
+
+    fn is_skipped_by(&self, change: &Change) -> bool {
+        let Some(&Move { old: Some(old), new: Some(new), .. }) = self.row(change) else { return false };
+        (old..new).contains(&self.record.offset)
+    }
+
+    fn is_deleted_by(&self, change: &Change) -> bool {
+        self.row(change).is_some_and(|row| row.new.is_none())
+    }
+
+    fn is_warned_by(&self, change: &Change) -> bool {
+        change.warns_of(&self.ledger.topic, self.record.partition)
+    }
+
+    fn row<'c>(&self, change: &'c Change) -> Option<&'c Move> {
+        change.move_in(&self.ledger.topic, self.record.partition)
+    }
+
+    fn commands(&self) -> impl DoubleEndedIterator<Item = &'a Change> {
+        self.changes.iter().filter(|change| change.origin != Origin::Staged)
+    }
+}
+
+fn blame(culprit: Option<&Change>, of_recipe: Symptom, of_fix: Symptom) -> (Symptom, &str) {
+    match culprit {
+        Some(change) if change.origin == Origin::Fix => (of_fix, &change.subject),
+        Some(change) => (of_recipe, &change.subject),
+        None => (of_recipe, NO_COMMAND),
+    }
+}

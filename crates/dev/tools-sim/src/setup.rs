@@ -1,0 +1,94 @@
+//! What a seed draws for all of its stories: the kind of cluster, and when the broker and milepost are down.
+
+use std::ops::Range;
+
+use fastrand::Rng;
+
+use crate::time::{MINUTE, SECOND};
+
+/// The cluster's `offsets.retention.minutes`. It outlasts each incident that is not about an expiry.
+pub(crate) const OFFSETS_RETENTION_MS: i64 = 40 * MINUTE;
+/// The check of the history and the settings is costly. The product also runs it rarely on a large cluster.
+pub(crate) const CHECK_INTERVAL_MS: i64 = 3 * MINUTE;
+/// The team's lag limit for the groups whose names end in [`LIMITED_SUFFIX`].
+pub(crate) const LAG_LIMIT_MS: i64 = 8 * MINUTE;
+pub(crate) const LIMITED_SUFFIX: &str = ".limited";
+/// The watcher keeps the offsets of the groups whose names end in this.
+pub(crate) const KEPT_SUFFIX: &str = ".kept";
+/// All topics of applications begin with this, so that one ACL covers them.
+pub(crate) const TOPIC_PREFIX: &str = "in.";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ClusterKind {
+    Milepost,
+    /// The node without milepost's own APIs and settings.
+    Kafka,
+    /// A Kafka that hides `__consumer_offsets` and the settings of its brokers.
+    Hosted,
+    /// A Kafka on which the tools have only Read on the groups and topics of the applications.
+    Consumer,
+}
+
+impl ClusterKind {
+    pub(crate) const ALL: &[Self] = &[Self::Milepost, Self::Kafka, Self::Hosted, Self::Consumer];
+    pub(crate) const UNRESTRICTED: &[Self] = &[Self::Milepost, Self::Kafka];
+    pub(crate) const RESTRICTED: &[Self] = &[Self::Hosted, Self::Consumer];
+
+    pub(crate) fn for_seed(seed: u64) -> Self {
+        Self::ALL[seed as usize % Self::ALL.len()]
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Milepost => "milepost",
+            Self::Kafka => "kafka",
+            Self::Hosted => "hosted",
+            Self::Consumer => "consumer",
+        }
+    }
+
+    pub(crate) fn is_restricted(self) -> bool {
+        Self::RESTRICTED.contains(&self)
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Setup {
+    pub(crate) seed: u64,
+    pub(crate) cluster: ClusterKind,
+    pub(crate) broker_outage: Option<Range<i64>>,
+    pub(crate) watcher_outage: Option<Range<i64>>,
+}
+
+impl Setup {
+    pub(crate) fn draw(seed: u64) -> Self {
+        let mut rng = random_stream(seed, "setup");
+        // The outages never overlap, because a recorder does not start without its cluster.
+        let mut begins_ms = [rng.i64(5..28) * MINUTE, rng.i64(33..55) * MINUTE];
+        rng.shuffle(&mut begins_ms);
+        let [broker_outage, watcher_outage] = begins_ms.map(|begin_ms| {
+            let end_ms = begin_ms + rng.i64(1..=8) * 15 * SECOND;
+            rng.bool().then_some(begin_ms..end_ms)
+        });
+        Self { seed, cluster: ClusterKind::for_seed(seed), broker_outage, watcher_outage }
+    }
+
+    /// For how much of this period the broker or the watcher is down.
+    pub(crate) fn blind_ms(&self, period: Range<i64>) -> i64 {
+        let outages = self.broker_outage.iter().chain(&self.watcher_outage);
+        outages.map(|outage| (outage.end.min(period.end) - outage.start.max(period.start)).max(0)).sum()
+    }
+}
+
+/// Each purpose has its own random numbers, so that a new story changes no other.
+pub(crate) fn random_stream(seed: u64, purpose: &str) -> Rng {
+    let mut rng = Rng::with_seed(seed);
+    for byte in purpose.bytes() {
+        rng = Rng::with_seed(rng.u64(..) ^ u64::from(byte));
+    }
+    rng
+}
+
+pub(crate) fn pick<T: Copy>(rng: &mut Rng, choices: &[T]) -> T {
+    choices[rng.usize(..choices.len())]
+}

@@ -1,0 +1,282 @@
+//! Resets, copies and deletions, by milepost and by other tools, and the ways back.
+
+use serde_json::Value;
+
+use crate::case::Case;
+use crate::cluster::admin::LogEdge;
+use crate::operator::{Fix, Machine, Risk};
+use crate::oracle::alerts::Harm;
+use crate::oracle::{list, text};
+use crate::setup::pick;
+use crate::time::{MINUTE, SECOND};
+
+/// Brings a group back to its place, by the printed fix or by the guide.
+pub(super) async fn repair(case: &mut Case, risk: Risk) {
+    let follows_advice = case.is_announced(Harm::LostPlace) && case.rng.bool();
+    if follows_advice && case.follow_advice().await {
+        return;
+    }
+    if case.move_group("group undo GROUP", risk).await.is_none() {
+        case.write_off().await;
+    }
+}
+
+/// Runs the command that a change has printed after `undo:`.
+pub(super) async fn printed_undo(case: &mut Case, result: &Value) {
+    let line = result["undo"].as_str().expect("a change prints its undo");
+    if case.recipe(line, Risk::Harmless).await.is_none() {
+        case.write_off().await;
+    }
+}
+
+/// The consumers start although the offsets are gone, and the team repairs that afterwards.
+pub(super) async fn return_without_offsets(case: &mut Case) {
+    case.avoid_outages(5 * MINUTE).await;
+    case.start();
+    if case.app.behaviour.offset_reset == LogEdge::Latest {
+        case.wait(4 * MINUTE).await;
+        case.expect_alert(Harm::LostPlace).await;
+        return repair(case, Risk::Harmless).await;
+    }
+
+    // The consumer has begun a needless replay, which the undo ends.
+    let starts = vec![0; case.topic().ends.len()];
+    case.stage_rewind(&starts);
+    let usual_speed = std::mem::replace(&mut case.app.behaviour.records_per_minute, 3.0);
+    case.wait(MINUTE).await;
+    case.stop();
+    case.app.behaviour.records_per_minute = usual_speed;
+    case.wait(MINUTE).await;
+    if case.recipe("group undo GROUP", Risk::Harmless).await.is_none() {
+        case.write_off().await;
+    }
+}
+
+/// Leaves a stopped group with waiting records in partitions in which it has never committed.
+pub(super) async fn stop_with_uncommitted_partitions(case: &mut Case) {
+    case.app.shape.partitions = 1;
+    case.app.shape.idle_partitions = 2;
+    case.app.behaviour.commits_all = false;
+    case.launch(3..=10).await;
+    case.stop();
+    case.trouble("the partitions without a commit get their first records");
+    case.topic().write_to_all_partitions();
+    case.wait_minutes(2..=4).await;
+}
+
+async fn stop_with_lag(case: &mut Case) {
+    case.launch(4..=15).await;
+    case.avoid_outages(6 * MINUTE).await;
+    case.stop();
+    case.wait_minutes(2..=3).await;
+}
+
+/// Lets the consumer work on a backlog at an even pace, so that a jump to the end cannot be reading.
+async fn work_on_backlog(case: &mut Case) {
+    case.avoid_outages(7 * MINUTE).await;
+    case.note("each partition gets a backlog of 400 records");
+    case.app.behaviour.records_per_minute = 12.0;
+    case.topic().write_burst(400);
+    case.wait_minutes(3..=4).await;
+}
+
+fn reset_to_end_with_other_tool(case: &mut Case) {
+    let ends = case.topic().ends.clone();
+    case.trouble(format!("another tool resets the group to the end, {ends:?}"));
+    reset_with_other_tool(case, &ends);
+}
+
+fn reset_with_other_tool(case: &mut Case, offsets: &[i64]) {
+    let topic = case.topic().name().to_owned();
+    case.admin.reset_offsets(&case.app.group, &topic, offsets);
+}
+
+fn delete_with_other_tool(case: &mut Case) {
+    case.trouble("another tool deletes the group");
+    case.admin.delete_group(&case.app.group);
+}
+
+pub(super) async fn foreign_reset(case: &mut Case) {
+    stop_with_lag(case).await;
+    reset_to_end_with_other_tool(case);
+    case.wait(30 * SECOND).await;
+    if case.rng.bool() {
+        case.start();
+    }
+    case.expect_alert(Harm::LostPlace).await;
+    repair(case, Risk::Harmless).await;
+}
+
+/// The consumer is back three seconds after the reset, so a poll rarely sees the reset itself.
+pub(super) async fn quick_foreign_reset(case: &mut Case) {
+    case.launch(4..=10).await;
+    if case.rng.bool() {
+        case.stop();
+        case.wait(30 * SECOND).await;
+        case.trouble("another tool rewinds the group to offset 2");
+        let offsets = vec![2; case.topic().ends.len()];
+        reset_with_other_tool(case, &offsets);
+        case.stage_rewind(&offsets);
+        case.wait(30 * SECOND).await;
+        case.catch_up().await;
+    }
+
+    work_on_backlog(case).await;
+    case.stop();
+    case.wait_seconds(15..=40).await;
+    reset_to_end_with_other_tool(case);
+    case.wait(3 * SECOND).await;
+    case.start();
+    case.expect_alert(Harm::LostPlace).await;
+
+    case.app.behaviour.records_per_minute = 600.0;
+    // Polls leave this event in doubt, so the undo may ask the operator to choose it.
+    let risk = if case.world.setup.cluster.is_restricted() { Risk::MayRefuse } else { Risk::Harmless };
+    repair(case, risk).await;
+}
+
+pub(super) async fn foreign_deletion(case: &mut Case) {
+    stop_with_lag(case).await;
+    delete_with_other_tool(case);
+    case.wait_minutes(1..=2).await;
+    repair(case, Risk::Harmless).await;
+}
+
+pub(super) async fn return_after_deletion(case: &mut Case) {
+    stop_with_lag(case).await;
+    delete_with_other_tool(case);
+    case.wait_minutes(1..=2).await;
+    return_without_offsets(case).await;
+}
+
+/// A reader that works off a replay is healthy.
+pub(super) async fn replay(case: &mut Case) {
+    case.app.shape.listeners = case.rng.usize(1..=2);
+    case.launch(8..=25).await;
+    case.avoid_outages(4 * MINUTE).await;
+    if case.rng.bool() {
+        case.stop();
+    }
+    let minutes = case.rng.u8(2..=30);
+    case.move_group(&format!("group reset GROUP @-{minutes}m --topic TOPIC --only-back"), Risk::Harmless)
+        .await;
+    case.catch_up().await;
+    case.wait(5 * MINUTE).await;
+}
+
+pub(super) async fn replay_partly_committed(case: &mut Case) {
+    stop_with_uncommitted_partitions(case).await;
+    case.recipe("group reset GROUP @-5m --topic TOPIC --only-back", Risk::MayWarn).await;
+}
+
+pub(super) async fn partly_committed(case: &mut Case) {
+    stop_with_uncommitted_partitions(case).await;
+    if !case.follow_advice().await {
+        case.write_off().await;
+    }
+}
+
+pub(super) async fn reset_and_undo(case: &mut Case) {
+    stop_with_lag(case).await;
+    change_and_undo(case, "group reset GROUP latest --topic TOPIC").await;
+}
+
+pub(super) async fn live_reset_and_undo(case: &mut Case) {
+    case.launch(4..=15).await;
+    work_on_backlog(case).await;
+    change_and_undo(case, "group reset GROUP latest --topic TOPIC").await;
+    case.app.behaviour.records_per_minute = 600.0;
+}
+
+pub(super) async fn delete_and_undo(case: &mut Case) {
+    stop_with_lag(case).await;
+    change_and_undo(case, "group delete GROUP").await;
+}
+
+async fn change_and_undo(case: &mut Case, command: &str) {
+    case.machine = pick(&mut case.rng, &[Machine::Team, Machine::Laptop]);
+    case.trouble("the operator changes the wrong group");
+    let Some(result) = case.move_group(command, Risk::MayWarn).await else { return };
+    case.wait_seconds(5..=180).await;
+
+    let uses_history = case.rng.u8(..4) > 0;
+    if !uses_history || case.move_group("group undo GROUP", Risk::Harmless).await.is_none() {
+        printed_undo(case, &result).await;
+    }
+    case.machine = Machine::Team;
+}
+
+/// The clean-up guide removes a topic from a group, but its listener comes back.
+pub(super) async fn delete_waiting_offsets(case: &mut Case) {
+    case.app.shape.listeners = 2;
+    case.launch(4..=10).await;
+    case.trouble("one of two listeners stops");
+    case.app.stop_listener(0);
+    case.wait_minutes(2..=4).await;
+    case.recipe("group delete-offsets GROUP --topic TOPIC", Risk::MayWarn).await;
+}
+
+pub(super) async fn rename(case: &mut Case) {
+    stop_with_lag(case).await;
+    copy_to_new_name(case, Risk::Harmless).await;
+}
+
+pub(super) async fn rename_partly_committed(case: &mut Case) {
+    stop_with_uncommitted_partitions(case).await;
+    copy_to_new_name(case, Risk::MayWarn).await;
+}
+
+async fn copy_to_new_name(case: &mut Case, risk: Risk) {
+    let old_name = case.app.group.clone();
+    case.app.group += ".new";
+    if case.recipe(&format!("group copy {old_name} GROUP"), risk).await.is_none() {
+        case.app.group = old_name;
+    }
+}
+
+/// Exports these groups, and returns the command that imports them.
+async fn back_up(case: &mut Case, groups: &str) -> String {
+    let line = case.fill_in(&format!("milepost group export {groups}"));
+    let export = case.run(&line).await;
+    let file = case.world.file(&format!("{}.jsonl", case.story));
+    std::fs::write(&file, export.output).expect("the folder is writable");
+    format!("milepost group import '{file}'")
+}
+
+pub(super) async fn restore_backup(case: &mut Case) {
+    case.launch(3..=10).await;
+    let import = back_up(case, "GROUP").await;
+    case.wait_minutes(1..=5).await;
+    case.stop();
+    delete_with_other_tool(case);
+    case.wait_minutes(1..=3).await;
+    if case.recipe(&import, Risk::Harmless).await.is_none() {
+        case.write_off().await;
+    }
+}
+
+/// The operator restores a deleted neighbour from a backup that also has this healthy group.
+pub(super) async fn restore_neighbour(case: &mut Case) {
+    case.launch(3..=10).await;
+    let neighbour = case.fill_in("GROUP.neighbour");
+    let topic = case.topic().name().to_owned();
+    let starts = vec![0; case.topic().ends.len()];
+    case.admin.reset_offsets(&neighbour, &topic, &starts);
+    let import = back_up(case, &format!("GROUP {neighbour}")).await;
+    case.wait_minutes(2..=5).await;
+    case.admin.delete_group(&neighbour);
+
+    let plan = case.run(&format!("{import} --dry-run --format json")).await;
+    let Some(refusal) = list(&plan.document["refusals"]).first() else {
+        case.recipe(&import, Risk::MayRefuse).await;
+        return;
+    };
+    let advice = match text(&refusal["remedy"]) {
+        "manual" | "command" => text(&refusal["remedy_value"]).to_owned(),
+        flag => format!("{import} --{flag} {}", text(&refusal["remedy_value"])),
+    };
+    if let Some(mut fix) = Fix::parse("refusal", &advice) {
+        fix.must_stay = true;
+        case.follow(&fix).await;
+    }
+}
