@@ -1,4 +1,4 @@
-"""`doctor`, the page, a webhook and the exporter have the same findings, and the fix of a stuck consumer works."""
+"""`doctor`, the page, a webhook and the exporter have the same findings, and a skip frees a stuck consumer."""
 
 import json
 import pathlib
@@ -99,7 +99,7 @@ def run_until_poison(server, processed, count):
     consumer.close()
 
 
-def test_a_crash_loop_is_announced_across_a_restart_and_its_fix_passes_only_the_bad_record(cli, own_server, receiver):
+def test_a_crash_loop_is_announced_across_a_restart_and_a_skip_passes_only_the_bad_record(cli, own_server, receiver):
     with own_server.connect() as connection:
         team.fill(connection, "orders", 1, 20)
         assert wire.produce(connection, "orders", 0, batches.batch([b"poison", b"good", b"good"]))[0] == wire.NO_ERROR
@@ -117,7 +117,10 @@ def test_a_crash_loop_is_announced_across_a_restart_and_its_fix_passes_only_the_
     [alert] = receiver.alerts("/all", "stuck")
     assert "orders:0 has stood at offset 20" in alert["cost"] and "poison" in cli.run(*shlex.split(alert["read"])[1:]).ok()
     assert serious(json.loads(cli.run("doctor", "--format=json").out)["findings"], "group") == {("billing", "stuck", "warning")}
-    cli.run(*shlex.split(alert["fix"])[1:], "--yes").ok()
+    assert "milepost group skip" in alert["fix"] and not alert["fix"].startswith("milepost")
+    assert "stuck for" in cli.run("group", "describe", "billing").ok()
+    assert cli.run("group", "watch", "--format=json", "--count=1").json()["groups"][0]["finding"] == "stuck"
+    cli.run("group", "skip", "billing", "--topic=orders:0", "--offset=20", "--yes").ok()
     run_until_poison(own_server, processed, 22)
     assert processed == [*range(20), 21, 22]
     wait_until(lambda: [alert["status"] for alert in receiver.alerts("/all", "stuck")] == ["begins", "ends"])

@@ -125,6 +125,18 @@ pub(crate) fn say(message: &str) {
     say_written(&visible(message));
 }
 
+/// Writes a message like [`say`], and on a terminal breaks its lines between words.
+pub(crate) fn say_wrapped(message: &str) {
+    let surface = crate::table::Surface::for_stderr();
+    // A command with flags must stay on one line, so that it can be copied.
+    let has_command = message.contains("milepost ") && message.contains(" --");
+    if !surface.is_terminal() || has_command {
+        say(message);
+        return;
+    }
+    let _ = write!(host::stderr(), "{}", surface.paragraph(0, None, &format!("milepost: {message}").into()));
+}
+
 /// Writes each message to standard error.
 pub(crate) fn say_all(messages: impl IntoIterator<Item: AsRef<str>>) {
     for message in messages {

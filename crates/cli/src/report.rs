@@ -299,7 +299,8 @@ fn csv(headings: &[&str], shown: Headings, rows: &[Vec<Cell>]) -> Result<String,
         writer.write_record(headings).map_err(|error| failed(&error))?;
     }
     for row in rows {
-        let fields: Vec<_> = row.iter().map(|cell| formula::marked(&cell.text)).collect();
+        let fields: Vec<_> =
+            row.iter().map(|cell| formula::marked(cell.csv_text.as_ref().unwrap_or(&cell.text))).collect();
         writer.write_record(fields.iter().map(|field| field.as_bytes())).map_err(|error| failed(&error))?;
     }
     let bytes = writer.into_inner().map_err(|error| failed(&error))?;

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use milepost_ops::{Remark, Reporter, Session};
 
-use crate::failure::say;
+use crate::failure::{say, say_wrapped};
 use crate::host::{self, Invocation};
 use crate::progress::Progress;
 use crate::{confirm, remarks};
@@ -20,7 +20,7 @@ struct Terminal {
 
 impl Reporter for Terminal {
     fn note(&self, message: &str) {
-        host::within(self.invocation.clone(), || say(message));
+        host::within(self.invocation.clone(), || say_wrapped(message));
     }
 
     fn warn(&self, warning: Remark) {

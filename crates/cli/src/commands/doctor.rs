@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use milepost_doctor::{Finding, Fix, Severity};
-use milepost_kafka_admin::{Cause, counted};
+use milepost_doctor::{Finding, Fix, Severity, repeats};
+use milepost_kafka_admin::{Cause, counted, shown_name};
 use milepost_ops::doctor::{Examination, Ignored, Judge, Query, examine};
 use milepost_systems::rules;
 
@@ -14,12 +14,13 @@ use crate::cluster_flags::{
 };
 use crate::commands::group::FilterFlags;
 use crate::documents::doctor as documents;
-use crate::failure::{Failure, say};
+use crate::failure::{Failure, say_wrapped};
 use crate::help_topics::ADDRESS_POINTER;
 use crate::output;
 use crate::palette::Tone;
 use crate::report::{IfEmpty, ReportFlags};
-use crate::table::{Cell, Column};
+use crate::table::{Cell, Column, Surface};
+use crate::visible::Notation;
 
 /// The number of similar findings from which a table shows one line for all.
 const FOLDED_FROM: usize = 4;
@@ -118,19 +119,27 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     let missed = examination.parts.iter().find_map(|part| part.missed.clone());
     for reason in &unseen {
         if missed.as_ref() != Some(reason) {
-            say(&format!("not checked: {reason}"));
+            say_wrapped(&format!("not checked: {reason}"));
         }
     }
 
     let rows = examination.findings(|found| table_findings(doctor, found));
-    doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
+    let surface = Surface::for_stdout();
+    if doctor.report.is_default_table() && surface.is_terminal() {
+        let paragraphs: String = rows.iter().map(|row| paragraph(row, surface)).collect();
+        output::print_in(Notation::Coloured, &paragraphs)?;
+    } else {
+        doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
+    }
     if query.is_for_people {
-        for note in examination.undecided_sentence().into_iter().chain(examination.unknown_losses()) {
-            say(&note);
+        let notes =
+            [examination.waiting_sentence(), examination.undecided_sentence(), examination.unknown_losses()];
+        for note in notes.into_iter().flatten() {
+            say_wrapped(&note);
         }
     }
     if examination.ignored > 0 {
-        say(&format!("ignored {}", counted(examination.ignored, "finding")));
+        say_wrapped(&format!("ignored {}", counted(examination.ignored, "finding")));
     }
 
     // A listed group may have been deleted since. But for a named group that does not exist, no findings would be
@@ -155,7 +164,11 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         return Err(Failure::Unreachable(format!("{no_findings}, but not everything could be checked")));
     }
     if doctor.report.is_for_people() {
-        say(&summary_without_findings(&examination, &query, no_findings));
+        let mut summary = summary_without_findings(&examination, &query, no_findings);
+        if examination.waiting_sentence().is_some() || !examination.undecided().is_empty() {
+            summary += ", but records wait";
+        }
+        say_wrapped(&summary);
     }
     Ok(())
 }
@@ -186,9 +199,20 @@ fn table_findings(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
         .chunk_by(|finding, next| finding.rule == next.rule && finding.subject.group == next.subject.group);
     let mut lines: Vec<Finding> = alike.flat_map(folded).collect();
 
+    let mut warnings_by_group: BTreeMap<&Option<String>, Vec<&Finding>> = BTreeMap::new();
+    for warning in serious {
+        warnings_by_group.entry(&warning.subject.group).or_default().push(warning);
+    }
+
     let mut notices: BTreeMap<&str, Vec<&Finding>> = BTreeMap::new();
     for notice in found.iter().filter(|finding| finding.severity == Severity::Notice) {
-        notices.entry(notice.rule).or_default().push(notice);
+        let mut warnings = warnings_by_group.get(&notice.subject.group).into_iter().flatten();
+        let topic = &notice.subject.topic;
+        if !warnings.any(|warning| {
+            repeats(notice.rule, warning.rule) && (topic.is_none() || *topic == warning.subject.topic)
+        }) {
+            notices.entry(notice.rule).or_default().push(notice);
+        }
     }
     lines.extend(notices.values().map(|same_rule| folded_notices(same_rule)));
     lines
@@ -224,15 +248,34 @@ fn folded_notices(notices: &[&Finding]) -> Finding {
     Finding { message, fix: Fix::merged(&fixes).unwrap_or_else(|| first.fix.clone()), ..first.clone() }
 }
 
+/// Returns a finding for a terminal: a title, what was found, and what to do.
+fn paragraph(finding: &documents::Finding, surface: Surface) -> String {
+    let mut title = severity(finding);
+    title.text += &format!(": {}", finding.rule);
+    if let Some(group) = &finding.group {
+        title.text += &format!(" in {}", shown_name(group));
+    }
+
+    let mut text = surface.paragraph(0, None, &title);
+    text += &surface.paragraph(2, None, &finding.message.as_str().into());
+    if let Some(read) = &finding.read {
+        text += &surface.paragraph(2, Some("read:"), &read.as_str().into());
+    }
+    text += &surface.paragraph(2, Some("fix:"), &finding.fix.as_str().into());
+    text + "\n"
+}
+
+fn severity(finding: &documents::Finding) -> Cell {
+    let (severity, tone) = match finding.severity {
+        documents::Severity::Notice => (Severity::Notice, Tone::Plain),
+        documents::Severity::Warning => (Severity::Warning, Tone::Warning),
+        documents::Severity::Critical => (Severity::Critical, Tone::Bad),
+    };
+    Cell::toned(severity.word(), tone)
+}
+
 const COLUMNS: &[Column<documents::Finding>] = &[
-    Column::new("SEVERITY", |row| {
-        let (word, tone) = match row.severity {
-            documents::Severity::Notice => (Severity::Notice, Tone::Plain),
-            documents::Severity::Warning => (Severity::Warning, Tone::Warning),
-            documents::Severity::Critical => (Severity::Critical, Tone::Bad),
-        };
-        Cell::toned(word.word(), tone)
-    }),
+    Column::new("SEVERITY", severity),
     Column::new("RULE", |row| row.rule.into()),
     Column::new("GROUP", |row| row.group.as_ref().map_or_else(|| "-".into(), |group| Cell::name(group))),
     Column::new("FOUND", |row| row.message.as_str().into()),

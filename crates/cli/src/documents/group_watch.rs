@@ -40,6 +40,8 @@ pub(crate) struct Group {
     pace: Pace,
     /// Number of partitions whose offset stands still with records older than ten seconds, while the group reads others.
     stuck: usize,
+    /// The rule of its worst warning about waiting records, as `doctor` judges them; null if there is none.
+    finding: Option<&'static str>,
     /// The partition in the worst state: beyond the log end, else the one with the largest lag; null if no lag is known.
     worst: Option<Place>,
     /// How it is doing now; null if this refresh has not reached it, so that its other values are older.
@@ -143,6 +145,7 @@ impl Group {
             lag: figures.lag,
             pace: Pace::new(figures.consumption, figures.production, figures.catch_up),
             stuck: figures.stuck,
+            finding: group.headline.as_ref().and_then(|headline| headline.rule),
             status,
             worst: figures
                 .worst

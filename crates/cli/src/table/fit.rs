@@ -223,30 +223,41 @@ impl Table<'_> {
     /// One cell on lines of its own, which break at blanks. A command or a name that no line can hold is left to the terminal,
     /// because a copy of it must have no line break.
     fn wrapped(&self, indent: usize, label: Option<&str>, cell: &Cell) -> String {
-        let shown = cell.shown();
-        let words = if shown.starts_with("milepost ") { vec![&*shown] } else { shown.split(' ').collect() };
-        let words = words.into_iter().map(|word| (word, cell.tone));
-
-        let mut text = String::new();
-        let mut used = 0;
-        for (word, tone) in label.map(|label| (label, Tone::Heading)).into_iter().chain(words) {
-            // The word fits into the line if at most `room` columns are before it.
-            let room = self.width.saturating_sub(word.width());
-            let blanks = if text.is_empty() {
-                indent.min(room)
-            } else if used < room {
-                1
-            } else {
-                text.push('\n');
-                used = 0;
-                room.min(indent + HANGING)
-            };
-            text += &" ".repeat(blanks);
-            text += &self.palette.paint(word, tone);
-            used += blanks + word.width();
-        }
-        text + "\n"
+        wrap(indent, label, cell, self.palette, self.width)
     }
+}
+
+/// Breaks a cell into lines between its words. A command stays whole, so that it can be copied.
+pub(super) fn wrap(
+    indent: usize,
+    label: Option<&str>,
+    cell: &Cell,
+    palette: Palette,
+    width: usize,
+) -> String {
+    let shown = cell.shown();
+    let words = if shown.starts_with("milepost ") { vec![&*shown] } else { shown.split(' ').collect() };
+    let words = words.into_iter().map(|word| (word, cell.tone));
+
+    let mut text = String::new();
+    let mut used = 0;
+    for (word, tone) in label.map(|label| (label, Tone::Heading)).into_iter().chain(words) {
+        // The word fits into the line if at most `room` columns are before it.
+        let room = width.saturating_sub(word.width());
+        let blanks = if text.is_empty() {
+            indent.min(room)
+        } else if used < room {
+            1
+        } else {
+            text.push('\n');
+            used = 0;
+            room.min(indent + HANGING)
+        };
+        text += &" ".repeat(blanks);
+        text += &palette.paint(word, tone);
+        used += blanks + word.width();
+    }
+    text + "\n"
 }
 
 #[cfg(test)]

@@ -37,6 +37,15 @@ impl Surface {
         Self::new(io::stderr(), Palette::for_stderr())
     }
 
+    pub(crate) const fn is_terminal(self) -> bool {
+        self.width.is_some()
+    }
+
+    /// Returns a text as lines that fit the terminal.
+    pub(crate) fn paragraph(self, indent: usize, label: Option<&str>, cell: &Cell) -> String {
+        fit::wrap(indent, label, cell, self.palette, self.width.unwrap_or(usize::MAX))
+    }
+
     fn new(stream: impl AsFd, palette: Palette) -> Self {
         if crate::host::current().is_some() {
             return Self::PLAIN;
@@ -55,6 +64,8 @@ pub(crate) struct Cell {
     pub(crate) tone: Tone,
     /// The text for people if the cell is empty.
     pub(crate) if_empty: &'static str,
+    /// The value in CSV, if people get other words.
+    pub(crate) csv_text: Option<String>,
 }
 
 impl Cell {
@@ -76,7 +87,12 @@ impl Cell {
 
     /// A cell with a colour, if colours are enabled.
     pub(crate) fn toned(text: impl Into<String>, tone: Tone) -> Self {
-        Self { text: text.into(), tone, if_empty: "" }
+        Self { text: text.into(), tone, if_empty: "", csv_text: None }
+    }
+
+    /// Shows people another cell, and keeps this one's value in CSV.
+    pub(crate) fn for_people(self, shown: Self) -> Self {
+        Self { csv_text: Some(self.text), ..shown }
     }
 
     /// A value, or a dash if there is none. 0 is a value.

@@ -1,18 +1,16 @@
 //! The failures that the product still has. Any other failure fails the test.
 
 use crate::oracle::Symptom::{
-    Accused, BeganTwice, EndedEarly, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords,
-    FixSpoiledRecords, Missed, NeverEnded, RecipeFailed, Repeated, Unannounced,
+    Accused, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords, FixSpoiledRecords, Missed,
+    NeverEnded, RecipeFailed, Repeated, Unannounced,
 };
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
-use Area::{Advice, Rights, Waiting};
+use Area::{Advice, Rights};
 
 /// The part of the product that must be repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Area {
-    /// The judgement of waiting records.
-    Waiting,
     /// Plans and printed fixes.
     Advice,
     /// Working with a consumer's rights, and on hosted Kafka. These faults are known only on such clusters.
@@ -20,11 +18,10 @@ pub(crate) enum Area {
 }
 
 impl Area {
-    pub(crate) const ALL: &[Self] = &[Self::Waiting, Self::Advice, Self::Rights];
+    pub(crate) const ALL: &[Self] = &[Self::Advice, Self::Rights];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Waiting => "waiting",
             Self::Advice => "advice",
             Self::Rights => "rights",
         }
@@ -58,40 +55,18 @@ const fn fault(
 }
 
 const ANY_STORY: &[&str] = &[];
-const DEAD_LISTENERS: &[&str] = &["dead_listener", "dead_listener_until_loss"];
 const LOSSES: &[&str] = &["stop_until_loss", "dead_listener_until_loss"];
 /// A consumer without an offset misses records with `latest`, and repeats them with `earliest`.
 const MISPLACED: &[Symptom] = &[Missed, Repeated];
 const MISPLACED_BY_FIX: &[Symptom] = &[FixLostRecords, FixRepeatedRecords];
 
 pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
-    // The topic of a dead listener counts as dropped on purpose.
-    fault(Waiting, &[Unannounced], "waiting", &["dead_listener", "listener_expiry"]),
-    fault(Waiting, &[Unannounced], "coming loss", &["dead_listener_until_loss"]),
-    fault(Waiting, &[Unannounced], "loss", &["dead_listener_until_loss"]),
-    // Any progress counts as enough, also progress in other partitions.
-    fault(Waiting, &[Unannounced], "waiting", &["slowdown", "bad_record_in_backlog"]),
-    // A partition without a commit is not judged.
-    fault(Waiting, &[Unannounced], "waiting", &["hang_before_commit", "unassigned_new_partition"]),
-    // Records behind an open transaction do not count as waiting.
-    fault(Waiting, &[Unannounced], "waiting", &["open_transaction"]),
-    // A standstill is taken for a bad record at the committed offset.
-    fault(
-        Advice,
-        &[FixLostRecords, FixFailed, EndedEarly],
-        "stuck: skip",
-        &["hang", "bad_batch", "unassigned_partition"],
-    ),
-    // Such a skip ends the alert, which then begins again.
-    fault(Advice, &[BeganTwice], "stuck", &["hang", "bad_batch"]),
     // A skip into an open transaction has no warning.
     fault(Advice, &[Missed], "skip", &["open_transaction"]),
     // The resend after a skip hashes the keys again, and puts old values over new ones.
     fault(Advice, &[FixSpoiledRecords], "partition", &["bad_batch"]),
     fault(Advice, &[FixSpoiledRecords], "newer value", &["bad_batch"]),
-    // A fix deletes offsets at which records wait, and the plan does not warn.
-    fault(Advice, MISPLACED_BY_FIX, "unread-topic: delete-offsets", DEAD_LISTENERS),
-    fault(Advice, &[FixFailed, FixMovedTwice], "unread-topic: delete-offsets", DEAD_LISTENERS),
+    // The plan does not warn before it deletes offsets at which records wait.
     fault(Advice, MISPLACED, "delete-offsets", &["delete_waiting_offsets"]),
     // The undo of an expiry restores only the offsets that have expired together.
     fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),

@@ -101,6 +101,23 @@ pub fn open(
     Ok(found.into_values().collect::<Result<Vec<_>, _>>()?.concat())
 }
 
+/// Returns the transactional id of a producer, or `None` if no coordinator shows it to this user.
+///
+/// # Errors
+/// If a broker refuses, or does not answer.
+pub fn transactional_id(cluster: &mut Cluster, producer: ProducerId) -> Result<Option<String>, ClientError> {
+    let deadline = cluster.deadline();
+    for broker in cluster.metadata(Some(&[]))?.brokers {
+        let mut ids = cluster.with(Target::Broker(&broker.address), deadline, |connection| {
+            list_ids(connection, vec![producer.0], deadline)
+        })?;
+        if let Some(id) = ids.pop() {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
+}
+
 /// Returns the transactions in `among` that no coordinator knows, and that are still open.
 ///
 /// # Errors
@@ -129,20 +146,26 @@ pub fn hanging(
     Ok(among)
 }
 
+/// The transactional ids that the coordinators of a broker know for these producers.
+fn list_ids(
+    connection: &mut Connection,
+    producer_id_filters: Vec<i64>,
+    deadline: Deadline,
+) -> Result<Vec<String>, ClientError> {
+    let request = ListTransactionsRequest { producer_id_filters, ..ListTransactionsRequest::default() };
+    let version = connection.version(ApiKey::ListTransactions)?;
+    let listed: ListTransactionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+    ClientError::check_code("cannot list the transactions", listed.error_code, None)?;
+    Ok(listed.transaction_states.iter().map(|transaction| transaction.transactional_id.to_owned()).collect())
+}
+
 /// The partitions in which the coordinators of a broker will end the transactions of these producers.
 fn transactions_known_to_coordinator(
     connection: &mut Connection,
     producers: &BTreeSet<i64>,
     deadline: Deadline,
 ) -> Result<BTreeSet<(ProducerId, TopicPartition)>, ClientError> {
-    let producer_id_filters = producers.iter().copied().collect();
-    let request = ListTransactionsRequest { producer_id_filters, ..ListTransactionsRequest::default() };
-    let version = connection.version(ApiKey::ListTransactions)?;
-    let listed: ListTransactionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    ClientError::check_code("cannot list the transactions", listed.error_code, None)?;
-
-    let ids: Vec<_> =
-        listed.transaction_states.iter().map(|transaction| transaction.transactional_id.to_owned()).collect();
+    let ids = list_ids(connection, producers.iter().copied().collect(), deadline)?;
     let transactional_ids = ids.iter().map(String::as_str).chain([UNUSED_ID]).collect();
     let request = DescribeTransactionsRequest { transactional_ids };
     let version = connection.version(ApiKey::DescribeTransactions)?;

@@ -29,8 +29,8 @@ pub use finding::{Command, Extent, Finding, Fix, Severity, Subject};
 pub use info::{Need, RuleInfo};
 pub use removed::{OverwrittenFacts, RemovedFacts};
 pub use rules::{
-    EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, PARTLY_COMMITTED, RULES, Rule, examine,
-    examine_positions, is_about_position,
+    CONSTANT_LAG_OF_ONE, EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, PARTLY_COMMITTED,
+    RULES, Rule, UNDER_REPLICATED, examine, examine_positions, is_about_position, repeats,
 };
 pub use time::moment;
 pub use words::size;

@@ -1,10 +1,12 @@
 //! The rules that judge how a reader has behaved over time, in any system. `ops::assess` applies them, and has their thresholds.
 
+use milepost_model::words::format_ms;
+
 use crate::finding::Severity;
 use crate::info::{Need, RuleInfo};
 
 /// The rules of this module.
-pub const ALL: [RuleInfo; 4] = [STUCK, STOPPED, NEAR_LOSS, BEHIND_LIMIT];
+pub const ALL: [RuleInfo; 6] = [STUCK, STOPPED, TOO_SLOW, HELD_BACK, NEAR_LOSS, BEHIND_LIMIT];
 
 /// A running reader does not get past a record.
 pub const STUCK: RuleInfo = RuleInfo {
@@ -14,7 +16,7 @@ pub const STUCK: RuleInfo = RuleInfo {
     needs: Some(Need::Observations),
     finds: "a record has waited [far longer than is usual](../findings.md#stuck) for a reader that runs, or the reader fails at it again and again",
     why: "the position cannot pass this record, so the lag grows while retention goes on",
-    fix: "read the reader's log, and look at the record with `milepost group peek`; if that record is the cause, `milepost group skip` passes it",
+    fix: "read the reader's log, and restart the reader if it hangs; if it fails at one record, `milepost group skip` passes that record",
 };
 
 /// Nothing reads, and records wait.
@@ -26,6 +28,28 @@ pub const STOPPED: RuleInfo = RuleInfo {
     finds: "records wait, and the reader has been [stopped](../findings.md#stopped) for 15 minutes, or for far longer than it usually is",
     why: "nobody processes these records, and retention goes on",
     fix: "start the reader; if it stops on purpose, give it a lag limit, and if it is retired, delete it",
+};
+
+/// The reader moves, but falls behind.
+pub const TOO_SLOW: RuleInfo = RuleInfo {
+    id: "too-slow",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: Some(Need::Observations),
+    finds: "the reader moves, but records wait far longer than is usual, and it is [not gaining](../findings.md#too-slow)",
+    why: "at this pace the reader never catches up, and retention goes on",
+    fix: "find out what slows the reader down, or add consumers; if such waits are fine, give it a lag limit",
+};
+
+/// An open transaction keeps records from a reader.
+pub const HELD_BACK: RuleInfo = RuleInfo {
+    id: "held-back",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: Some(Need::Observations),
+    finds: "a Kafka group has waited for 15 minutes before [an open transaction](../findings.md#held-back)",
+    why: "consumers with read_committed get no later record of the partition until the transaction ends",
+    fix: "let the producer end its transaction, or restart it; `milepost cluster abort-hanging` finds a transaction that no coordinator will end",
 };
 
 /// Retention is about to delete unread records.
@@ -49,3 +73,21 @@ pub const BEHIND_LIMIT: RuleInfo = RuleInfo {
     why: "the reader is further behind than you allow",
     fix: "find out why the reader is slow, or raise its lag limit",
 };
+
+/// Returns a finding in a few words, such as "stuck for 10m". `lasted_ms` is for how long it has held.
+#[must_use]
+pub fn headline(rule: &str, lasted_ms: Option<i64>) -> String {
+    let words = rule.replace('-', " ");
+    match lasted_ms {
+        Some(lasted_ms @ 60_000..) if is_about_waiting(rule) => {
+            format!("{words} for {}", format_ms(lasted_ms - lasted_ms % 60_000))
+        }
+        _ => words,
+    }
+}
+
+/// Whether the rule says that records have waited for too long.
+#[must_use]
+pub fn is_about_waiting(rule: &str) -> bool {
+    [STUCK.id, STOPPED.id, TOO_SLOW.id, HELD_BACK.id, BEHIND_LIMIT.id].contains(&rule)
+}

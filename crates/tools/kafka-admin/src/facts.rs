@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::{GroupDescription, GroupKind};
-use milepost_model::Timestamp;
+use milepost_model::{Offset, Timestamp};
 
 use crate::commit_metadata::{self, Elsewhere};
 use crate::lag::{Lag, PositionStatus};
@@ -39,6 +39,8 @@ pub struct NextRecord {
     pub timestamp: Option<Timestamp>,
     /// How long it has been waiting; 0 if the lag consists of markers of transactions.
     pub age_ms: i64,
+    /// Whether it was fetched, and an open transaction keeps it from readers of committed records.
+    pub is_unstable: bool,
 }
 
 impl PartitionFacts {
@@ -104,6 +106,22 @@ impl PartitionFacts {
             return Some(0);
         }
         self.next_record.map(|next| next.age_ms)
+    }
+
+    /// The first offset of an open transaction, if the group has read all records before it and none after it.
+    #[must_use]
+    pub fn blocking_transaction(&self) -> Option<Offset> {
+        let position = self.position.committed()?.offset;
+        let log = self.log.as_ref().ok()?;
+        let stable_end = log.stable_end?;
+        if stable_end >= log.end.offset || position > stable_end {
+            return None;
+        }
+
+        // A single offset is a marker, or the last record of a consumer that commits one too few.
+        let has_read_all =
+            stable_end.0 - position.0 <= 1 || self.next_record.is_some_and(|next| next.is_unstable);
+        has_read_all.then_some(stable_end)
     }
 
     /// The state of the position.

@@ -74,7 +74,8 @@ fn the_waiting_time_of_a_record_is_returned_only_if_it_is_known() {
         None,
         "the unknown one may be the oldest"
     );
-    facts.next_record = Some(crate::NextRecord { timestamp: Some(Timestamp(400)), age_ms: 600 });
+    facts.next_record =
+        Some(crate::NextRecord { timestamp: Some(Timestamp(400)), age_ms: 600, is_unstable: false });
     assert_eq!(
         (facts.time_lag_ms(), crate::Totals::from_partitions([&facts, &even]).time_lag_ms()),
         (Some(600), Some(600))

@@ -18,7 +18,7 @@ use crate::reason::Reason;
 const UNASKED_MAX: usize = 500;
 /// The positions that one refresh of a watch looks up.
 const PER_REFRESH_MAX: usize = 100;
-/// How many further fetches a watch makes to get past aborted records.
+/// How many further fetches a lookup makes to get past aborted records.
 const ABORTED_FETCHES_MAX: usize = 16;
 /// For how long a watch leaves a topic alone that it may not read.
 const FORBIDDEN_MS: i64 = 900_000;
@@ -44,6 +44,8 @@ pub struct RecordTimes {
     lookups_left: usize,
     /// Whether a position was not looked up because no lookups were left.
     is_cut: bool,
+    /// Whether an aborted record can be the next record.
+    counts_aborted: bool,
     /// The recent ends of each log. Only a watch has them.
     ends: Option<BTreeMap<TopicPartition, Ends>>,
 }
@@ -54,6 +56,8 @@ struct Known {
     next: Next,
     /// Whether a group was at this position in the current refresh.
     is_used: bool,
+    /// Whether the record was beyond the last stable offset, so that it could still be aborted.
+    is_unstable: bool,
 }
 
 impl RecordTimes {
@@ -61,6 +65,11 @@ impl RecordTimes {
     #[must_use]
     pub fn new(is_asked: bool) -> Self {
         Self { lookups_left: if is_asked { usize::MAX } else { UNASKED_MAX }, ..Self::default() }
+    }
+
+    /// Looks up all positions for a plan. Aborted records count, because some consumers read them.
+    pub(crate) fn for_plan() -> Self {
+        Self { counts_aborted: true, ..Self::new(true) }
     }
 
     /// Creates the state for a watch, which must call [`RecordTimes::begin_refresh`] before each refresh.
@@ -108,11 +117,10 @@ impl RecordTimes {
         now: Timestamp,
     ) -> Result<(), ClientError> {
         let wanted = self.choose_lookups(groups, now);
-        let is_watch = self.ends.is_some();
-        if is_watch {
-            self.look_up_committed(cluster, wanted, groups)?;
-        } else {
+        if self.counts_aborted {
             self.remember(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
+        } else {
+            self.look_up_committed(cluster, wanted, groups)?;
         }
 
         for facts in groups.iter_mut().flat_map(|group| &mut group.partitions) {
@@ -121,8 +129,7 @@ impl RecordTimes {
         Ok(())
     }
 
-    /// Looks up the next record at each position, and passes over aborted records. A watch judges consumers by these records, so an
-    /// aborted one must not count as waiting.
+    /// Looks up the next record at each position, and passes over aborted records.
     fn look_up_committed(
         &mut self,
         cluster: &mut Cluster,
@@ -132,12 +139,16 @@ impl RecordTimes {
         if wanted.is_empty() {
             return Ok(());
         }
-        let stable_ends: BTreeMap<TopicPartition, Offset> = groups
-            .iter()
-            .flat_map(|group| &group.partitions)
-            .filter(|facts| wanted.contains_key(&facts.partition))
-            .filter_map(|facts| Some((facts.partition.clone(), facts.log.as_ref().ok()?.stable_end?)))
-            .collect();
+        let mut stable_ends = BTreeMap::new();
+        let mut with_open_transaction = BTreeSet::new();
+        for facts in groups.iter().flat_map(|group| &group.partitions) {
+            let Ok(log) = &facts.log else { continue };
+            let Some(stable_end) = log.stable_end else { continue };
+            stable_ends.insert(&facts.partition, stable_end);
+            if stable_end < log.end.offset {
+                with_open_transaction.insert(&facts.partition);
+            }
+        }
 
         // From the last stable offset on, only a reader of uncommitted records gets anything. The same reader is used if that offset is
         // unknown.
@@ -151,24 +162,13 @@ impl RecordTimes {
         // A fetch may return nothing but aborted records and markers. The lookup then goes on where that fetch has ended.
         let mut found = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
         for _ in 0..ABORTED_FETCHES_MAX {
-            let mut further: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
-            for ((partition, _), next) in &found {
-                if let Next::NoneBefore(until) = next
-                    && stable_ends.get(partition).is_some_and(|end| until < end)
-                {
-                    further.entry(partition.clone()).or_default().insert(*until);
-                }
-            }
-
-            let after_aborted = stamps::next_at_each(cluster, further, Isolation::ReadCommitted)?;
-            for ((partition, _), next) in &mut found {
-                if let Next::NoneBefore(until) = next
-                    && let Some(later) = after_aborted.get(&(partition.clone(), *until))
-                {
-                    *next = later.clone();
-                }
-            }
+            look_further(cluster, &mut found, Isolation::ReadCommitted, |partition, offset| {
+                stable_ends.get(partition).is_some_and(|end| offset < *end)
+            })?;
         }
+        look_further(cluster, &mut found, Isolation::ReadUncommitted, |partition, offset| {
+            with_open_transaction.contains(partition) && stable_ends.get(partition) == Some(&offset)
+        })?;
         self.remember(found);
         Ok(())
     }
@@ -213,7 +213,7 @@ impl RecordTimes {
             {
                 self.forbidden.insert(Arc::clone(&partition.topic));
             }
-            self.known.insert((partition, offset), Known { next, is_used: true });
+            self.known.insert((partition, offset), Known { next, is_used: true, is_unstable: false });
         }
     }
 
@@ -237,15 +237,25 @@ impl RecordTimes {
         };
         known.is_used = true;
 
+        if let Next::Record(stamp) = &known.next {
+            let is_unstable = facts.log.as_ref().ok()?.stable_end.is_some_and(|end| stamp.offset >= end);
+            // The transaction has ended, so another lookup must tell whether it was aborted.
+            if known.is_unstable && !is_unstable {
+                return None;
+            }
+            known.is_unstable = is_unstable;
+        }
+
         match &known.next {
             // A producer's clock may be ahead, but the age must be at least 1, because 0 means that nothing waits.
             Next::Record(stamp) => stamp.timestamp.map(|time| NextRecord {
                 timestamp: Some(time),
                 age_ms: now.0.saturating_sub(time.0).max(1),
+                is_unstable: known.is_unstable,
             }),
             // No record lies between the position and the end of the log, for example only the marker of a transaction.
             Next::NoneBefore(until) if *until >= unread.end => {
-                Some(NextRecord { timestamp: None, age_ms: 0 })
+                Some(NextRecord { timestamp: None, age_ms: 0, is_unstable: false })
             }
             Next::NoneBefore(_) | Next::Unknown(_) => None,
         }
@@ -270,8 +280,35 @@ impl RecordTimes {
         let present_at = ends.get(first_with_record).map_or(now, |(time, _)| *time);
         let written_ms = absent_at.0.midpoint(present_at.0);
         // The age must be at least 1, because 0 means that nothing waits.
-        Some(NextRecord { timestamp: None, age_ms: (now.0 - written_ms).max(1) })
+        Some(NextRecord { timestamp: None, age_ms: (now.0 - written_ms).max(1), is_unstable: false })
     }
+}
+
+/// Continues each lookup that has ended without a record, if `goes_on` accepts the offset at which it has ended.
+fn look_further(
+    cluster: &mut Cluster,
+    found: &mut BTreeMap<(TopicPartition, Offset), Next>,
+    isolation: Isolation,
+    goes_on: impl Fn(&TopicPartition, Offset) -> bool,
+) -> Result<(), ClientError> {
+    let mut further: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
+    for ((partition, _), next) in &*found {
+        if let Next::NoneBefore(until) = next
+            && goes_on(partition, *until)
+        {
+            further.entry(partition.clone()).or_default().insert(*until);
+        }
+    }
+
+    let later_records = stamps::next_at_each(cluster, further, isolation)?;
+    for ((partition, _), next) in found {
+        if let Next::NoneBefore(until) = next
+            && let Some(later) = later_records.get(&(partition.clone(), *until))
+        {
+            *next = later.clone();
+        }
+    }
+    Ok(())
 }
 
 /// Returns the offsets from the group's position to the end of the log, if the position is at one of the log's offsets.

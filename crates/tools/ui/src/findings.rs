@@ -4,7 +4,7 @@
 //! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check* applies the rules of `doctor`.
 //! *Marks* are acknowledgements and silences.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_ops::assess::visibility::{self, Obstacles};
@@ -50,6 +50,7 @@ impl Findings {
 
         for (reader, findings) in &mut merged {
             marks.apply(place, Some(reader), findings, now_ms);
+            remove_repeating_notices(place, findings);
         }
         marks.apply(place, None, &mut general, now_ms);
         Self { checks: checks.value.clone(), merged, general }
@@ -104,7 +105,22 @@ pub(crate) fn merge_for_reader(
     let mut findings = polled.cloned().unwrap_or_default();
     findings.extend_from_slice(checked);
     marks.apply(place, Some(reader), &mut findings, now_ms);
+    remove_repeating_notices(place, &mut findings);
     findings
+}
+
+/// Removes the notices of one reader that only repeat an open warning.
+fn remove_repeating_notices(place: &WatchedCluster, findings: &mut Vec<Finding>) {
+    let topic_of = |finding: &Finding| finding.lane.as_deref().map(|lane| place.topic(lane).to_owned());
+    let open = findings.iter().filter(|finding| finding.needs_action());
+    let warnings: BTreeSet<_> = open.map(|warning| (warning.rule, topic_of(warning))).collect();
+    findings.retain(|finding| {
+        let repeats = warnings.iter().any(|(rule, topic)| {
+            milepost_doctor::repeats(finding.rule, rule)
+                && (finding.lane.is_none() || topic_of(finding) == *topic)
+        });
+        finding.is_serious() || !repeats
+    });
 }
 
 /// Returns the findings about what keeps milepost from seeing or guarding the readers of a place.

@@ -21,7 +21,8 @@ use crate::table::{Cell, Column};
 
 const HELP: &str = "\
 `-` means none or unknown; 0 is a number. STATUS tells them apart:
-  ok               the committed offset is in the log
+  ok               the committed offset is in the log; for people, a finding or
+                   a fact such as `5m behind` or `only markers` replaces it
   never committed  no offset is committed
   negative offset  an offset below 0 is committed; consumers treat it as none
   below start      retention deleted the next records to read

@@ -10,8 +10,8 @@ pub(super) trait Summed {
     fn totals(&self) -> Option<&Totals>;
 }
 
-fn time_lag_ms<Row: Summed>(row: &Row) -> Option<i64> {
-    row.totals()?.time_lag_ms
+fn time_lag_min_ms<Row: Summed>(row: &Row) -> Option<i64> {
+    row.totals()?.time_lag_min_ms
 }
 
 fn count<Row: Summed>(row: &Row, field: fn(&Totals) -> usize) -> Cell {
@@ -20,11 +20,11 @@ fn count<Row: Summed>(row: &Row, field: fn(&Totals) -> usize) -> Cell {
 
 /// The columns for the sums. TIME-LAG appears if the user has asked for it (`with_time_lag`), or if a row has a long one.
 pub(super) fn sum_columns<Row: Summed>(with_time_lag: bool) -> [Column<Row>; 8] {
-    let time_lag = |row: &Row| words::time_lag(time_lag_ms(row));
+    let time_lag = |row: &Row| row.totals().map_or_else(|| "-".into(), words::total_time_lag);
     let time_lag_column = if with_time_lag {
         Column::new("TIME-LAG", time_lag)
     } else {
-        Column::if_any("TIME-LAG", |row| words::is_long(time_lag_ms(row)), time_lag)
+        Column::if_any("TIME-LAG", |row| words::is_long(time_lag_min_ms(row)), time_lag)
     };
     [
         Column::new("PARTITIONS", |row| count(row, |totals| totals.partitions)),

@@ -1,11 +1,12 @@
 //! How tables show states, lags and times.
 
 use milepost_kafka_admin::target::write_time;
+use milepost_kafka_admin::watch::Headline;
 use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
-use crate::documents::PositionStatus;
 use crate::documents::group_describe::Partition;
+use crate::documents::{PositionStatus, Totals};
 use crate::palette::Tone;
 use crate::table::Cell;
 
@@ -38,6 +39,15 @@ pub(super) fn time_lag(ms: Option<i64>) -> Cell {
     }
 }
 
+/// The lag in time of several partitions. People get a lower bound if it is not known for all.
+pub(super) fn total_time_lag(totals: &Totals) -> Cell {
+    let cell = time_lag(totals.time_lag_ms);
+    match (totals.time_lag_ms, totals.time_lag_min_ms) {
+        (None, Some(least_ms @ 1..)) => cell.for_people(format!("≥{}", format_ms(least_ms)).into()),
+        _ => cell,
+    }
+}
+
 /// Whether a table shows a lag in time without being asked. A shorter one is normal between two commits.
 pub(super) fn is_long(time_lag_ms: Option<i64>) -> bool {
     time_lag_ms.is_some_and(|ms| ms >= 60_000)
@@ -48,7 +58,21 @@ pub(super) fn status(partition: &Partition) -> Cell {
     let cell = standing(partition.standing, partition.problem.as_ref().map(|problem| problem.error.as_str()));
     match partition.share_start_offset.0.flatten() {
         Some(start) => Cell { text: format!("{}, share start {start}", cell.text), ..cell },
-        None => cell,
+        None if partition.standing != PositionStatus::Inside => cell,
+        None => cell.for_people(progress(partition.headline.as_ref(), partition.lag, partition.time_lag_ms)),
+    }
+}
+
+/// The status of a position inside its log: the finding, or else a plain fact about the records that wait.
+pub(super) fn progress(headline: Option<&Headline>, lag: Option<i64>, time_lag_ms: Option<i64>) -> Cell {
+    if let Some(Headline { rule, words }) = headline {
+        return Cell::toned(words, if rule.is_some() { Tone::Bad } else { Tone::Plain });
+    }
+    match (lag, time_lag_ms) {
+        (Some(1..), Some(0)) => Cell::toned("only markers", Tone::Good),
+        (Some(1..), None) => "records wait".into(),
+        (_, Some(age_ms)) if is_long(time_lag_ms) => format!("{} behind", format_ms(age_ms)).into(),
+        _ => Cell::toned("ok", Tone::Good),
     }
 }
 

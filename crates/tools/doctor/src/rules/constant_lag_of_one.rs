@@ -11,15 +11,18 @@ const PARTITIONS_MIN: usize = 3;
 /// The lag of a running group counts once its offsets have stood for this long.
 const SETTLED_MS: i64 = 60_000;
 
+/// The id of the rule.
+pub const CONSTANT_LAG_OF_ONE: &str = "constant-lag-of-one";
+
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
-        id: "constant-lag-of-one",
+        id: CONSTANT_LAG_OF_ONE,
         severity: Severity::Notice,
         exceptions: &[],
         needs: None,
-        finds: "the group has committed in three or more partitions, and is one record behind in each: it may commit the last record's offset instead of the next one. The marker that ends a transaction looks the same",
-        why: "a consumer that commits the offset of the last record instead of the next one reads that record again at every start; transaction markers at the end of the log look the same",
-        fix: "commit the offset of the last processed record plus one",
+        finds: "the group has committed in three or more partitions, and is one record behind in each: it may commit the last record's offset instead of the next one",
+        why: "a consumer that commits the offset of the last record instead of the next one reads that record again at every start; if milepost may not read the topic, markers of transactions look the same",
+        fix: "check that the consumer commits the offset after its last processed record",
     },
     check,
 };
@@ -43,7 +46,7 @@ fn hit(group: &GroupFacts) -> Option<(String, Fix)> {
     }
 
     let message = format!("all {} partitions have a lag of exactly 1", lags.len());
-    let fix = "commit the offset of the last processed record plus one";
+    let fix = "check that the consumer commits the offset after its last processed record";
     Some((message, Fix::ByHand(fix.to_owned())))
 }
 

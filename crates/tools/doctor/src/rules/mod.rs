@@ -62,11 +62,14 @@ use milepost_model::PartitionIndex;
 use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
 use crate::finding::{Command, Extent, Finding, Fix, Severity, Subject};
 use crate::info::RuleInfo;
+use crate::over_time;
 use crate::time::DAY_MS;
 
+pub use constant_lag_of_one::CONSTANT_LAG_OF_ONE;
 pub use expires_at_stop::EXPIRES_AT_STOP;
 pub use lost_offsets::LOST_OFFSETS;
 pub use near_expiry::NEAR_EXPIRY;
+pub use offsets_topic_under_replicated::UNDER_REPLICATED;
 pub use overwritten_move::OVERWRITTEN_MOVE;
 pub use partly_committed::PARTLY_COMMITTED;
 
@@ -190,6 +193,22 @@ pub fn examine_positions(group: GroupFacts) -> Vec<Finding> {
 #[must_use]
 pub fn is_about_position(id: &str) -> bool {
     ABOUT_POSITIONS.iter().any(|rule| rule.info.id == id)
+}
+
+/// Whether a notice of one rule only repeats a warning of another rule about the same reader and topic.
+#[must_use]
+pub fn repeats(notice_rule: &str, warning_rule: &str) -> bool {
+    if notice_rule == shrinking_margin::RULE.info.id {
+        return warning_rule == over_time::NEAR_LOSS.id;
+    }
+    let symptoms = [
+        commits_without_progress::RULE,
+        rebalances_without_progress::RULE,
+        rare_commits::RULE,
+        unmoved_between_looks::RULE,
+        unread_topic::RULE,
+    ];
+    over_time::is_about_waiting(warning_rule) && symptoms.iter().any(|rule| rule.info.id == notice_rule)
 }
 
 impl Rule {

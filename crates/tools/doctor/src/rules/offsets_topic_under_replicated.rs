@@ -5,9 +5,12 @@ use crate::facts::Facts;
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
 
+/// The id of the rule.
+pub const UNDER_REPLICATED: &str = "offsets-topic-under-replicated";
+
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
-        id: "offsets-topic-under-replicated",
+        id: UNDER_REPLICATED,
         severity: Severity::Warning,
         exceptions: &[],
         needs: None,

@@ -130,6 +130,15 @@ fn hits_in_group(group: &GroupFacts) -> Vec<Hit> {
         hits.extend(continuing_loss(repeated_losses, retention_events.len()));
         hits.extend(other_hits);
     }
+
+    // A view may show only one of these findings, so each has the total.
+    let events: BTreeSet<&str> = skips.iter().map(|skip| skip.facts.event.as_str()).collect();
+    if events.len() > 1 && hits.len() > 1 {
+        let records = totals.values().map(|total| total.records).fold(0, i64::saturating_add);
+        for hit in &mut hits {
+            hit.message += &format!("; up to {records} records in all {} skips", events.len());
+        }
+    }
     hits
 }
 
@@ -331,6 +340,14 @@ mod tests {
             ["skipped up to 8 records of t:0 (offsets 2 to 9) with the reset; they still exist"]
         );
         assert!(found(skip(10, 5000)).is_empty());
+    }
+
+    #[test]
+    fn each_of_two_skips_has_its_own_size_and_the_total() {
+        let later = SkipFacts { event: "2".to_owned(), ..skip(4, 9) };
+        let found = findings(&RULE, |facts| facts.groups[0].skips = vec![skip(2, 4), later]);
+        assert!(found[1].starts_with("skipped up to 5 records"), "{found:?}");
+        assert!(found.iter().all(|message| message.ends_with("up to 7 records in all 2 skips")), "{found:?}");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use milepost_model::words::format_ms;
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
-use crate::finding::{Command, Fix, Severity};
+use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
@@ -14,8 +14,8 @@ pub(super) const RULE: Rule = Rule {
         exceptions: &[],
         needs: None,
         finds: "an active group has committed offsets and lag for a topic that none of its members reads",
-        why: "the group no longer reads this topic: its lag grows forever, and alerts on lag become noise",
-        fix: "delete the offsets of this topic with `milepost group delete-offsets`",
+        why: "nobody processes these records: a listener has died, or the group no longer needs the topic",
+        fix: "start the consumer of this topic; only if nobody needs its records, remove the offsets with `milepost group delete-offsets`",
     },
     check,
 };
@@ -39,10 +39,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
         partition.topic,
         growth.unwrap_or_default()
     );
-    Some((
-        message,
-        Command::new("group delete-offsets", &[&group.group]).with_topic(partition.topic.as_str()).into(),
-    ))
+    Some((message, Fix::ByHand(RULE.info.fix.replace('`', ""))))
 }
 
 #[cfg(test)]

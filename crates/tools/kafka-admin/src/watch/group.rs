@@ -6,6 +6,7 @@ use std::time::Duration;
 use milepost_client::TopicPartition;
 use milepost_client::groups::{GroupDescription, GroupKind};
 
+use super::Headline;
 use super::catch_up::CatchUp;
 use super::partition::WatchedPartition;
 use crate::facts::{Counted, GroupFacts, PartitionFacts, Totals};
@@ -32,6 +33,8 @@ pub struct WatchedGroup {
     pub figures: Figures,
     /// The time until retention may delete a record that it has not read, if the caller has found that to be near.
     pub near_loss_ms: Option<i64>,
+    /// What the caller's assessment says of the group.
+    pub headline: Option<Headline>,
     /// Its lag at the last refreshes, oldest first; `None` where it was unknown. At most [`HISTORY_POLLS_MAX`].
     pub lags: VecDeque<Option<i64>>,
     /// The number of the last refresh that had this group.
@@ -62,7 +65,7 @@ pub struct Figures {
     pub production: Option<f64>,
     /// When the group will have no lag; `None` if unknown.
     pub catch_up: Option<CatchUp>,
-    /// The number of partitions that are stuck while the group reads others.
+    /// The number of partitions that stand still while the group reads others. Only JSON shows it.
     pub stuck: usize,
     /// The worst partition: one after the end of its log before any with lag, and among these the one with the largest distance.
     pub worst: Option<TopicPartition>,

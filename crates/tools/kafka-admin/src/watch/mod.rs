@@ -26,6 +26,15 @@ pub enum Coverage {
     Partial,
 }
 
+/// What is wrong with a reader or with one of its partitions, or else for how long it has stood still.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Headline {
+    /// The rule of the finding, or `None` for a plain fact.
+    pub rule: Option<&'static str>,
+    /// A few words, such as "stuck for 10m".
+    pub words: String,
+}
+
 /// All watched groups.
 #[derive(Debug, Default)]
 pub struct Watched {

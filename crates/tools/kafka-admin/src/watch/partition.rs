@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use milepost_model::Offset;
 
+use super::Headline;
 use super::catch_up::{CatchUp, KEEPS_UP_SECONDS};
 use super::meter::Meter;
 use crate::facts::{PartitionFacts, Position};
@@ -34,6 +35,8 @@ pub struct WatchedPartition {
     pub is_unbegun: bool,
     /// The member to which the partition is assigned, as an index.
     pub member: Option<usize>,
+    /// What the caller's assessment says of the partition.
+    pub headline: Option<Box<Headline>>,
     consumed: Meter,
     produced: Meter,
     /// The time of a refresh at which records waited, and the end of the log then. It stays until the group has reached that end.
@@ -57,6 +60,7 @@ impl WatchedPartition {
             standing: facts.standing(),
             is_unbegun: false,
             member: None,
+            headline: None,
             consumed: Meter::default(),
             produced: Meter::default(),
         };

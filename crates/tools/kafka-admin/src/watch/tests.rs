@@ -230,7 +230,8 @@ fn with_one_behind(seconds: i64, rate: i64, age_ms: Option<i64>) -> Figures {
     let look = |second: i64| {
         let end = 100 + 16 * second;
         let mut partitions = vec![partition(0, committed(90 + rate * second), log(end))];
-        partitions[0].next_record = age_ms.map(|age_ms| crate::NextRecord { timestamp: None, age_ms });
+        partitions[0].next_record =
+            age_ms.map(|age_ms| crate::NextRecord { timestamp: None, age_ms, is_unstable: false });
         partitions.extend((1..6).map(|index| partition(index, committed(end - 10), log(end))));
         (second.unsigned_abs(), facts(partitions))
     };

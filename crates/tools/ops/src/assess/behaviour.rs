@@ -9,19 +9,21 @@ use std::collections::BTreeMap;
 use milepost_doctor::Finding;
 use serde::{Deserialize, Serialize};
 
+use super::backlog::{self, Backlog, Sample};
 use super::lane::{LaneState, Movement, standstill_limit_ms};
-use super::observation::{Holder, LaneObservation, Observation, Presence, short_id};
-use super::rhythm::{Advance, Rhythm};
-use super::stops::{Interval, Stops};
+use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting, has_commits, short_id};
+use super::rhythm::{Advance, PROMPT_MS, Rhythm};
+use super::stops::{Interval, Stops, UNTOLD_STOP_MS};
+use super::turns::{self, Turn};
 use super::wait::Wait;
-use super::{MINUTE_MS, SECOND_LOOK_MS};
+use super::{DAY_MS, MINUTE_MS, SECOND_LOOK_MS};
 
 /// After this time without a look, a finding needs a second look again, and recorded commits may tell more than the looks.
 const GAP_MS: i64 = 5 * MINUTE_MS;
 /// A consumer that hangs loses its membership after `max.poll.interval.ms`, by default five minutes. It is then stuck, not stopped.
 const HUNG_MS: i64 = 4 * MINUTE_MS;
-/// A reader without members counts as reading for this long after an advance.
-const RECENT_ADVANCE_MS: i64 = 10 * MINUTE_MS;
+/// A group that has run without a topic for this long no longer needs it.
+const ABANDONED_MS: i64 = 7 * DAY_MS;
 /// A lane of a reader without members is stuck only after the other lanes have advanced this many times.
 const ROUNDS_MIN: i64 = 3;
 
@@ -35,8 +37,8 @@ pub struct Behaviour {
     pub(super) watched_since_ms: Option<i64>,
     presence: Presence,
     /// The checksums of the member ids, in ascending order.
-    member_ids: Vec<u32>,
-    members_changed_ms: i64,
+    pub(super) member_ids: Vec<u32>,
+    pub(super) members_changed_ms: i64,
     /// When any lane last advanced.
     advanced_ms: Option<i64>,
     /// Whether recorded commits have been added since the last gap.
@@ -54,9 +56,56 @@ pub struct Behaviour {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct TopicBehaviour {
     pub(super) rhythm: Rhythm,
-    /// Whether the group has run without reading this topic. A group keeps the offsets of a topic that it no longer needs.
+    /// Whether the group has run without reading this topic.
     pub(super) is_dropped: bool,
+    /// When a member last had a partition of the topic.
+    pub(super) assigned_ms: Option<i64>,
+    pub(super) backlog: Option<Box<Backlog>>,
     pub(super) lanes: BTreeMap<i32, LaneState>,
+}
+
+impl TopicBehaviour {
+    /// Whether the group runs without this topic, and nothing shows that it has read the topic lately.
+    pub(super) fn is_abandoned(&self, now_ms: i64) -> bool {
+        let mut reads_ms = self.lanes.values().filter_map(|lane| lane.advanced_ms).chain(self.assigned_ms);
+        self.is_dropped && reads_ms.all(|read_ms| now_ms - read_ms >= ABANDONED_MS)
+    }
+
+    pub(super) fn slow_since_ms(&self) -> Option<i64> {
+        self.backlog.as_ref()?.slow_since_ms
+    }
+
+    /// Notes whether any member has a partition of the topic. Without members, the last answer stays.
+    fn note_assignment(&mut self, lanes: &[LaneObservation<'_>], now_ms: i64) {
+        if lanes.iter().any(|lane| lane.owner().is_some()) {
+            self.is_dropped = false;
+            self.assigned_ms = Some(now_ms);
+        } else if lanes.iter().all(|lane| lane.holder == Holder::Nobody) {
+            self.is_dropped = true;
+        }
+    }
+
+    fn note_backlog(&mut self, lanes: &[LaneObservation<'_>], now_ms: i64) {
+        // A lane that could not be read would look like a gain.
+        if lanes.iter().any(|lane| lane.position.is_none()) {
+            return;
+        }
+
+        let mut sample = Sample::default();
+        for lane in lanes.iter().filter(|lane| lane.waiting != Waiting::HeldBack) {
+            let Some(state @ LaneState { wait: Some(_), .. }) = self.lanes.get(&lane.index()) else {
+                continue;
+            };
+            let wait_ms = state.time_lag_ms(lane, now_ms);
+            sample.lag = sample.lag.saturating_add(lane.lag.map_or(0, |lag| lag.amount));
+            sample.longest_wait_ms = sample.longest_wait_ms.max(wait_ms);
+            if state.advanced_ms == Some(now_ms) {
+                sample.wait_after_commit_ms = sample.wait_after_commit_ms.max(wait_ms);
+                sample.has_age |= lane.age_ms.is_some();
+            }
+        }
+        backlog::note(&mut self.backlog, sample, &self.rhythm, now_ms);
+    }
 }
 
 /// What has happened to the reader as a whole between two looks.
@@ -72,15 +121,7 @@ struct Change {
     advance_gap_ms: Option<i64>,
     /// The distance that all lanes together have advanced.
     passed: i64,
-    /// The owners of the lanes that have advanced within a backlog; `None` stands for a lane without a named one.
-    busy_owners: Vec<Option<u32>>,
-}
-
-impl Change {
-    /// Whether the member with this lane may have been working off a backlog. An unnamed owner may be any member.
-    fn may_be_busy(&self, owner: Option<u32>) -> bool {
-        self.busy_owners.iter().any(|busy| busy.is_none() || owner.is_none() || *busy == owner)
-    }
+    turns: Vec<Turn>,
 }
 
 impl Behaviour {
@@ -129,6 +170,23 @@ impl Behaviour {
         self.sources.values().flat_map(|source| source.lanes.values()).filter_map(|lane| lane.wait.as_deref())
     }
 
+    /// Returns for how long the reader has stood before a record, in one partition or in all its lanes.
+    /// The seconds between two commits do not count.
+    pub(crate) fn standstill_ms(&self, partition: Option<(&str, i32)>) -> Option<i64> {
+        let stood_ms =
+            |lane: &LaneState| if lane.is_uncommitted { None } else { Some(lane.wait.as_ref()?.waited_ms) };
+        let longest_ms = match partition {
+            Some((topic, index)) => stood_ms(self.sources.get(topic)?.lanes.get(&index)?)?,
+            // A reader that works in one lane does not stand still as a whole.
+            None => {
+                let lanes = self.sources.values().flat_map(|source| source.lanes.values());
+                let since_advance_ms = self.observed_ms? - self.advanced_ms.unwrap_or(0);
+                lanes.filter_map(stood_ms).max()?.min(since_advance_ms)
+            }
+        };
+        (longest_ms >= PROMPT_MS).then_some(longest_ms)
+    }
+
     /// Whether the reader has been watched for long enough that a running consumer would have committed.
     pub(super) fn has_second_look(&self, now_ms: i64) -> bool {
         self.watched_since_ms.is_some_and(|since_ms| now_ms - since_ms >= SECOND_LOOK_MS)
@@ -137,7 +195,7 @@ impl Behaviour {
     /// Whether a commit may come at any moment, so that one look proves nothing.
     pub(super) fn may_be_reading(&self, now_ms: i64) -> bool {
         let has_just_advanced =
-            self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms < RECENT_ADVANCE_MS);
+            self.advanced_ms.is_some_and(|advanced_ms| now_ms - advanced_ms < UNTOLD_STOP_MS);
         self.presence == Presence::Running || (self.presence == Presence::Untold && has_just_advanced)
     }
 
@@ -146,7 +204,7 @@ impl Behaviour {
         let is_behind = |source: &TopicBehaviour| {
             source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms))
         };
-        self.sources.values().any(is_behind)
+        self.sources.values().filter(|source| !source.is_dropped).any(is_behind)
     }
 
     /// Adds a look: learns from the lanes that have advanced, and runs the clocks of the lanes in which a record waits.
@@ -225,7 +283,7 @@ impl Behaviour {
             has_member_left,
             advance_gap_ms: None,
             passed: 0,
-            busy_owners: Vec::new(),
+            turns: Vec::new(),
         }
     }
 
@@ -251,17 +309,22 @@ impl Behaviour {
         }
         let Some(source) = self.sources.get_mut(name) else { return };
         let now_ms = change.now_ms;
-        let has_finding =
-            source.lanes.values().filter_map(|state| state.wait.as_deref()).any(Wait::has_finding);
+        let has_finding = source.slow_since_ms().is_some()
+            || source.lanes.values().filter_map(|state| state.wait.as_deref()).any(Wait::has_finding);
         source.rhythm.settle_steps(self.members_changed_ms, now_ms);
 
         let mut advance: Option<Advance> = None;
         for lane in lanes {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
+            // Nobody knows where the reader began, so its first commit teaches nothing.
+            if state.is_uncommitted && !lane.is_uncommitted {
+                *state = LaneState::new(position);
+            }
             let Movement::Advanced(step) = state.move_to(position) else { continue };
 
             let advance = advance.get_or_insert_default();
+            let previous_ms = state.advanced_ms;
             state.end_wait(advance, change.presence != Presence::Untold, now_ms);
             if let Some(latency_ms) = state.pass_probe(lane, &source.rhythm, now_ms) {
                 advance.note_latency(latency_ms);
@@ -269,9 +332,7 @@ impl Behaviour {
             if let Some(step) = step.and_then(|step| i64::try_from(step).ok()) {
                 advance.note_step(step);
             }
-            if state.has_backlog {
-                change.busy_owners.push(lane.owner());
-            }
+            change.turns.extend(state.turn(lane, &source.rhythm, previous_ms, now_ms));
         }
 
         if has_finding {
@@ -292,13 +353,11 @@ impl Behaviour {
 
     /// Runs the clocks of the lanes of one source. Returns their lag, if records have waited for the reader since the last look.
     fn note_waits(&mut self, lanes: &[LaneObservation<'_>], change: &Change) -> Option<u64> {
-        let TopicBehaviour { rhythm, is_dropped, lanes: states } = self.sources.get_mut(lanes[0].source)?;
-        // The topic is dropped if the group runs and no member has any of its partitions. Without members, the last answer stays.
-        if lanes.iter().any(|lane| lane.owner().is_some()) {
-            *is_dropped = false;
-        } else if lanes.iter().any(|lane| lane.holder == Holder::Nobody) {
-            *is_dropped = true;
-        }
+        let source = self.sources.get_mut(lanes[0].source)?;
+        source.note_assignment(lanes, change.now_ms);
+        let is_abandoned = source.is_abandoned(change.now_ms);
+        let has_commits = has_commits(lanes);
+        let TopicBehaviour { rhythm, is_dropped, lanes: states, .. } = source;
         let total_lag: u64 = lanes.iter().filter_map(LaneObservation::distance).fold(0, u64::saturating_add);
         let mut has_waited = false;
 
@@ -309,13 +368,12 @@ impl Behaviour {
             state.failure_count = lane.failure_count.or(failures_before);
 
             state.note_end(lane.end, change.now_ms);
-            if !state.has_work(lane, rhythm) || *is_dropped {
+            if !state.has_work(lane, rhythm) || is_abandoned {
                 state.note_no_work(lane, rhythm, change.now_ms);
                 continue;
             }
-            if lane.holder != Holder::Nobody {
-                state.keep_probe(lane, change.presence == Presence::Gone, change.now_ms);
-            }
+            let is_unassigned = lane.holder == Holder::Nobody || *is_dropped;
+            state.keep_probe(lane, is_unassigned || change.presence == Presence::Gone, change.now_ms);
 
             let limit_ms = standstill_limit_ms(rhythm, state);
             // The clocks start at the first look that shows the record, because it may have only just arrived.
@@ -323,13 +381,17 @@ impl Behaviour {
                 state.wait = Some(Box::new(Wait::new(change.now_ms, rhythm.is_known())));
                 continue;
             };
+            if lane.waiting == Waiting::HeldBack {
+                wait.count_held_back(change.length_ms);
+                continue;
+            }
             has_waited |= lane.holder != Holder::Nobody;
 
             // A reader that fills one batch from all lanes commits them together. If it has passed this lane over, the total is no excuse.
             let total_lag = if wait.is_overtaken { None } else { Some(total_lag) };
             let is_filling = lane.distance().is_some_and(|lag| rhythm.is_filling(lag, total_lag));
             let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS;
-            run_clocks(wait, lane, change, Standstill { is_filling, has_hung, limit_ms });
+            run_clocks(wait, lane, change, Standstill { is_unassigned, is_filling, has_hung, limit_ms });
 
             // An attempt at the record shows in the system's count of failures, or as a member that comes and leaves.
             // A member that leaves while this lane keeps its owner has not failed here.
@@ -339,10 +401,17 @@ impl Behaviour {
             };
             let has_kept_owner = owner_before.is_some() && owner_before == lane.owner();
             let has_started = has_failed || change.has_member_come;
-            let has_ended = has_failed || (change.has_member_left && !has_kept_owner);
+            let mut has_ended = has_failed || (change.has_member_left && !has_kept_owner);
+            if !has_commits {
+                // Without commits, no progress ever clears a reader. So only the exit of the lane's own member
+                // counts, and the finding ends with the failures.
+                has_ended = owner_before.is_some_and(|owner| self.member_ids.binary_search(&owner).is_err());
+                wait.is_stuck = false;
+            }
             wait.note_attempts(has_started, has_ended, change.now_ms);
         }
 
+        source.note_backlog(lanes, change.now_ms);
         if has_waited { Some(total_lag) } else { None }
     }
 }
@@ -350,6 +419,8 @@ impl Behaviour {
 /// What is known about a lane that has not moved.
 #[derive(Clone, Copy)]
 struct Standstill {
+    /// Whether the group has run without a member for the lane.
+    is_unassigned: bool,
     /// Whether the reader may be waiting for a full batch.
     is_filling: bool,
     /// Whether a prompt reader has been at this record for so long that Kafka may remove it from its group.
@@ -361,7 +432,7 @@ struct Standstill {
 /// Adds the time since the last look to the clock of `wait` that it belongs to: attended, filling or unattended.
 fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, standstill: Standstill) {
     wait.waited_ms += change.length_ms;
-    if lane.holder == Holder::Nobody {
+    if standstill.is_unassigned {
         wait.count_unattended(change.length_ms);
         return;
     }
@@ -385,7 +456,7 @@ fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, stan
     if change.advance_gap_ms.is_some() {
         wait.end_stop();
     }
-    if change.may_be_busy(lane.owner()) {
+    if turns::explain(&change.turns, lane, wait) {
         wait.yield_turn();
     }
 }

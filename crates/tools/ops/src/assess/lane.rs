@@ -10,16 +10,17 @@ use super::danger::{Arrival, Danger};
 use super::misplacement::Misplacement;
 use super::observation::{LaneObservation, LanePosition, Waiting, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
+use super::turns::Turn;
 use super::wait::Wait;
 use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
 
 /// A prompt reader that only stands still is stuck after this time. A slow record may take `max.poll.interval.ms`, by default five
 /// minutes, and the message must arrive within ten.
-const STANDSTILL_MS: i64 = 8 * MINUTE_MS;
+pub(super) const STANDSTILL_MS: i64 = 8 * MINUTE_MS;
 /// A reader whose rhythm is not known is stuck after this time, at the earliest.
 pub(super) const UNKNOWN_STANDSTILL_MS: i64 = HOUR_MS;
 /// A record that has waited for less than this never means that its reader is behind.
-const BEHIND_MIN_MS: i64 = MINUTE_MS;
+pub(super) const BEHIND_MIN_MS: i64 = MINUTE_MS;
 /// A reader that stays at the end for this long after a commit has held nothing back.
 const REST_MS: i64 = 10 * SECOND_MS;
 
@@ -27,7 +28,10 @@ const REST_MS: i64 = 10 * SECOND_MS;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct LaneState {
     /// The number of the position, or a checksum of its text.
-    mark: u64,
+    pub(super) mark: u64,
+    /// Whether `mark` is no commit, but the position that [`super::uncommitted`] has chosen.
+    #[serde(default)]
+    pub(super) is_uncommitted: bool,
     /// When the position last advanced.
     pub(super) advanced_ms: Option<i64>,
     /// The distance of the last advance.
@@ -42,7 +46,7 @@ pub(super) struct LaneState {
     /// The system's count of the work that it has offered to the reader, as it was when the lane last advanced.
     offered_count: Option<i64>,
     /// The end of the log, and the time of the first look that has shown that end.
-    end: Option<(u64, i64)>,
+    pub(super) end: Option<(u64, i64)>,
     probe: Option<Probe>,
     /// Whether the reader has stood before something that may or may not have been a record. Such a wait teaches nothing.
     has_stood_in_doubt: bool,
@@ -257,7 +261,7 @@ impl LaneState {
             self.offered_count = Some(offered);
         }
         if lane.waiting != Waiting::Perhaps {
-            return lane.waiting == Waiting::Record;
+            return matches!(lane.waiting, Waiting::Record | Waiting::HeldBack);
         }
 
         // The lag may have nothing for this reader. A system that counts its offers tells whether it has.
@@ -308,6 +312,13 @@ impl LaneState {
 
     /// Notes a look at which a record waits. Unless the lane has a probe already, the present end of the log becomes its probe.
     pub(super) fn keep_probe(&mut self, lane: &LaneObservation<'_>, is_stopped: bool, now_ms: i64) {
+        // Neither wait shows how long the reader usually takes.
+        if lane.is_uncommitted || lane.waiting == Waiting::HeldBack {
+            self.probe = None;
+            self.has_backlog = false;
+            self.has_stood_in_doubt = true;
+            return;
+        }
         let Some(end) = lane.end else { return };
         // On a quiet topic, the newest record may have waited for most of its delay already.
         let time_ms = self.end.map_or(now_ms, |(_, since_ms)| since_ms);
@@ -323,7 +334,25 @@ impl LaneState {
 
     /// Whether records wait in this lane for longer than they usually do.
     pub(super) fn is_behind(&self, rhythm: &Rhythm, now_ms: i64) -> bool {
-        self.has_backlog || self.probe.is_some_and(|probe| now_ms - probe.time_ms > behind_after_ms(rhythm))
+        // Between two recorded samples, a probe stays although no record is known to wait.
+        let has_old_probe = self.probe.is_some_and(|probe| now_ms - probe.time_ms > behind_after_ms(rhythm));
+        self.has_backlog || (has_old_probe && self.wait.is_some())
+    }
+
+    /// Describes the advance of this look, if it has left a backlog. `previous_ms` is the advance before it.
+    pub(super) fn turn(
+        &self,
+        lane: &LaneObservation<'_>,
+        rhythm: &Rhythm,
+        previous_ms: Option<i64>,
+        now_ms: i64,
+    ) -> Option<Turn> {
+        if !self.has_backlog && self.time_lag_ms(lane, now_ms) <= behind_after_ms(rhythm) {
+            return None;
+        }
+        let since_arrival_ms = self.arrived_after_ms.map(|after_ms| now_ms - after_ms);
+        let wait_max_ms = [lane.age_ms, since_arrival_ms].into_iter().flatten().min();
+        Some(Turn { owner: lane.owner(), previous_ms, age_ms: lane.age_ms, wait_max_ms })
     }
 
     /// Returns how long the next record has been in the log: its age by its timestamp, kept within what the looks have seen.

@@ -14,9 +14,10 @@
 //! 2. **Run the clocks of the lanes that stand still before a record.** The time since the last look is *attended* if the reader was at
 //!    work, *filling* if it may have been waiting for a full batch, and *unattended* if nothing read the lane. Time in which milepost could
 //!    not see the reader counts as nothing.
-//! 3. **Compare the clocks with limits.** Too much attended time, or a row of failed attempts, is `stuck`. Too much unattended time is
-//!    `stopped`. The limits grow with the rhythm and the usual stops. Apart from the clocks, a lane is near a loss if most of a limit of
-//!    retention is used and the reader is not gaining, and a position outside its log is a finding of its own.
+//! 3. **Judge the wait, and then name its cause.** Something is wrong if records wait far longer than usual, and
+//!    the reader is not gaining. Attended time or failed attempts make that `stuck`, unattended time `stopped`,
+//!    an open transaction `held-back`, and commits that lose ground `too-slow`. The team's lag limit, a near
+//!    loss and a position outside its log are judged whatever the cause is.
 //!
 //! A finding about a running reader needs two looks, because its commit may be on the way. A finding ends only on evidence, so a reader
 //! that cannot be read keeps its findings.
@@ -43,10 +44,14 @@
 //! | `behaviour`, `lane`, `wait` | what the looks so far have shown of a reader, of one lane, and of the record at its position |
 //! | `rhythm`, `stops` | how long records usually wait while the reader runs, and while it is stopped |
 //! | `danger`, `misplacement` | a near loss, and a position outside its log |
-//! | `verdict`, `wording` | which findings hold, and their texts |
+//! | `backlog`, `turns` | whether a reader gains on a backlog, and whether that explains a lane's wait |
+//! | `uncommitted` | the position in a partition without a commit |
+//! | `causes`, `verdict`, `wording` | which findings hold, and their texts |
 //! | `past` | a behaviour from recorded commits, for a reader that nobody has watched |
 
+mod backlog;
 mod behaviour;
+mod causes;
 mod danger;
 mod lane;
 mod limits;
@@ -58,6 +63,8 @@ mod rhythm;
 mod stops;
 #[cfg(test)]
 mod tests;
+mod turns;
+mod uncommitted;
 mod verdict;
 pub mod visibility;
 mod wait;
@@ -122,6 +129,10 @@ pub fn assess(
         behaviour.note_failed_look(observation.time_ms);
         return Assessment { findings: behaviour.last_findings.clone(), ..Assessment::default() };
     }
+
+    let vanished = uncommitted::vanished(observation, behaviour);
+    let placed = uncommitted::place(observation, &vanished, behaviour);
+    let observation = placed.as_ref().unwrap_or(observation);
 
     behaviour.note(observation);
     let mut assessment = verdict::judge(observation, behaviour, lag_limit_ms);

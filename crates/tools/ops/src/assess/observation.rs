@@ -18,7 +18,7 @@ pub struct Observation<'a> {
     pub presence: Presence,
     /// The ids of the reader's members. A member that restarts has a new id.
     pub member_ids: Vec<&'a str>,
-    /// The lanes in which the reader has a position. The lanes of one source must follow each other.
+    /// The lanes of the reader. The lanes of one source must follow each other.
     pub lanes: Vec<LaneObservation<'a>>,
     /// The findings about positions outside their logs, from this look alone.
     pub misplaced: Vec<Finding>,
@@ -62,6 +62,11 @@ pub struct LaneObservation<'a> {
     pub partition: Option<PartitionIndex>,
     /// Where the reader goes on; `None` if the position or its log could not be read.
     pub position: Option<LanePosition<'a>>,
+    /// Whether a Kafka group has no commit here. The assessment then chooses the position, and takes the wait
+    /// off the margins.
+    pub is_uncommitted: bool,
+    /// For [`Waiting::HeldBack`]: the producer of the transaction, in words.
+    pub producer: Option<&'a str>,
     /// The start of the log, on the scale of [`LanePosition::number`].
     pub start: Option<u64>,
     /// The end of the readable records, on the scale of [`LanePosition::number`].
@@ -104,8 +109,10 @@ pub enum Waiting {
     Record,
     /// There is a lag that some readers never pass, such as the WAL of other tables. It counts only for a reader that is known to reach the end.
     Perhaps,
-    /// Records wait, but the reader cannot have them yet: it is paused, they are delayed, or their transaction is open.
+    /// Records wait, but the reader cannot have them yet: it is paused, or they are delayed.
     NotDue,
+    /// Records wait in or behind a transaction that is open at [`LaneObservation::end`].
+    HeldBack,
 }
 
 /// Who reads a lane.
@@ -144,6 +151,8 @@ impl<'a> LaneObservation<'a> {
             source,
             partition,
             position: None,
+            is_uncommitted: false,
+            producer: None,
             start: None,
             end: None,
             waiting: Waiting::Nothing,
@@ -193,6 +202,11 @@ impl<'a> LaneObservation<'a> {
             Holder::Unnamed | Holder::Nobody => None,
         }
     }
+}
+
+/// Whether the reader has committed in any of these lanes.
+pub(super) fn has_commits(lanes: &[LaneObservation<'_>]) -> bool {
+    lanes.iter().any(|lane| !lane.is_uncommitted)
 }
 
 /// Returns a checksum that stands for a text in comparisons, and takes less memory.

@@ -83,6 +83,7 @@ impl Behaviour {
 
         // The findings of the replay are dropped. The next look decides which findings hold, with all that is known by then.
         for source in self.sources.values_mut() {
+            source.backlog = None;
             for wait in source.lanes.values_mut().filter_map(|lane| lane.wait.as_deref_mut()) {
                 wait.is_stuck = false;
                 wait.is_stopped = false;
@@ -124,12 +125,16 @@ impl TopicBehaviour {
             self.rhythm = watched.rhythm;
         }
         self.is_dropped = watched.is_dropped;
+        self.assigned_ms = watched.assigned_ms;
+        self.backlog = watched.backlog;
         for (index, watched_lane) in watched.lanes {
             let Some(lane) = self.lanes.get_mut(&index) else {
                 self.lanes.insert(index, watched_lane);
                 continue;
             };
-            lane.add_watched(watched_lane);
+            if !watched_lane.is_uncommitted {
+                lane.add_watched(watched_lane);
+            }
         }
     }
 }

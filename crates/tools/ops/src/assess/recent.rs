@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::DAY_MS;
 
 /// A value counts for one to two times this long, so a weekly pattern stays known.
-const PERIOD_MS: i64 = 8 * DAY_MS;
+pub(super) const PERIOD_MS: i64 = 8 * DAY_MS;
 
 /// The extremes of two periods. Old values leave only when new ones come, so a reader that rests keeps what is known about it.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -20,13 +20,13 @@ pub(super) const PROMPT_MS: i64 = 30 * SECOND_MS;
 /// The rhythm is known after this many waits. With fewer, a sink on a quiet topic can look prompt by chance.
 const WAITS_KEPT: usize = 10;
 /// A wait is far longer than usual from this many times the usual one.
-const FAR_LONGER: i64 = 3;
+pub(super) const FAR_LONGER: i64 = 3;
 /// The delay is the median of this many latencies, because a backlog makes a latency long too.
 const LATENCIES_KEPT: usize = 5;
 /// Nobody sets the size of a batch below this.
 const BATCH_MIN: i64 = 10;
-/// A reader that stops commits the part of a batch that it has. So a step counts only if the members stay for this long around it.
-const STEADY_MEMBERS_MS: i64 = 2 * MINUTE_MS;
+/// Members that have stayed for this long are neither starting nor stopping.
+pub(super) const STEADY_MEMBERS_MS: i64 = 2 * MINUTE_MS;
 /// A reader that has come to rest at the end this often in a row holds nothing back.
 const RESTS_NEEDED: u8 = 3;
 /// A batch that takes this long to fill shows that the reader does hold records back.
@@ -263,6 +263,7 @@ struct Steps {
 impl Steps {
     /// Notes a step, unless the members have just changed. The smallest step stays unsettled, because they may change right after it.
     fn note(&mut self, step: i64, members_changed_ms: i64, now_ms: i64) {
+        // A reader that stops commits the part of a batch that it has.
         let is_near_change = now_ms - members_changed_ms < STEADY_MEMBERS_MS;
         if !is_near_change && self.unsettled.is_none_or(|(smallest, _)| step < smallest) {
             self.unsettled = Some((step, now_ms));

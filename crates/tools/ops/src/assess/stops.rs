@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use serde::{Deserialize, Serialize};
 
 use super::observation::Presence;
-use super::recent::Recent;
+use super::recent::{PERIOD_MS, Recent};
 use super::rhythm::push_within;
 use super::{DAY_MS, HOUR_MS, MINUTE_MS};
 
@@ -19,10 +19,8 @@ const ADVANCES_MIN: u32 = 3;
 const RAN_PER_IDLE: i64 = 4;
 /// A reader no longer counts as always running after this many findings with only short runs in between.
 const FINDINGS_FOR_NEW_HABIT: u32 = 3;
-/// When the running and the idle time add up to more than this, both are halved, so that old habits fade.
-const MEMORY_MS: i64 = 16 * DAY_MS;
 /// Where nothing tells whether a reader runs, a wait of this length counts as a stop.
-const UNTOLD_STOP_MS: i64 = 10 * MINUTE_MS;
+pub(super) const UNTOLD_STOP_MS: i64 = 10 * MINUTE_MS;
 /// The stops of a reader that does not always run are known after this many, or after this much time in them.
 const STOPS_MIN: u32 = 8;
 const STOPS_MIN_MS: i64 = 2 * DAY_MS;
@@ -91,7 +89,8 @@ impl Stops {
         if interval.presence == Presence::Running && !interval.is_behind {
             self.ran_ms += interval.length_ms;
         }
-        if self.ran_ms + self.idle_ms > MEMORY_MS {
+        // Old habits fade as fast as old waits do.
+        if self.ran_ms + self.idle_ms > 2 * PERIOD_MS {
             self.ran_ms /= 2;
             self.idle_ms /= 2;
         }

@@ -22,6 +22,10 @@ struct Group {
     end: u64,
     presence: Presence,
     is_subscribed: bool,
+    /// The partitions from this one on have no commit.
+    uncommitted_from: i32,
+    is_held_back: bool,
+    member_id: String,
     /// If it is set, the lag may have nothing for the reader, as in a replication slot.
     offered_count: Option<i64>,
     /// What is left of a retention of seven days for the next record.
@@ -42,6 +46,9 @@ impl Group {
             end: 0,
             presence: Presence::Running,
             is_subscribed: true,
+            uncommitted_from: i32::MAX,
+            is_held_back: false,
+            member_id: "m-1".to_owned(),
             offered_count: None,
             left_ms: None,
             last: Vec::new(),
@@ -58,7 +65,7 @@ impl Group {
     fn look(&mut self) {
         let lag = self.end - self.position;
         let is_running = self.presence == Presence::Running;
-        let lane = LaneObservation {
+        let mut lane = LaneObservation {
             position: Some(LanePosition { number: Some(self.position), text: None }),
             start: Some(self.start),
             end: Some(self.end),
@@ -71,12 +78,19 @@ impl Group {
             margins: self.left_ms.iter().map(|left_ms| week_with(*left_ms)).collect(),
             lag: Some(Measure::exact(lag, Unit::Offsets)),
             holder: match (is_running, self.is_subscribed) {
-                (true, true) => Holder::Member { id: "m-1", host: "/10.0.0.7" },
+                (true, true) => Holder::Member { id: &self.member_id, host: "/10.0.0.7" },
                 (true, false) => Holder::Nobody,
                 (false, _) => Holder::Unnamed,
             },
             ..LaneObservation::unread("orders", Some(PartitionIndex(3)))
         };
+        if self.is_held_back {
+            lane.waiting = Waiting::HeldBack;
+            lane.end = Some(self.position);
+            lane.producer = Some("checkout");
+        }
+        // Kafka names no partitions for a group with neither commits nor members.
+        let partitions = if self.uncommitted_from == 0 && !is_running { 0 } else { self.partitions };
         let mut misplaced = Vec::new();
         if self.position < self.start {
             let subject = Subject {
@@ -91,9 +105,13 @@ impl Group {
             system: System::Kafka,
             time_ms: self.now_ms,
             presence: self.presence,
-            member_ids: if is_running { vec!["m-1"] } else { Vec::new() },
-            lanes: (3..3 + self.partitions)
-                .map(|index| LaneObservation { partition: Some(PartitionIndex(index)), ..lane.clone() })
+            member_ids: if is_running { vec![self.member_id.as_str()] } else { Vec::new() },
+            lanes: (3..3 + partitions)
+                .map(|index| LaneObservation {
+                    partition: Some(PartitionIndex(index)),
+                    is_uncommitted: index >= self.uncommitted_from,
+                    ..lane.clone()
+                })
                 .collect(),
             misplaced,
         };
@@ -183,15 +201,15 @@ fn a_stall_names_its_record_and_never_becomes_a_habit() {
 }
 
 #[test]
-fn the_fix_skips_a_record_only_if_no_other_one_may_be_the_cause() {
+fn a_standstill_offers_no_skip_and_a_look_at_all_standing_partitions() {
     for partitions in [1, 3] {
         let mut group = Group { partitions, ..Group::prompt("billing") };
         group.read_for(MINUTE_MS);
         group.stand_for(Presence::Running, 10 * MINUTE_MS);
         assert_eq!(group.last.len(), partitions as usize);
         for finding in &group.last {
-            assert_eq!(matches!(finding.fix, Fix::Milepost(_)), partitions == 1);
-            assert!(finding.read.is_some());
+            assert!(matches!(finding.fix, Fix::ByHand(_)));
+            assert_eq!(finding.read.as_ref().unwrap().flags.is_empty(), partitions > 1);
         }
     }
 }
@@ -289,8 +307,8 @@ fn a_loss_that_goes_on_is_one_finding_with_its_total() {
 }
 
 #[test]
-fn a_topic_that_a_running_group_has_dropped_wakes_nobody_even_during_a_deployment() {
-    let mut group = Group { is_subscribed: false, ..Group::prompt("billing") };
+fn a_topic_that_was_never_seen_to_be_read_wakes_nobody_even_during_a_deployment() {
+    let mut group = Group { is_subscribed: false, ..Group::new("billing") };
     assert_eq!(group.stand_for(Presence::Running, DAY_MS), []);
     group.start = group.position + 100;
     assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("below-log-start", Severity::Notice, 0)]);
@@ -298,6 +316,120 @@ fn a_topic_that_a_running_group_has_dropped_wakes_nobody_even_during_a_deploymen
 
     group.is_subscribed = true;
     assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), [("below-log-start", Severity::Critical, 0)]);
+}
+
+#[test]
+fn a_dead_listener_is_stopped_and_loses_records_until_a_week_has_passed() {
+    let mut group = Group { is_subscribed: false, ..Group::prompt("billing") };
+    assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("stopped", Severity::Warning, 15)]);
+    group.start = group.position + 100;
+    assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("below-log-start", Severity::Critical, 0)]);
+
+    group.now_ms += 7 * DAY_MS;
+    assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), [("below-log-start", Severity::Notice, 0)]);
+    assert_eq!(group.last.len(), 1);
+}
+
+#[test]
+fn a_slow_decline_never_becomes_a_habit() {
+    let mut group = Group::prompt("billing");
+    let news = group.pass(DAY_MS, |group| group.position += 9);
+    assert!(matches!(news[..], [("too-slow", Severity::Warning, 80..100)]), "{news:?}");
+    group.read_for(MINUTE_MS);
+    assert!(group.last.is_empty());
+}
+
+#[test]
+fn one_burst_is_healthy_but_bursts_that_pile_up_are_not() {
+    let mut group = Group::prompt("billing");
+    group.end += 10_000;
+    assert_eq!(group.pass(HOUR_MS, |group| group.position += 20), []);
+
+    let mut news = Vec::new();
+    for _ in 0..10 {
+        group.end += 1_000;
+        news.extend(group.pass(10 * MINUTE_MS, |group| group.position += 20));
+    }
+    assert!(matches!(news[..], [("too-slow", Severity::Warning, _)]), "{news:?}");
+}
+
+#[test]
+fn an_open_transaction_is_named_and_does_not_override_a_lag_limit() {
+    let mut group =
+        Group { is_held_back: true, lag_limit_ms: Some(5 * MINUTE_MS), ..Group::prompt("billing") };
+    let news = group.stand_for(Presence::Running, HOUR_MS);
+    assert_eq!(news, [("behind-limit", Severity::Warning, 5), ("held-back", Severity::Warning, 15)]);
+    assert!(group.last[0].message.starts_with("an open transaction of checkout"));
+
+    group.is_held_back = false;
+    assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), []);
+}
+
+#[test]
+fn an_added_partition_without_a_commit_is_stuck_and_loses_records() {
+    let mut group = Group { partitions: 2, uncommitted_from: 4, ..Group::prompt("billing") };
+    assert_eq!(group.read_for(10 * MINUTE_MS), [("stuck", Severity::Warning, 8)]);
+    group.start = 100;
+    assert_eq!(group.read_for(MINUTE_MS), [("below-log-start", Severity::Critical, 0)]);
+}
+
+#[test]
+fn a_reader_that_never_commits_is_stuck_only_while_it_fails_again_and_again() {
+    let mut group = Group { uncommitted_from: 0, ..Group::new("cache") };
+    assert_eq!(group.stand_for(Presence::Running, DAY_MS), []);
+
+    let mut news = Vec::new();
+    for life in 0..6 {
+        group.member_id = format!("life-{life}");
+        news.extend(group.stand_for(Presence::Gone, 30 * SECOND_MS));
+        news.extend(group.stand_for(Presence::Running, 30 * SECOND_MS));
+    }
+    assert_eq!(news, [("stuck", Severity::Warning, 0)]);
+    group.stand_for(Presence::Running, 10 * MINUTE_MS);
+    assert!(group.last.is_empty());
+}
+
+/// Lets one member work on a backlog in twelve partitions for 17 minutes, and returns those that get a finding.
+fn accused_in_backlog(is_served: fn(i64, i32) -> bool) -> Vec<i32> {
+    let mut group = Group { partitions: 12, ..Group::new("billing") };
+    group.read_for(HOUR_MS);
+    let mut positions = [group.position; 12];
+    let mut accused = Vec::new();
+    for passed_ms in (STEP_MS..17 * MINUTE_MS).step_by(STEP_MS as usize) {
+        let mut lanes = Vec::new();
+        for (index, position) in (3..).zip(&mut positions) {
+            if is_served(passed_ms, index) {
+                *position += 20;
+            }
+            lanes.push(LaneObservation {
+                position: Some(LanePosition { number: Some(*position), text: None }),
+                end: Some(group.end + 5_000),
+                lag: Some(Measure::exact(group.end + 5_000 - *position, Unit::Offsets)),
+                waiting: Waiting::Record,
+                holder: Holder::Member { id: "m-1", host: "pod" },
+                ..LaneObservation::unread("orders", Some(PartitionIndex(index)))
+            });
+        }
+        let observation = Observation {
+            reader: group.name,
+            system: System::Kafka,
+            time_ms: group.now_ms + passed_ms,
+            presence: Presence::Running,
+            member_ids: vec!["m-1"],
+            lanes,
+            misplaced: Vec::new(),
+        };
+        let findings = assess(&observation, &mut group.behaviour, None).findings;
+        accused.extend(findings.iter().map(|finding| finding.subject.partition.unwrap().0));
+    }
+    accused.dedup();
+    accused
+}
+
+#[test]
+fn a_backlog_excuses_a_partition_that_awaits_its_turn_but_not_one_that_is_passed_over() {
+    assert!(accused_in_backlog(|passed_ms, index| passed_ms / 90_000 + 3 == i64::from(index)).is_empty());
+    assert_eq!(accused_in_backlog(|_, index| index != 7), [7]);
 }
 
 #[test]

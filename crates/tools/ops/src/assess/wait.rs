@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::rhythm::STEADY_MEMBERS_MS;
 use super::{MINUTE_MS, SECOND_MS};
 
 /// A night in which a batch fills teaches no more than this, or it would excuse a stall on the next day.
@@ -12,9 +13,7 @@ const FILLING_LEARNED_MAX_MS: i64 = 20 * MINUTE_MS;
 /// Members that come within this time are one start.
 const ONE_START_MS: i64 = 8 * SECOND_MS;
 /// Kubernetes waits for up to five minutes before it restarts a container. A longer pause ends a row of failures.
-const FAILURES_APART_MAX_MS: i64 = 6 * MINUTE_MS;
-/// A reader that has been back for this long is no longer stopped, even if it has not committed yet.
-const BACK_MS: i64 = 2 * MINUTE_MS;
+pub(super) const FAILURES_APART_MAX_MS: i64 = 6 * MINUTE_MS;
 
 /// The clocks of a record that waits for its reader.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,7 +29,7 @@ pub(super) struct Wait {
     /// The part in which nothing read the lane, since the reader was last at work.
     pub(super) unattended_ms: i64,
     /// For how long the reader has been at work since the lane was last unattended.
-    back_ms: i64,
+    pub(super) back_ms: i64,
     /// Whether the rhythm of the topic was known when the wait began.
     pub(super) began_with_rhythm: bool,
     /// Whether another lane of the topic has advanced meanwhile.
@@ -92,7 +91,8 @@ impl Wait {
         }
 
         self.back_ms += span_ms;
-        if self.back_ms >= BACK_MS {
+        // A reader that stays is no longer stopped, even if it has not committed yet.
+        if self.back_ms >= STEADY_MEMBERS_MS {
             self.end_stop();
         }
     }
@@ -101,6 +101,12 @@ impl Wait {
     pub(super) fn count_unattended(&mut self, span_ms: i64) {
         self.unattended_ms += span_ms;
         self.back_ms = 0;
+    }
+
+    /// Counts time behind an open transaction. The reader could not have read, so nothing counts against it.
+    pub(super) fn count_held_back(&mut self, span_ms: i64) {
+        *self =
+            Self { waited_ms: self.waited_ms + span_ms, ..Self::new(self.since_ms, self.began_with_rhythm) };
     }
 
     /// Ends the lane's stop and its finding `stopped`, because the reader is back.

@@ -34,6 +34,7 @@ fn lane_finding(
 fn position_in_words(lane: &LaneObservation<'_>) -> String {
     match (lane.position.and_then(|position| position.text), lane.number()) {
         (Some(text), _) => format!("position {text}"),
+        (None, Some(number)) if lane.is_uncommitted => format!("offset {number} without a commit"),
         (None, Some(number)) => format!("offset {number}"),
         (None, None) => "its position".to_owned(),
     }
@@ -57,7 +58,7 @@ pub(super) fn other_lanes(observation: &Observation<'_>, count: usize) -> String
     }
 }
 
-/// Returns the finding `stuck`, with the commands that show and skip the record. `is_prompt` says that the reader usually moves within seconds.
+/// Returns the finding `stuck`, with the command that shows the record. `is_prompt` says that the reader usually moves within seconds.
 pub(super) fn stuck(
     observation: &Observation<'_>,
     lane: &LaneObservation<'_>,
@@ -81,32 +82,79 @@ pub(super) fn stuck(
     message += &lag_clause(observation, lane);
 
     let mut finding = lane_finding(&over_time::STUCK, observation, lane, message, wait.since_ms);
-    let command = |name| Command::new(name, &[observation.reader]);
+    let peek = Command::new("group peek", &[observation.reader]);
     match observation.system {
-        System::Kafka => {
-            let offset = lane.number().unwrap_or_default().to_string();
-            finding.read = Some(command("group peek").with_topic(lane.name()));
-            finding.fix = command("group skip").with_topic(lane.name()).with("--offset", offset).into();
-        }
+        System::Kafka if lane.is_uncommitted => {}
+        System::Kafka => finding.read = Some(peek.with_topic(lane.name())),
         System::Other { can_peek, can_skip } => {
-            finding.read = can_peek.then(|| command("group peek"));
-            finding.fix = if !can_skip {
-                Fix::ByHand("read the reader's log, and remove the cause of its error".to_owned())
-            } else if observation.lanes.len() > 1 {
-                command("group skip").with("--lane", lane.name()).into()
-            } else {
-                command("group skip").into()
-            };
+            finding.read = can_peek.then_some(peek);
+            if !can_skip {
+                finding.fix =
+                    Fix::ByHand("read the reader's log, and remove the cause of its error".to_owned());
+            }
         }
     }
     finding
 }
 
-/// Returns the advice for a member that stands still in several lanes, where a skip might hit the wrong record.
-pub(super) fn fix_for_unknown_record() -> Fix {
-    let words = "this member stands still in several places, and any of these records may be the cause; read its log to find that record, \
-        and then restart the member, or pass the record with milepost group skip";
-    Fix::ByHand(words.to_owned())
+/// Returns the finding `too-slow` for the lane whose next record has waited longest.
+pub(super) fn too_slow(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    waited_ms: i64,
+    since_ms: i64,
+) -> Finding {
+    let message = format!(
+        "the reader has fallen behind: the next record of {} has waited for {}{}",
+        lane.name(),
+        format_ms(waited_ms),
+        lag_clause(observation, lane)
+    );
+    lane_finding(&over_time::TOO_SLOW, observation, lane, message, since_ms)
+}
+
+/// Returns the finding `held-back` for the worst lane. `others` is the number of further such lanes.
+pub(super) fn held_back(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    held_ms: i64,
+    others: usize,
+) -> Finding {
+    let message = format!(
+        "an open transaction of {} has blocked {} at offset {} for {}{}{}",
+        lane.producer.unwrap_or("an unknown producer"),
+        lane.name(),
+        lane.end.unwrap_or_default(),
+        format_ms(held_ms),
+        lag_clause(observation, lane),
+        other_lanes(observation, others)
+    );
+    lane_finding(&over_time::HELD_BACK, observation, lane, message, observation.time_ms - held_ms)
+}
+
+/// Returns a finding if retention has passed the position of a lane without a commit.
+pub(super) fn loss_without_commit(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+) -> Option<Finding> {
+    let deleted = lane.start?.checked_sub(lane.number()?)?;
+    // A single offset may have been the marker of a transaction.
+    if deleted <= 1 {
+        return None;
+    }
+    let message = format!(
+        "retention deleted up to {deleted} unread records of {}, where the group has no commit",
+        lane.name()
+    );
+    let mut finding = lane_finding(&BELOW_LOG_START.info, observation, lane, message, observation.time_ms);
+    finding.fix = Fix::ByHand("let a member with auto.offset.reset=earliest read this partition".to_owned());
+    Some(finding)
+}
+
+pub(super) fn fix_for_dropped_topic(topic: &str) -> Fix {
+    Fix::ByHand(format!(
+        "the group runs without {topic}, so start its consumer; if it was removed on purpose, acknowledge this finding"
+    ))
 }
 
 /// Returns the finding `stopped` for the worst lane. `others` is the number of further lanes that are stopped.

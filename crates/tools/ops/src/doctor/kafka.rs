@@ -22,16 +22,16 @@ use milepost_model::Timestamp;
 
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
-use super::{Examined, FixFlags, Judge, Query};
+use super::{Examined, FixFlags, Judge, Query, markers};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
 use crate::ledger::{self, LedgerRead};
 use crate::log::events;
-use crate::monitor::{Memory, Owner};
+use crate::monitor::Memory;
 use crate::recorded::{self, Found, HistoryOrigin, OffsetsLog, Wanted, overwritten, past, removed};
 use crate::silent::Outages;
-use crate::{DEFAULT_BOOTSTRAP, Error, Session};
+use crate::{Error, Session};
 
 /// From this number of groups on, a note says that the check takes a while. Only a terminal shows a progress bar.
 const MANY_GROUPS: usize = 10_000;
@@ -90,6 +90,9 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     note_lost_offsets(scope, cluster, &recorded, &mut checkup)?;
     note_unchecked(&recorded, &mut checkup);
 
+    if groups.is_empty() && watch.is_some() && listing_errors.is_empty() {
+        note_late_groups(query, cluster, &names, &mut checkup)?;
+    }
     for error in listing_errors {
         outages.note_unlisted(&error);
         checkup.miss("some groups", error.into());
@@ -104,7 +107,18 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
         checkup.miss(&what, reason);
     }
 
-    let found = findings(session, &checkup, watch.as_ref(), outages);
+    let mut found = findings(session, &checkup, watch.as_ref(), outages);
+    let cleared = markers::clear(cluster, &mut found);
+    if query.is_for_people
+        && let Ok(groups) = &cleared
+        && !groups.is_empty()
+    {
+        session.note(&format!(
+            "only markers of transactions remain for {}",
+            few(groups.iter().map(String::as_str))
+        ));
+    }
+    checkup.or_missed("markers of transactions", cleared)?;
     Ok(Examined {
         missed: first_unknown_group(groups, &checkup, &found).map(|name| Reason::no_such_group(name)),
         found,
@@ -120,6 +134,31 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
         statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
         facts: checkup.facts,
     })
+}
+
+/// Lists the groups again, and names those that the sorted list `checked` lacks.
+/// While coordinators move, Kafka leaves groups out of its answer without an error.
+fn note_late_groups(
+    query: &Query,
+    cluster: &mut Cluster,
+    checked: &[String],
+    checkup: &mut Checkup,
+) -> Result<(), Error> {
+    let listed = query.selection.filter.list(cluster);
+    if let Ok(listed) = &listed {
+        let late: Vec<&str> = listed
+            .groups
+            .keys()
+            .filter(|name| checked.binary_search(name).is_err())
+            .map(String::as_str)
+            .collect();
+        if !late.is_empty() {
+            let message = format!("{}, which the cluster did not list at first; check again", few(late));
+            checkup.miss("some groups", Reason::other(message));
+        }
+    }
+    checkup.or_missed("some groups", listed.map(drop))?;
+    Ok(())
 }
 
 /// Returns the first of the user's names that no group has.
@@ -139,8 +178,7 @@ fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
         return Ok(None);
     }
     let session = scope.session;
-    let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
-    let memory = Memory::load(session, Owner::Cluster(&brokers), session.lag_limits()?);
+    let memory = Memory::load_for_cluster(session)?;
     let are_groups_named = !scope.groups.is_empty();
     let has_second_check = scope.query.between.is_some();
     Ok(Some(Watch::new(session, memory, are_groups_named, has_second_check)))

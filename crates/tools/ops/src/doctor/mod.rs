@@ -4,6 +4,7 @@ mod continuity;
 mod fixes;
 mod ignored;
 mod kafka;
+mod markers;
 mod pipeline;
 mod suspects;
 mod watch;
@@ -13,14 +14,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::Cluster;
-use milepost_doctor::{Finding, Severity, visibility};
+use milepost_doctor::{Finding, Severity, over_time, visibility};
 use milepost_kafka_admin::{Reason, counted, few, shown_name};
 use milepost_model::words::format_ms;
 use milepost_positions::Address;
 
 use crate::assess::{Assessment, Past, SECOND_LOOK_MS};
 use crate::documents::doctor as documents;
-use crate::monitor::{ReaderStatus, Why};
+use crate::monitor::{Lag, Lane, Point, ReaderStatus, Why};
 use crate::pipeline::Poll;
 use crate::select::Selection;
 use crate::{Error, Session};
@@ -29,6 +30,9 @@ pub(crate) use continuity::Continuity;
 pub use fixes::FixFlags;
 pub use ignored::Ignored;
 pub use pipeline::examine_readers;
+
+/// A check names the readers whose next record is this old, even if it cannot judge them.
+const OLD_RECORD_MS: i64 = 300_000;
 
 /// Who runs [`crate::assess`], and so has the findings about readers that are stuck, stopped or near a loss.
 pub enum Judge {
@@ -140,6 +144,8 @@ struct Statuses {
     shown: Vec<ReaderStatus>,
     /// For each reader with lag whose time until a loss is not known, the reason.
     unknown_losses: Vec<Why>,
+    /// The readers for which old records wait, or records that no member will read.
+    waiting: Vec<documents::Waiting>,
 }
 
 impl Statuses {
@@ -149,10 +155,29 @@ impl Statuses {
         if has_lag && let Some(why) = status.unknown_loss() {
             self.unknown_losses.push(why);
         }
+        let time_lag_ms = status.time_lag_ms.get().filter(|age_ms| *age_ms >= OLD_RECORD_MS);
+        let unassigned = unassigned_lane(&status).map(|lane| lane.name.clone());
+        if time_lag_ms.is_some() || unassigned.is_some() {
+            self.waiting.push(documents::Waiting { group: status.name.clone(), time_lag_ms, unassigned });
+        }
         if is_named || status.near_loss_ms().is_some() {
             self.shown.push(status);
         }
     }
+}
+
+/// Returns a partition of a running group that has records, but neither a commit nor a member.
+fn unassigned_lane(status: &ReaderStatus) -> Option<&Lane> {
+    if status.state.as_deref() != Some("Stable") {
+        return None;
+    }
+    let assigned: BTreeSet<&String> =
+        status.members.iter().flatten().flat_map(|member| &member.lanes).collect();
+    let number = |point: Option<&Point>| point?.number;
+    status.lanes.iter().find(|lane| {
+        let has_records = number(lane.start.as_ref()) != number(lane.end.as_ref());
+        lane.lag == Lag::NeverCommitted && has_records && !assigned.contains(&lane.name)
+    })
 }
 
 /// All that a check has found.
@@ -241,6 +266,42 @@ impl Examination {
         Some(sentence)
     }
 
+    /// Returns the readers for which records wait although no finding says so. The oldest record comes first.
+    fn waiting(&self) -> Vec<&documents::Waiting> {
+        let mut readers = Vec::new();
+        for part in &self.parts {
+            let telling = part.found.iter().filter(|finding| {
+                finding.severity > Severity::Notice || over_time::is_about_waiting(finding.rule)
+            });
+            let reported: BTreeSet<&String> =
+                telling.filter_map(|finding| finding.subject.group.as_ref()).collect();
+            readers.extend(part.statuses.waiting.iter().filter(|waiting| !reported.contains(&waiting.group)));
+        }
+        readers.sort_by_key(|waiting| std::cmp::Reverse(waiting.time_lag_ms));
+        readers
+    }
+
+    /// Returns one sentence about the readers for which records wait although no finding says so.
+    pub fn waiting_sentence(&self) -> Option<String> {
+        const NAMED_MAX: usize = 10;
+        let readers = self.waiting();
+        if readers.is_empty() {
+            return None;
+        }
+
+        let mut parts = Vec::new();
+        for waiting in readers.iter().take(NAMED_MAX) {
+            let age = waiting.time_lag_ms.map(|age_ms| format!("{} old", format_ms(age_ms)));
+            let unassigned = waiting.unassigned.as_ref().map(|lane| format!("no member has {lane}"));
+            let facts: Vec<String> = age.into_iter().chain(unassigned).collect();
+            parts.push(format!("{} ({})", shown_name(&waiting.group), facts.join("; ")));
+        }
+        if readers.len() > NAMED_MAX {
+            parts.push(format!("and {} more", readers.len() - NAMED_MAX));
+        }
+        Some(format!("records wait for {}", parts.join(", ")))
+    }
+
     /// Returns what could not be checked, in all parts.
     pub fn unseen(&self) -> Vec<Reason> {
         self.parts.iter().flat_map(|part| part.unseen.clone()).collect()
@@ -252,6 +313,7 @@ impl Examination {
         let mut document =
             documents::Doctor::new(self.worst().map(Into::into), findings, self.ignored, &self.unseen());
         document.unknown_losses = self.parts.iter().map(|part| part.statuses.unknown_losses.len()).sum();
+        document.waiting = self.waiting().into_iter().cloned().collect();
         document.undecided = self.undecided().into_iter().map(documents::Undecided::from).collect();
         for status in self.parts.iter().flat_map(|part| &part.statuses.shown) {
             document.readers.push(documents::Reader { group: status.name.clone(), status: status.into() });

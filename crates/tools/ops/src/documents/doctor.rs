@@ -25,6 +25,19 @@ pub struct Doctor {
     unseen: Vec<Problem>,
     /// The readers that stand still while records wait, but not yet for long enough to be stuck.
     pub(crate) undecided: Vec<Undecided>,
+    /// The readers without a warning for which old records wait, or records without a member.
+    pub(crate) waiting: Vec<Waiting>,
+}
+
+/// A reader for which records wait.
+#[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
+pub(crate) struct Waiting {
+    /// Group id, or the address of the reader.
+    pub(crate) group: String,
+    /// The least age of its oldest next record; null if that is below five minutes.
+    pub(crate) time_lag_ms: Option<i64>,
+    /// A partition that has records, but neither a commit nor a member; null if there is none.
+    pub(crate) unassigned: Option<String>,
 }
 
 /// A reader that may be stuck.
@@ -107,6 +120,7 @@ impl Doctor {
             unknown_losses: 0,
             unseen: Problem::from_reasons(unseen),
             undecided: Vec::new(),
+            waiting: Vec::new(),
         }
     }
 }

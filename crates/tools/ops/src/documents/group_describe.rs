@@ -6,6 +6,7 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::{MemberDescription, Work};
 use milepost_kafka_admin::commit_metadata::done_map::DoneMap;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
+use milepost_kafka_admin::watch::Headline;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason};
 use milepost_model::{Offset, Timestamp};
 use serde::Serialize;
@@ -100,6 +101,9 @@ pub struct Partition {
     /// How many members read the partition.
     #[serde(skip)]
     pub readers: usize,
+    /// What the assessment says of the partition, for people.
+    #[serde(skip)]
+    pub headline: Option<Headline>,
     /// Why a value is not known.
     #[serde(flatten)]
     pub problem: Option<Problem>,
@@ -225,6 +229,7 @@ impl Partition {
                 host: member.host.clone(),
             }),
             readers: if facts.member.is_some() { 1 } else { count_readers(members, &facts.partition) },
+            headline: None,
             problem: why_unknown(facts).map(Problem::from),
         }
     }

@@ -193,6 +193,9 @@ pub struct Totals {
     pub below_start: usize,
     /// How long the oldest unread record has been waiting; null if that is not known for every partition with lag.
     pub time_lag_ms: Option<i64>,
+    /// The same over the partitions for which it is known, and so a lower bound.
+    #[serde(skip)]
+    pub time_lag_min_ms: Option<i64>,
 }
 
 impl From<&milepost_kafka_admin::Totals> for Totals {
@@ -207,6 +210,7 @@ impl From<&milepost_kafka_admin::Totals> for Totals {
             unknown: totals.unknown,
             below_start: totals.below_start,
             time_lag_ms: totals.time_lag_ms(),
+            time_lag_min_ms: totals.longest_wait_ms,
         }
     }
 }

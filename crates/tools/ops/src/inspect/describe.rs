@@ -10,6 +10,7 @@ use super::commit_times::CommitTimes;
 use crate::documents::Optional;
 use crate::documents::group_describe::{Group, Partition, Topic};
 use crate::documents::group_protect::Protection;
+use crate::monitor::{Memory, Monitor};
 use crate::recorded::past;
 use crate::select::Selection;
 use crate::silent::SilentBrokers;
@@ -87,6 +88,10 @@ pub fn describe<E: From<Error>>(
         }
     };
 
+    let shows_status = query.is_for_people && matches!(query.by, By::Partition);
+    let memory = if shows_status { Memory::load_for_cluster(session)? } else { Memory::default() };
+    let mut monitor = Monitor::new(&session.clock).assessing(memory);
+
     let mut absent_groups = BTreeSet::new();
     let mut used_topics = BTreeSet::new();
     let mut has_explaining_note = false;
@@ -108,6 +113,9 @@ pub fn describe<E: From<Error>>(
 
         for group in &groups {
             let mut document = query.document(group, &commit_times);
+            if shows_status {
+                add_headlines(&mut document, group, &mut monitor);
+            }
             let name = &document.identity.group;
             document.protection = Optional(holds.get(name).map(|hold| Protection::new(name, hold)));
             if query.is_for_people {
@@ -153,6 +161,15 @@ pub fn describe<E: From<Error>>(
         Some("no committed offsets, and no members that subscribe to a topic")
     };
     Ok(Described { errors, why_empty })
+}
+
+/// Assesses a group with what a watcher on this machine has saved, and adds the result to its partitions.
+fn add_headlines(document: &mut Group, group: &GroupFacts, monitor: &mut Monitor) {
+    monitor.assess_without_status(group);
+    for (partition, facts) in document.partitions.0.iter_mut().flatten().zip(&group.partitions) {
+        partition.headline = monitor.memory().headline(&group.group, Some(&facts.partition));
+    }
+    monitor.memory_mut().forget_if_healthy(&group.group);
 }
 
 impl Query {

@@ -97,6 +97,8 @@ pub(super) fn status(
         state: watched.state.clone(),
         lag,
         time_lag_ms,
+        is_time_lag_bound: totals.untimed + totals.unknown + totals.unbegun > 0,
+        headline: None,
         lags: Vec::new(),
         consumed_per_second: Measured::known_or(figures.consumption, lag.why_no_rate()),
         produced_per_second: Measured::known_or(figures.production, lag.why_no_rate()),

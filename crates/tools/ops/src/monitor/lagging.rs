@@ -1,7 +1,7 @@
 //! Bounds the memory of a monitor whose caller shows only the groups with lag.
 
 use milepost_client::Cluster;
-use milepost_kafka_admin::{GroupFacts, Position};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position};
 
 use super::Monitor;
 
@@ -33,6 +33,8 @@ impl Monitor {
             let with_position = || group.partitions.iter().filter(|facts| facts.position != Position::Never);
             let may_lag = group.unknown.is_some()
                 || self.hold_of(&group.group).is_some()
+                || (group.partitions.iter().any(PartitionFacts::is_unbegun)
+                    && with_position().any(|facts| facts.member.is_some()))
                 || with_position().any(|facts| facts.lag().behind() != Some(0));
             // A running group that has caught up stays, so that it has its rates when it falls behind again.
             let keeps_rates = || {
@@ -43,7 +45,7 @@ impl Monitor {
             let used_with_group = room.used_partitions + PARTITIONS_PER_GROUP + with_position().count();
             if used_with_group <= PARTITIONS_MAX && (may_lag || keeps_rates()) {
                 room.used_partitions = used_with_group;
-                needing_status.push(GroupFacts { partitions: with_position().cloned().collect(), ..group });
+                needing_status.push(group);
                 continue;
             }
 

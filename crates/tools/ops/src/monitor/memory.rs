@@ -5,13 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use milepost_doctor::{Finding, Severity};
+use milepost_client::TopicPartition;
+use milepost_doctor::{Finding, Severity, over_time};
 use milepost_kafka_admin::counted;
-use milepost_kafka_admin::watch::Coverage;
+use milepost_kafka_admin::watch::{Coverage, Headline};
+use milepost_model::words::format_ms;
 
-use crate::Session;
 use crate::assess::{Assessment, Behaviour, LagLimits, Observation, Past, assess};
 use crate::state::{Files, Unread, stable_hash};
+use crate::{DEFAULT_BOOTSTRAP, Error, Session};
 
 const EXTENSION: &str = "behaviour";
 /// The most lanes that a memory holds, about 150 MB. Further readers are judged by each observation alone.
@@ -120,6 +122,12 @@ impl Memory {
             }
         }
         memory
+    }
+
+    /// Loads like [`Memory::load`] for the session's Kafka cluster, with the session's lag limits.
+    pub fn load_for_cluster(session: &Session) -> Result<Self, Error> {
+        let brokers = session.named_brokers()?.unwrap_or_else(|| DEFAULT_BOOTSTRAP.to_owned());
+        Ok(Self::load(session, Owner::Cluster(&brokers), session.lag_limits()?))
     }
 
     /// Loads like [`Memory::load`], and returns a memory that saves what it learns at the end of polls.
@@ -241,6 +249,27 @@ impl Memory {
     /// Returns the last assessment of a reader.
     pub fn last(&self, reader: &str) -> Option<&Assessment> {
         self.readers.get(reader).map(|known| &known.last)
+    }
+
+    /// Returns the worst warning about records that wait for a reader, or in one of its partitions.
+    /// Without one, it returns for how long the position has stood before a record.
+    pub(crate) fn headline(&self, reader: &str, partition: Option<&TopicPartition>) -> Option<Headline> {
+        let Remembered { behaviour, last, .. } = self.readers.get(reader)?;
+        let now_ms = behaviour.observed_ms()?;
+        for Finding { rule, severity, subject, extent, .. } in &last.findings {
+            let is_wanted = partition.is_none_or(|wanted| {
+                subject.partition == Some(wanted.partition)
+                    && subject.topic.as_deref() == Some(&*wanted.topic)
+            });
+            if is_wanted && *severity > Severity::Notice && over_time::is_about_waiting(rule) {
+                let words = over_time::headline(rule, extent.since.map(|since| now_ms - since.0));
+                return Some(Headline { rule: Some(*rule), words });
+            }
+        }
+
+        let stood_ms =
+            behaviour.standstill_ms(partition.map(|wanted| (&*wanted.topic, wanted.partition.0)))?;
+        Some(Headline { rule: None, words: format!("still for {}", format_ms(stood_ms)) })
     }
 
     /// Returns the readers with a finding that waits for a second look.

@@ -20,6 +20,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod transactions;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -44,6 +45,7 @@ use crate::silent::{Outages, SilentBrokers};
 use lagging::Room;
 use readers::EarlierPolls;
 use retentions::Retentions;
+use transactions::Producers;
 
 pub use memory::{Memory, Owner};
 pub use status::{
@@ -98,6 +100,7 @@ pub struct Monitor {
     watched: Watched,
     times: RecordTimes,
     retentions: Retentions,
+    producers: Producers,
     /// The holds by group. This is `None` until the present poll has asked the cluster for them.
     holds: Option<BTreeMap<String, Hold>>,
     /// For each group, the largest unread part of a log with retention, in thousandths.
@@ -143,6 +146,7 @@ impl Monitor {
             watched: Watched::default(),
             times: RecordTimes::watching(),
             retentions: Retentions::default(),
+            producers: Producers::default(),
             holds: None,
             unread_shares: BTreeMap::new(),
             earlier_polls: EarlierPolls::default(),
@@ -305,6 +309,7 @@ impl Monitor {
 
     /// Refills the budget that a poll has for lookups of times, so that the caller can observe some groups a second time.
     pub(crate) fn renew_lookups(&mut self) {
+        self.producers.begin_poll();
         self.times.begin_refresh(self.clock.now());
         self.retentions.begin_poll(self.clock.instant());
     }
@@ -335,19 +340,35 @@ impl Monitor {
             }
         }
 
+        if self.is_assessing {
+            self.producers.learn(cluster, &groups)?;
+        }
+
         let mut statuses = Vec::with_capacity(groups.len());
         for facts in &groups {
-            let watched = self.watched.note(elapsed, facts.clone());
+            let mut measured = facts.clone();
+            if self.is_only_for_lagging() {
+                // A partition without a commit is assessed, but takes no room for rates.
+                measured.partitions.retain(|partition| partition.position != Position::Never);
+            }
+            let watched = self.watched.note(elapsed, measured);
             let hold = self.holds.as_ref().and_then(|holds| holds.get(&facts.group));
             let retention = |partition: &PartitionFacts| self.retentions.at_position(partition, now);
             let mut status = groups::status(&retention, hold, facts, watched, now);
 
             if self.is_assessing {
-                let observation = observations::observe_group(facts, &self.retentions, hold, now);
+                let observation =
+                    observations::observe_group(facts, &self.retentions, &self.producers, hold, now);
                 status.is_behind = self.memory.assess(&facts.group, &observation).is_behind;
             }
             watched.near_loss_ms = status.near_loss_ms();
-            if self.detail != StatusDetail::WithLags {
+            if self.detail == StatusDetail::WithLags {
+                status.headline = self.memory.headline(&facts.group, None);
+                watched.headline.clone_from(&status.headline);
+                for (partition, rates) in &mut watched.partitions {
+                    rates.headline = self.memory.headline(&facts.group, Some(partition)).map(Box::new);
+                }
+            } else {
                 watched.lags.clear();
             }
             statuses.push(status);
@@ -358,7 +379,8 @@ impl Monitor {
     /// Assesses a group that needs no status, because it has no lag or there is no room for its rates. Its rhythm is learned all the same.
     pub(crate) fn assess_without_status(&mut self, facts: &GroupFacts) {
         let hold = self.hold_of(&facts.group);
-        let observation = observations::observe_group(facts, &self.retentions, hold, self.clock.now());
+        let observation =
+            observations::observe_group(facts, &self.retentions, &self.producers, hold, self.clock.now());
         self.memory.assess(&facts.group, &observation);
     }
 
@@ -448,6 +470,7 @@ impl Monitor {
             let misplaced = losses_by_reader.remove(&name).unwrap_or_default();
             let observation = observations::observe_reader(&name, system, reader, misplaced, poll.time);
             status.is_behind = self.memory.assess(&status.name, &observation).is_behind;
+            status.headline = self.memory.headline(&name, None);
         }
 
         let coverage = if poll.errors().is_empty() { Coverage::Whole } else { Coverage::Partial };

@@ -12,6 +12,7 @@ use milepost_positions::{self as model, Activity, Due, Listing, Loss, Measure, Q
 
 use super::loss::{hold_has_room, retention_start};
 use super::retentions::{Retention, Retentions};
+use super::transactions::Producers;
 use crate::assess::{Holder, LaneObservation, LanePosition, Margin, Observation, Presence, System, Waiting};
 
 /// The state in which all members of a group have their partitions.
@@ -21,6 +22,7 @@ const STABLE: &str = "Stable";
 pub(super) fn observe_group<'a>(
     facts: &'a GroupFacts,
     retentions: &Retentions,
+    producers: &'a Producers,
     hold: Option<&Hold>,
     now: Timestamp,
 ) -> Observation<'a> {
@@ -46,7 +48,9 @@ pub(super) fn observe_group<'a>(
         let is_held = hold
             .is_some_and(|hold| hold_has_room(hold) && hold.topics.contains_key(&*partition.partition.topic));
         let retention = if is_held { None } else { Some(retentions.at_position(partition, now)) };
-        observation.lanes.extend(observe_partition(partition, description, retention, now));
+        if let Some(lane) = observe_partition(partition, description, retention, now) {
+            observation.lanes.push(LaneObservation { producer: producers.blocking(partition), ..lane });
+        }
     }
 
     // The rules about positions run only if they have something to find.
@@ -74,7 +78,7 @@ fn presence_of_group(description: &GroupDescription) -> Presence {
     if never_had_members { Presence::Untold } else { Presence::Gone }
 }
 
-/// Returns the observation of a group in one partition, or `None` if the group has no position there or the partition is gone.
+/// Returns the observation of a group in one partition, or `None` if it has nothing to read there.
 /// `retention` is `None` while a hold keeps the records.
 fn observe_partition<'a>(
     partition: &'a PartitionFacts,
@@ -86,7 +90,11 @@ fn observe_partition<'a>(
     if matches!(partition.position, Position::Unknown(_)) {
         return Some(lane);
     }
-    let offset = partition.position.next()?;
+    lane.is_uncommitted = matches!(partition.position, Position::Never | Position::Negative);
+    // A consumer that uses `assign()` may want only some partitions of a topic.
+    if lane.is_uncommitted && presence_of_group(description) == Presence::Untold {
+        return None;
+    }
     let log = match &partition.log {
         Ok(log) => log,
         Err(reason) if reason.is_gone() => return None,
@@ -94,14 +102,31 @@ fn observe_partition<'a>(
     };
 
     let number = |offset: Offset| u64::try_from(offset.0).ok();
-    lane.position = Some(LanePosition { number: number(offset), text: None });
     lane.start = number(log.start.offset);
-    // The records of an open transaction are not readable yet, so the lane ends before them.
-    lane.end = number(log.stable_end.unwrap_or(log.end.offset));
+    lane.holder = holder(partition, description);
+    if lane.is_uncommitted {
+        let end = log.stable_end.unwrap_or(log.end.offset);
+        lane.end = number(end);
+        if end < log.end.offset {
+            lane.waiting = Waiting::HeldBack;
+        }
+        if let Some(limit) = retention.and_then(|retention| retention.deletion?.after_ms) {
+            lane.margins.push(Margin {
+                left: limit,
+                limit,
+                unit: Unit::Milliseconds,
+                setting: "retention.ms",
+            });
+        }
+        return Some(lane);
+    }
+
+    let offset = partition.position.next()?;
+    lane.position = Some(LanePosition { number: number(offset), text: None });
+    lane.end = number(readable_end(offset, log));
     lane.lag = partition.lag().behind().map(|lag| Measure::exact(lag.unsigned_abs(), Unit::Offsets));
     lane.age_ms = partition.next_record.map(|next| next.age_ms);
     lane.waiting = waiting_in_log(partition, offset, log);
-    lane.holder = holder(partition, description);
 
     let is_within_log = (log.start.offset..log.end.offset).contains(&offset);
     if is_within_log
@@ -111,6 +136,11 @@ fn observe_partition<'a>(
         add_margins(&mut lane, partition, retention, now);
     }
     Some(lane)
+}
+
+/// Returns where the log ends for a group at `offset`: before an open transaction, unless it has read beyond that.
+fn readable_end(offset: Offset, log: &LogFacts) -> Offset {
+    log.stable_end.filter(|stable_end| offset <= *stable_end).unwrap_or(log.end.offset)
 }
 
 /// Returns who reads a partition.
@@ -141,14 +171,17 @@ fn waiting_in_log(partition: &PartitionFacts, offset: Offset, log: &LogFacts) ->
     if matches!(partition.position, Position::Share(_)) {
         return Waiting::NotDue;
     }
+    if partition.blocking_transaction().is_some() {
+        return Waiting::HeldBack;
+    }
 
     let is_fetched = partition.next_record.is_some_and(|record| record.timestamp.is_some());
-    let readable_offsets = log.stable_end.unwrap_or(log.end.offset).0 - next.0;
+    let readable_offsets = readable_end(offset, log).0 - next.0;
     match readable_offsets {
         2.. => Waiting::Record,
         // Some consumers commit the offset of their last record instead of the next one.
         1 if is_fetched => Waiting::Perhaps,
-        // A single offset may be the marker of a transaction, and an open transaction holds its readers back.
+        // A single offset may be the marker of a transaction.
         _ => Waiting::NotDue,
     }
 }

@@ -121,6 +121,7 @@ fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderS
         state: Some(state.to_owned()),
         lag,
         time_lag_ms: Measured::known_or(time_lag_ms, Why::NotTold),
+        is_time_lag_bound: time_lag.is_some_and(|measure| measure.quality == Quality::AtLeast),
         loss: lanes.iter().map(|lane| lane.loss).min().unwrap_or(When::Never),
         has_lost: lanes.iter().any(|lane| lane.has_lost),
         expiry: expiries.min().unwrap_or(When::Never),

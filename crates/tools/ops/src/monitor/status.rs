@@ -22,6 +22,11 @@ pub struct ReaderStatus {
     pub lag: Lag,
     /// How long the oldest unread record has waited.
     pub time_lag_ms: Measured<i64>,
+    /// Whether `time_lag_ms` is only a lower bound, because the age of some next record is not known.
+    pub is_time_lag_bound: bool,
+    /// What the assessment says in a few words, for a live view.
+    #[serde(skip)]
+    pub headline: Option<watch::Headline>,
     /// The reader's recent lags, the oldest first.
     pub lags: Vec<Option<u64>>,
     /// How fast the reader reads, in the unit of its lag.
@@ -59,6 +64,8 @@ impl ReaderStatus {
             state: None,
             lag: Lag::Unknown(why),
             time_lag_ms: Measured::Unknown(why),
+            is_time_lag_bound: false,
+            headline: None,
             lags: Vec::new(),
             consumed_per_second: Measured::Unknown(why),
             produced_per_second: Measured::Unknown(why),

@@ -89,12 +89,22 @@ fn convert_with_merged_fixes(found: &[&doctor::Finding], flags: &FixFlags) -> Ve
 fn identity(found: &doctor::Finding) -> u64 {
     let severity = found.severity.word();
 
+    // The fix of a topic that the group runs without names that topic. Accepting it must hide no other stop.
+    if found.rule == over_time::STOPPED.id
+        && let Fix::ByHand(fix) = &found.fix
+        && fix != over_time::STOPPED.fix
+    {
+        return stable_hash(["", "", severity, fix]);
+    }
     // These findings are about a reader as a whole. The lane that they name can change.
     if [over_time::STOPPED.id, over_time::NEAR_LOSS.id, over_time::BEHIND_LIMIT.id].contains(&found.rule) {
         return stable_hash(["", "", severity, ""]);
     }
 
     let topic = found.subject.topic.as_deref().unwrap_or_default();
+    if [over_time::TOO_SLOW.id, over_time::HELD_BACK.id].contains(&found.rule) {
+        return stable_hash([topic, "", severity, ""]);
+    }
     let partition = found.subject.partition.map(|index| index.to_string()).unwrap_or_default();
     let extent = match found.extent.missed_records {
         // A count of missed records grows while the loss goes on, so only its order of magnitude makes a new finding.
@@ -128,13 +138,12 @@ fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
     let mut request = ChangeRequest::default();
     match (command.name, other_operands) {
         ("group reset", [target]) => request.target = Some(target.clone()),
-        ("group undo" | "group skip", []) => {}
+        ("group undo", []) => {}
         _ => return None,
     }
     for (flag, value) in &command.flags {
         match *flag {
             "--event" => request.event.clone_from(value),
-            "--offset" => request.skip.clone_from(value),
             // A request has room for only one lane.
             "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
             "--live" => request.live = true,
@@ -144,8 +153,8 @@ fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
         }
     }
 
-    // The page plans no undo without its event, and no skip without its offset.
-    if request.target.is_none() && request.event.is_none() && request.skip.is_none() {
+    // The page plans no undo without its event.
+    if request.target.is_none() && request.event.is_none() {
         return None;
     }
     Some(request)

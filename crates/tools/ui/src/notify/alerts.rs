@@ -76,7 +76,7 @@ fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> 
     let fits = |command: &str| command.chars().count() <= TEXT_CHARS_MAX;
     let fix = common_fix(findings).unwrap_or(&worst.fix);
     let fix = if fits(fix) { fix } else { "the page has the command" };
-    let read = worst.read.clone().filter(|command| fits(command));
+    let read = leading(findings).read.clone().filter(|command| fits(command));
 
     let mut alert = Alert {
         id: stable_hash([cluster, worst.rule].into_iter().chain(reader)),
@@ -111,14 +111,23 @@ fn causing_events(board: &Board, reader: Option<&str>, rule: &str) -> BTreeSet<S
     }
 }
 
+/// Returns the finding that an alert describes: the most severe, or among skips the newest, which is the news.
+fn leading<'a>(findings: &[&'a Finding]) -> &'a Finding {
+    let worst = findings[0];
+    if worst.rule != SKIPPED {
+        return worst;
+    }
+    findings.iter().copied().rev().max_by_key(|finding| finding.since_ms).unwrap_or(worst)
+}
+
 /// Says what the findings of one rule cost. The total comes first, because the first finding may be the smallest.
 fn describe_cost(findings: &[&Finding]) -> String {
-    let Finding { rule, message, why, .. } = findings[0];
+    let Finding { rule, message, why, .. } = leading(findings);
     if findings.len() == 1 {
         return format!("{message}; {why}");
     }
 
-    // The finding about a skip already names the total of its event.
+    // The finding about a skip already names the total.
     let missed: Option<u64> = findings.iter().map(|finding| finding.missed_records).sum();
     let total = match missed {
         Some(missed) if *rule != SKIPPED => format!("up to {} records in all: ", words::number(missed)),

@@ -371,6 +371,26 @@ fn another_skip_and_an_acknowledgement_are_news() {
 }
 
 #[test]
+fn a_second_skip_is_announced_in_its_own_words() {
+    let skip = |message: &str, since_ms| Finding {
+        message: message.to_owned(),
+        since_ms: Some(since_ms),
+        ..finding("skipped-records", Severity::Critical)
+    };
+    let mut world = World::new();
+    world.find("g", vec![skip("skipped 3", 1), skip("skipped 4000", 2)]);
+    assert!(world.messages(60)[0][0].alert.cost.starts_with("skipped 4000"));
+}
+
+#[test]
+fn replicas_out_of_sync_are_news_only_if_that_outlasts_a_rolling_restart() {
+    let mut world = World::new();
+    world.checks.general = vec![finding(milepost_doctor::UNDER_REPLICATED, Severity::Warning)];
+    assert!(world.messages(540).is_empty());
+    assert_eq!(world.messages(120).len(), 1);
+}
+
+#[test]
 fn a_dead_receiver_hears_the_present_when_it_returns() {
     let mut world = World::new();
     world.is_receiver_dead = true;

@@ -15,18 +15,17 @@ use crate::query::{Query, Show, Sort};
 const PROBLEMS_MAX: usize = 3;
 
 /// The heading, the class and the order of each column.
-const COLUMNS: [(&str, &str, Option<Sort>); 12] = [
+const COLUMNS: [(&str, &str, Option<Sort>); 11] = [
     ("Reader", "name", Some(Sort::Name)),
     ("Trouble", "trouble", Some(Sort::Trouble)),
     ("Worst log", "log", None),
     ("State", "state", Some(Sort::State)),
+    ("Members", "member-count number", None),
     ("Lag", "lag number", Some(Sort::Lag)),
     ("Time lag", "time-lag number", Some(Sort::TimeLag)),
     ("Trend", "trend", None),
     ("Read/s", "rate number", Some(Sort::Read)),
     ("Written/s", "rate number", Some(Sort::Written)),
-    ("Catches up", "catch-up", Some(Sort::CatchUp)),
-    ("Expires", "expiry", Some(Sort::Expiry)),
     ("Finding", "finding", Some(Sort::Finding)),
 ];
 
@@ -210,7 +209,6 @@ fn column_heading(label: &str, class: &str, sort: Option<Sort>, query: &Query) -
 fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Markup {
     let row = line.row;
     let key = Key { source: line.source, cluster: line.cluster.to_owned(), name: row.name.clone() };
-    let (trouble, _) = words::trouble(line, frame.now_ms);
     let worst_lane = row.lanes.iter().min_by_key(|lane| urgency(lane));
     html! {
         tr.grey[line.is_grey] {
@@ -221,16 +219,15 @@ fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Marku
                     @if has_many_places { span.tag { (line.cluster) } }
                 }
             }
-            td.trouble { (trouble) }
+            td.trouble { (words::present_trouble(line, frame.now_ms)) }
             td.log { @if let Some(lane) = worst_lane { (band::small(lane, line.skips)) } }
             td.state { @match &row.state { Some(state) => (state), None => (words::unknown()) } }
+            td."member-count".number { @match &row.members { Some(members) => (members.len()), None => (words::dash()) } }
             td.lag.number { (words::lag(row.lag)) }
             td."time-lag".number { (words::time_lag(line)) }
             td.trend.calm[line.health() == Health::Well] { (chart::spark(&row.lags)) }
             td.rate.number { (words::read_rate(line)) }
             td.rate.number { (words::rate(row.produced_per_second.get(), row.lag)) }
-            td."catch-up" { (words::catch_up(line)) }
-            td.expiry { (words::when(line.expiry, frame.now_ms, "no")) }
             td.finding { (finding_cell(line, frame.now_ms)) }
         }
     }

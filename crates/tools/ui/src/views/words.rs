@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use maud::{Markup, html};
+use milepost_doctor::over_time;
 use milepost_model::words::format_ms;
 
 use crate::listing::{Health, Line};
@@ -129,7 +130,10 @@ pub(super) fn lag(lag: Lag) -> Markup {
 /// Shows the lag in time. Without a valid position there is no such lag, which is not the same as an unknown one.
 pub(super) fn time_lag(line: &Line<'_>) -> Markup {
     match (line.row.time_lag_ms.get(), line.row.lag) {
-        (Some(ms), _) => html! { (format_ms(ms)) },
+        (Some(0), Lag::Behind { amount: 1.., unit: "records", .. }) if !line.row.is_time_lag_bound => {
+            html! { span.soft title="only markers of transactions remain" { "only markers" } }
+        }
+        (Some(ms), _) => html! { @if line.row.is_time_lag_bound { "≥ " } (format_ms(ms)) },
         (None, Lag::NeverCommitted | Lag::BeyondEnd) => dash(),
         (None, _) => unknown(),
     }
@@ -178,7 +182,7 @@ pub(super) fn catch_up(line: &Line<'_>) -> Markup {
             CatchUp::Even => span.soft { "caught up" },
             CatchUp::KeepsUp => span.soft { "keeps up" },
             CatchUp::After(ms) => { "in " (format_ms(ms)) }
-            CatchUp::Never if line.row.is_behind || line.needs_action() => "never",
+            CatchUp::Never if line.needs_action() => "never",
             // Between two commits, most healthy readers are not catching up.
             CatchUp::Never => (dash()),
         }
@@ -209,7 +213,16 @@ pub(super) fn deadline(left_ms: i64, may_be_sooner: bool, needs_action: bool) ->
     }
 }
 
-/// Returns what a reader has lost or when it will lose something, and a few words that explain this.
+/// Shows in the list what is wrong with a reader now. The forecast for a healthy reader is only in its own view.
+pub(super) fn present_trouble(line: &Line<'_>, now_ms: i64) -> Markup {
+    if line.health() == Health::Well && !line.row.has_lost {
+        return dash();
+    }
+    let (trouble, _) = trouble(line, now_ms);
+    trouble
+}
+
+/// Returns what a reader has lost, why its records wait, or when it will lose something, and a few words that explain this.
 pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     if line.row.has_lost || line.has_lost() {
         return (html! { strong.bad[line.needs_action()] { "records lost" } }, "unread records are deleted");
@@ -219,6 +232,18 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     }
     if line.has_lost_offsets() {
         return (html! { strong.bad { "offsets lost" } }, "records wait, and it has no offset");
+    }
+
+    let mut warnings = line.open_findings().filter(|finding| finding.is_serious());
+    if let Some(finding) = warnings.find(|finding| over_time::is_about_waiting(finding.rule)) {
+        let headline = over_time::headline(finding.rule, finding.since_ms.map(|since_ms| now_ms - since_ms));
+        let class = if finding.severity == Severity::Critical { "bad" } else { "warn" };
+        let loss_ms = line.open_findings().find_map(|finding| finding.loss_ms);
+        let words = html! {
+            strong class=(class) { (headline) }
+            @if let Some(loss_ms) = loss_ms { ", loss " (time_left(loss_ms - now_ms)) }
+        };
+        return (words, "records wait");
     }
 
     let trouble = line.trouble();

@@ -2,9 +2,10 @@
 
 use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::select::{Filter, Lanes};
-use milepost_positions::{Effort, Holes, Lane, Measure, PositionStatus, Reader, Unit, keeper};
+use milepost_positions::{Activity, Effort, Holes, Lane, Measure, PositionStatus, Reader, Unit, keeper};
 use milepost_systems::System;
 
+use crate::commands::group::words;
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
 use crate::palette::Tone;
@@ -79,7 +80,7 @@ fn lane_columns<'a>() -> [Column<(&'a Reader, &'a Lane)>; 14] {
             |(_, lane)| Cell::or_dash(lane.kept_bytes.map(|bytes| Measure::exact(bytes, Unit::Bytes))),
         ),
         Column::if_any("MARGIN", |(_, lane)| !lane.margins.is_empty(), |(_, lane)| margins(lane)),
-        Column::new("STATUS", |(reader, lane)| worst([status(lane)], reader)),
+        Column::new("STATUS", |(reader, lane)| worst([status(reader, lane)], reader)),
         Column::wide("LAG-AMOUNT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.amount))),
         Column::wide("LAG-UNIT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.unit.name()))),
         Column::wide("SOURCE", |(_, lane)| Cell::or_dash(lane.source.as_ref())),
@@ -125,13 +126,22 @@ fn margins(lane: &Lane) -> Cell {
     Cell::list_or_dash(&words)
 }
 
-fn status(lane: &Lane) -> Cell {
+/// Whether records wait for a connected reader, or have waited for long. One poll cannot call that `ok`.
+fn may_hang(reader: &Reader, lane: &Lane) -> bool {
+    match lane.lag_in(Unit::Milliseconds) {
+        Some(age) => words::is_long(age.amount.try_into().ok()),
+        None => lane.has_lag() && matches!(reader.activity, Activity::Active(_)),
+    }
+}
+
+fn status(reader: &Reader, lane: &Lane) -> Cell {
     let name = lane.standing.name().replace('-', " ");
     match (&lane.position, &lane.standing) {
         (milepost_positions::Position::Unknown(why), _) => {
             Cell::toned(format!("unknown: {why}"), Tone::Warning)
         }
         (_, PositionStatus::Unchecked) => "-".into(),
+        (_, PositionStatus::Within) if may_hang(reader, lane) => Cell::from(name).for_people("behind".into()),
         (_, PositionStatus::Within) => name.into(),
         (_, PositionStatus::Invalid(why)) => Cell::toned(format!("{name}: {why}"), Tone::Bad),
         (_, PositionStatus::BelowStart(_) | PositionStatus::BeyondEnd | PositionStatus::Gone) => {
@@ -141,7 +151,7 @@ fn status(lane: &Lane) -> Cell {
 }
 
 pub(in crate::commands::group) fn worst_status(reader: &Reader) -> Cell {
-    worst(reader.lanes.iter().map(status), reader)
+    worst(reader.lanes.iter().map(|lane| status(reader, lane)), reader)
 }
 
 /// Returns the worst among the statuses of lanes and the status of their reader.
@@ -149,8 +159,10 @@ fn worst(lane_statuses: impl IntoIterator<Item = Cell>, reader: &Reader) -> Cell
     let trouble = System::for_address(&reader.address).ok().and_then(|system| (system.trouble)(reader));
     let reader_status = trouble.map(|words| Cell::toned(words, Tone::Warning));
 
-    // A bad status outranks a warning, a warning outranks any other text, and any text outranks a dash.
-    let rank = |cell: &Cell| (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-");
+    // A bad status outranks a warning, a warning outranks a lag, and any text outranks a dash.
+    let rank = |cell: &Cell| {
+        (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-", cell.csv_text.is_some())
+    };
     lane_statuses.into_iter().chain(reader_status).max_by_key(rank).unwrap_or_else(|| "-".into())
 }
 

@@ -115,7 +115,7 @@ fn group_title(name: &str, group: &WatchedGroup, palette: Palette) -> Vec<Span<'
     let members = group.members.as_ref().map(|members| counted(members.len(), "member")).unwrap_or_default();
     let lag = figures::group_lag(shown.lag);
     let time_lag = match shown.totals.time_lag_ms() {
-        Some(ms) if ms > 0 => format!("{} behind", format_ms(ms)),
+        Some(ms) if ms > 0 => format!("time lag {}", format_ms(ms)),
         _ => String::new(),
     };
     let cells = [

@@ -48,7 +48,7 @@ pub(super) fn group_lag(lag: Option<i64>) -> Cell {
     words::lag(lag)
 }
 
-/// The cell of the column STATUS: how many partitions of a group have each kind of problem, or `ok`.
+/// The cell of the column STATUS: the finding of a group, and how many partitions have each kind of problem.
 pub(super) fn group_status(group: &WatchedGroup) -> Cell {
     if let Some(reason) = &group.unknown {
         return words::standing(documents::PositionStatus::Unknown, Some(&reason.message));
@@ -66,12 +66,16 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
     let worst_first = [
         (totals.beyond_end, PositionStatus::BeyondEnd.words(), Tone::Bad),
         (totals.below_start, PositionStatus::BelowStart.words(), Tone::Bad),
-        (group.figures.stuck, "stuck", Tone::Bad),
         (totals.unknown, PositionStatus::Unknown.words(), Tone::Warning),
         (totals.never, PositionStatus::NeverCommitted.words(), never_committed_tone),
     ];
 
     let mut problems: Vec<Cell> = Vec::new();
+    let time_lag_ms = totals.time_lag_ms();
+    let progress = words::progress(group.headline.as_ref(), totals.lag, time_lag_ms);
+    if group.headline.is_some() {
+        problems.push(progress.clone());
+    }
     // A group that is below the start of a log has lost records already, so the cell does not announce a loss.
     if let Some(ms) = group.near_loss_ms
         && totals.below_start == 0
@@ -84,7 +88,8 @@ pub(super) fn group_status(group: &WatchedGroup) -> Cell {
         }
     }
 
-    let Some(worst) = problems.first() else { return Cell::toned("ok", Tone::Good) };
+    problems.sort_by_key(|problem| problem.tone != Tone::Bad);
+    let Some(worst) = problems.first() else { return progress };
     let texts: Vec<&str> = problems.iter().map(|problem| problem.text.as_str()).collect();
     Cell::toned(texts.join(", "), worst.tone)
 }
@@ -111,9 +116,12 @@ mod tests {
             group.figures.totals = totals;
             group_status(&group)
         };
-        let all = Totals { partitions: 3, lag: Some(9), ..Totals::default() };
+        let all = Totals { partitions: 3, lag: Some(9), longest_wait_ms: Some(900), ..Totals::default() };
         assert_eq!(status(all), Cell::toned("ok", Tone::Good));
         assert_eq!(status(Totals { below_start: 1, ..all }), Cell::toned("1 below start", Tone::Bad));
+        assert_eq!(status(Totals { longest_wait_ms: Some(0), ..all }).text, "only markers");
+        assert_eq!(status(Totals { longest_wait_ms: Some(90_000), ..all }).text, "1m30s behind");
+        assert_eq!(status(Totals { untimed: 1, ..all }).text, "records wait");
         let mixed = Totals { below_start: 1, beyond_end: 1, never: 1, ..all };
         assert_eq!(status(mixed).text, "1 beyond end, 1 below start, 1 never committed");
     }

@@ -122,7 +122,8 @@ mod tests {
         };
         assert_eq!(shown(10), [GroupColumn::Group]);
         assert_eq!(shown(40), [GroupColumn::Group, GroupColumn::Lag]);
-        assert_eq!(shown(45), [GroupColumn::Group, GroupColumn::Lag, GroupColumn::CatchUp]);
+        assert_eq!(shown(50), [GroupColumn::Group, GroupColumn::Lag, GroupColumn::Status]);
+        assert!(shown(78).contains(&GroupColumn::Members));
         assert_eq!(shown(249), GroupColumn::ALL);
     }
 }

@@ -63,13 +63,13 @@ impl Column for GroupColumn {
         let (heading, side, least, most, rank) = match self {
             Self::Group => ("GROUP", Side::Left, 15, 100, 0),
             Self::Lag => ("LAG", Side::Right, 8, 20, 1),
-            Self::CatchUp => ("CATCH-UP", Side::Left, 9, 18, 2),
-            Self::Consumed => ("CONSUMED/S", Side::Right, 10, 14, 3),
-            Self::Produced => ("PRODUCED/S", Side::Right, 10, 14, 4),
+            Self::CatchUp => ("CATCH-UP", Side::Left, 9, 18, 3),
+            Self::Consumed => ("CONSUMED/S", Side::Right, 10, 14, 5),
+            Self::Produced => ("PRODUCED/S", Side::Right, 10, 14, 6),
             Self::State => ("STATE", Side::Left, 6, 19, 6),
-            Self::Status => ("STATUS", Side::Left, 8, 40, 5),
+            Self::Status => ("STATUS", Side::Left, 16, 40, 2),
             Self::Trend => ("LAG OVER TIME", Side::Right, TREND_REFRESHES, TREND_REFRESHES, 8),
-            Self::Members => ("MEMBERS", Side::Right, 7, 7, 9),
+            Self::Members => ("MEMBERS", Side::Right, 7, 7, 4),
             Self::Worst => ("WORST PARTITION", Side::Left, 15, 40, 10),
             Self::TimeLag => ("TIME-LAG", Side::Right, 8, 12, 7),
         };
@@ -83,7 +83,7 @@ impl Column for GroupColumn {
             Self::State => words::state(group.state.as_deref()),
             Self::Members => Cell::or_dash(group.members.as_ref().map(Vec::len)),
             Self::Lag => figures::group_lag(figures.lag),
-            Self::TimeLag => words::time_lag(figures.totals.time_lag_ms()),
+            Self::TimeLag => words::total_time_lag(&(&figures.totals).into()),
             Self::Status => figures::group_status(group),
             Self::Consumed => figures::rate(figures.consumption),
             Self::Produced => figures::rate(figures.production),
@@ -114,12 +114,13 @@ impl GroupColumn {
             Self::State => group.state.as_deref().map_or(Key::Unknown, Key::Text),
             Self::Members => Key::number(group.members.as_ref().and_then(|members| count(members.len()))),
             Self::Lag => Key::number(figures.lag.map(|lag| lag as f64)),
-            Self::TimeLag => Key::number(figures.totals.time_lag_ms().map(|ms| ms as f64)),
+            Self::TimeLag => Key::number(figures.totals.longest_wait_ms.map(|ms| ms as f64)),
+            Self::Status if group.headline.as_ref().is_some_and(|headline| headline.rule.is_some()) => {
+                Key::Number(f64::INFINITY)
+            }
             Self::Status => {
                 let totals = &figures.totals;
-                Key::number(count(
-                    totals.beyond_end + totals.below_start + totals.unknown + totals.never + figures.stuck,
-                ))
+                Key::number(count(totals.beyond_end + totals.below_start + totals.unknown + totals.never))
             }
             Self::Consumed => Key::number(figures.consumption),
             Self::Produced => Key::number(figures.production),

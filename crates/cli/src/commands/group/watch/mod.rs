@@ -30,7 +30,7 @@ use std::time::Duration;
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::KeptConnection;
-use milepost_ops::monitor::{Monitor, Scope};
+use milepost_ops::monitor::{Memory, Monitor, Owner, Scope};
 use milepost_ops::pipeline::Poller;
 use milepost_ops::select::Lanes;
 use milepost_ops::watcher::{Settings, Watcher};
@@ -57,8 +57,8 @@ CATCH-UP is the lag divided by (consumed - produced), over the partitions whose 
                       one partition with old records does
   -                   not known
 
-STATUS counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words. \
-`stuck` counts those whose offset stands still with records older than ten seconds, while the group reads others. \
+STATUS shows a finding of `milepost doctor`, such as `stuck for 10m`, or else a fact, such as `still for 2m`. \
+It also counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words. \
 `loss in 14m` says when retention may delete an unread record, if that is within a day.
 
 If a refresh fails, the screen keeps the last values. The line above the keys shows their age and the error.";
@@ -122,7 +122,11 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
         }
     }
 
-    let monitor = Monitor::new(&session.clock);
+    let memory = match &pipeline {
+        Some(_) => Memory::load(&session, Owner::AllAddresses, session.lag_limits()?),
+        None => Memory::load_for_cluster(&session)?,
+    };
+    let monitor = Monitor::new(&session.clock).assessing(memory);
     let scope = Scope { selection: selection.clone(), topics: watch.topics.clone() };
     let settings = Settings { scope, ..Settings::default() };
     if let Some(pipeline) = pipeline {

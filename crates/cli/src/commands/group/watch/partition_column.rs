@@ -62,7 +62,7 @@ impl Column for PartitionColumn {
             Self::Lag => ("LAG", Side::Right, 8, 20, 1),
             Self::CatchUp => ("CATCH-UP", Side::Left, 9, 18, 2),
             Self::Consumed => ("CONSUMED/S", Side::Right, 10, 14, 3),
-            Self::Status => ("STATUS", Side::Left, 8, 40, 4),
+            Self::Status => ("STATUS", Side::Left, 13, 40, 4),
             Self::Host => ("HOST", Side::Left, 12, 30, 5),
             Self::Produced => ("PRODUCED/S", Side::Right, 10, 14, 6),
             Self::Committed => ("COMMITTED", Side::Right, 9, 20, 7),
@@ -82,6 +82,9 @@ impl Column for PartitionColumn {
             Self::End => Cell::or_dash(watched.end),
             Self::Lag => words::lag(lag_number(&watched.lag)),
             Self::TimeLag => words::time_lag(watched.time_lag_ms),
+            Self::Status if watched.standing == PositionStatus::Inside => {
+                words::progress(watched.headline.as_deref(), watched.lag.behind(), watched.time_lag_ms)
+            }
             Self::Status => {
                 let reason =
                     if let Lag::Unknown(reason) = &watched.lag { Some(&*reason.message) } else { None };

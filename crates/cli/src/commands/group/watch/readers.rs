@@ -22,6 +22,7 @@ use crate::cluster_flags::Format;
 use crate::commands::group::readers::show::{self, Shown};
 use crate::documents::positions::{self as documents, Readers};
 use crate::failure::Failure;
+use crate::palette::Tone;
 use crate::table::{Cell, Column, Surface};
 use crate::visible::visible;
 use crate::{output, report};
@@ -152,7 +153,7 @@ impl View {
                 |(_, status)| status.near_loss_ms().is_some(),
                 |(_, status)| Cell::or_dash(status.near_loss_ms().map(figures::loss)),
             ),
-            Column::new("STATUS", |(reader, _)| show::worst_status(reader)),
+            Column::new("STATUS", |(reader, status)| status_cell(reader, status)),
             Column::new("POSITION", |(reader, _)| show::position(reader)),
         ];
         let table = report::table(&columns, &rows, Surface::PLAIN);
@@ -184,6 +185,15 @@ impl View {
         };
         lines.push(Line::from(format!("{state}   ↑↓ scroll   q quit")));
         lines
+    }
+}
+
+/// Shows what the assessment says, unless the system itself reports a problem.
+fn status_cell(reader: &Reader, status: &ReaderStatus) -> Cell {
+    let cell = show::worst_status(reader);
+    match &status.headline {
+        Some(headline) if cell.tone == Tone::Plain => headline.words.as_str().into(),
+        _ => cell,
     }
 }
 

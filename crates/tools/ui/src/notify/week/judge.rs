@@ -33,8 +33,7 @@ impl Course {
             Trouble::Hang | Trouble::CrashLoop => &reader.partitions[..1],
             Trouble::Stop | Trouble::Overload | Trouble::Loss => &reader.partitions[..],
         };
-        // A partition without a first commit has no position that could stand still.
-        let mut affected = affected.iter().filter(|partition| partition.committed > 0);
+        let mut affected = affected.iter();
 
         if now_ms >= incident.end_ms {
             let has_passed_backlog =
@@ -72,8 +71,12 @@ impl Course {
         if matches!(reader.workload.kind, Kind::NightlyJob { .. }) {
             return None;
         }
+        // Nothing tells this reader from one that never commits on purpose.
+        if reader.partitions.iter().all(|partition| partition.committed == 0) {
+            return None;
+        }
         let of_prompt_reader_ms = match trouble {
-            Trouble::Overload => return Some(reader.workload.retention_ms * 99 / 100),
+            Trouble::Overload => 20 * MINUTE,
             // Nobody knows yet whether this reader always runs.
             Trouble::Stop | Trouble::Loss if !self.had_rhythm => return None,
             _ if !self.had_rhythm => HOUR + 2 * MINUTE,
@@ -127,6 +130,12 @@ impl Course {
         if self.due_ms.is_some_and(|due_ms| first_ms.is_none_or(|first_ms| first_ms > due_ms)) {
             faults.push(format!("announced too late, at {first_ms:?}"));
         }
+        if incident.trouble == Trouble::Overload {
+            let due_ms = incident.begin_ms + self.blind_ms + reader.workload.retention_ms * 99 / 100;
+            if due_ms < incident.end_ms && begin_of("near-loss").is_none_or(|time_ms| time_ms > due_ms) {
+                faults.push("the near loss of a slow reader was not announced".to_owned());
+            }
+        }
         if let Some(lost_ms) = self.lost_ms {
             let warning_ms = reader.workload.retention_ms / 10;
             if begin_of("near-loss").is_none_or(|time_ms| time_ms > lost_ms - warning_ms) {
@@ -137,9 +146,7 @@ impl Course {
             }
         }
 
-        let is_prompt = self.is_prompt_and_watched(reader)
-            && self.due_ms.is_some()
-            && incident.trouble != Trouble::Overload;
+        let is_prompt = self.is_prompt_and_watched(reader) && self.due_ms.is_some();
         let delay_ms = match (first_ms, self.waiting_since_ms) {
             (Some(first_ms), Some(since_ms)) if is_prompt => Some(first_ms - since_ms),
             _ => None,
@@ -152,7 +159,7 @@ impl Course {
         let mut rules = match incident.trouble {
             Trouble::Hang | Trouble::CrashLoop => vec!["stuck"],
             Trouble::Stop => vec!["stopped"],
-            Trouble::Overload => vec!["near-loss"],
+            Trouble::Overload => vec!["too-slow", "near-loss"],
             Trouble::Loss => vec!["stopped", "near-loss"],
         };
         if self.lost_ms.is_some() || reader.partitions.iter().any(|partition| partition.lost > 0) {

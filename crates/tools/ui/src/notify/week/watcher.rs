@@ -270,8 +270,15 @@ fn observation(reader: &Reader, now_ms: i64) -> Observation<'_> {
 
     let mut lanes = Vec::new();
     let mut misplaced = Vec::new();
-    for (index, partition) in (0..).zip(&reader.partitions).filter(|(_, partition)| partition.committed > 0) {
+    for (index, partition) in (0..).zip(&reader.partitions) {
         let mut lane = lane(reader, PartitionIndex(index), partition, now_ms);
+        if partition.committed == 0 && kind != Kind::Queue {
+            if kind == Kind::Assigned {
+                continue;
+            }
+            let unread = LaneObservation::unread(TOPIC, lane.partition);
+            lane = LaneObservation { is_uncommitted: true, start: lane.start, end: lane.end, ..unread };
+        }
         if !member_ids.is_empty() && now_ms >= reader.rebalancing_until_ms {
             lane.holder = Holder::Member { id: member_ids[index as usize % member_ids.len()], host: "pod" };
         }
@@ -318,7 +325,7 @@ fn lane<'a>(
     let lag = partition.end() - position;
     let waiting = match partition.stable_end().saturating_sub(position) {
         0 if lag == 0 => Waiting::Nothing,
-        0 => Waiting::NotDue,
+        0 => Waiting::HeldBack,
         1 if !is_queue => Waiting::Perhaps,
         _ => Waiting::Record,
     };

@@ -1,0 +1,33 @@
+//! Clears the groups whose lag of one is only the marker of a transaction.
+
+use std::collections::BTreeSet;
+
+use milepost_client::{ClientError, Cluster};
+use milepost_doctor::{CONSTANT_LAG_OF_ONE, Finding};
+use milepost_kafka_admin::RecordTimes;
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+
+/// Removes the finding `constant-lag-of-one` of the groups for which no record waits, and returns their names.
+pub(super) fn clear(
+    cluster: &mut Cluster,
+    found: &mut Vec<Finding>,
+) -> Result<BTreeSet<String>, ClientError> {
+    let suspects = found.iter().filter(|finding| finding.rule == CONSTANT_LAG_OF_ONE);
+    let names: Vec<&str> =
+        suspects.filter_map(|finding| finding.subject.group.as_deref()).take(GROUPS_AT_ONCE).collect();
+    if names.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+
+    let mut groups = collect::groups(cluster, &names, Detail::Members)?;
+    let now = cluster.clock().now();
+    RecordTimes::new(false).add_to(cluster, &mut groups, now)?;
+    groups.retain(|group| group.totals().time_lag_ms() == Some(0));
+
+    let cleared: BTreeSet<String> = groups.into_iter().map(|group| group.group).collect();
+    found.retain(|finding| {
+        finding.rule != CONSTANT_LAG_OF_ONE
+            || finding.subject.group.as_ref().is_none_or(|group| !cleared.contains(group))
+    });
+    Ok(cleared)
+}

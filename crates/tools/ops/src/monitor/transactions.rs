@@ -1,0 +1,76 @@
+//! Names the open transactions that hold groups back.
+
+use std::collections::BTreeMap;
+
+use milepost_client::{ClientError, Cluster, TopicPartition, transactions};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, shown_name};
+use milepost_model::Offset;
+
+/// A younger transaction is far from causing a finding, so nobody needs its name.
+const AGE_MIN_MS: i64 = 600_000;
+/// The most transactions that one poll asks about.
+const LOOKUPS_MAX: usize = 16;
+/// The most names that are remembered.
+const NAMES_MAX: usize = 10_000;
+
+/// The producers of open transactions, in words.
+#[derive(Default)]
+pub(super) struct Producers {
+    /// The key is where a transaction begins.
+    names: BTreeMap<(TopicPartition, Offset), String>,
+    lookups: usize,
+}
+
+impl Producers {
+    pub(super) fn begin_poll(&mut self) {
+        self.lookups = 0;
+        if self.names.len() >= NAMES_MAX {
+            self.names.clear();
+        }
+    }
+
+    /// Asks once about each old transaction that holds one of these groups back. It fails only after a stop.
+    pub(super) fn learn(&mut self, cluster: &mut Cluster, groups: &[GroupFacts]) -> Result<(), ClientError> {
+        for facts in groups.iter().flat_map(|group| &group.partitions) {
+            let Some(offset) = facts.blocking_transaction() else { continue };
+            let key = (facts.partition.clone(), offset);
+            let is_old = facts.time_lag_ms().is_some_and(|age_ms| age_ms >= AGE_MIN_MS);
+            if !is_old || self.lookups == LOOKUPS_MAX || self.names.contains_key(&key) {
+                continue;
+            }
+
+            self.lookups += 1;
+            let name = match look_up(cluster, &facts.partition, offset) {
+                Ok(Some(name)) => name,
+                Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+                Err(error) if !error.is_transient() => format!("an unknown producer ({error})"),
+                // The next poll asks again, if the transaction is still open.
+                Ok(None) | Err(_) => continue,
+            };
+            self.names.insert(key, name);
+        }
+        Ok(())
+    }
+
+    /// Returns the producer whose transaction holds a group back in this partition.
+    pub(super) fn blocking(&self, facts: &PartitionFacts) -> Option<&str> {
+        let offset = facts.blocking_transaction()?;
+        self.names.get(&(facts.partition.clone(), offset)).map(String::as_str)
+    }
+}
+
+fn look_up(
+    cluster: &mut Cluster,
+    partition: &TopicPartition,
+    offset: Offset,
+) -> Result<Option<String>, ClientError> {
+    let open = transactions::open(cluster, [partition.clone()])?;
+    let Some(transaction) = open.iter().find(|transaction| transaction.first_offset == offset) else {
+        return Ok(None);
+    };
+    let producer = transaction.producer.id;
+    Ok(Some(match transactions::transactional_id(cluster, producer)? {
+        Some(id) => format!("{} (producer {})", shown_name(&id), producer.0),
+        None => format!("producer {}", producer.0),
+    }))
+}
