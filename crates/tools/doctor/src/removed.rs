@@ -17,7 +17,7 @@ pub struct RemovedFacts {
     pub deleted_records: i64,
     /// Whether a member has the partition now.
     pub has_reader: bool,
-    /// Whether the removal was meant: somebody deleted the offset, or the group had stopped reading the topic while it ran.
+    /// Whether the removal was meant: somebody deleted the offset, or the group has long run without the topic.
     pub is_intended: bool,
     /// Whether the group was made for one run.
     pub is_throw_away: bool,

@@ -17,7 +17,7 @@ pub(super) const RULE: Rule = Rule {
         severity: Severity::Critical,
         exceptions: &[(
             Severity::Warning,
-            "if no consumer is back, and it may have been a deletion, or only a marker may wait",
+            "if no consumer is back, and it may have been a deletion or a dropped topic, or only a marker may wait",
         )],
         needs: Some(Need::History),
         finds: "records wait, and the [offsets of the group have expired](../expiry.md#after-an-expiry); or they were deleted, and a consumer is back",

@@ -30,6 +30,7 @@ pub(super) struct Backlog {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Sample {
     pub(super) lag: u64,
+    /// No record has waited for longer than this.
     pub(super) longest_wait_ms: i64,
     /// The longest wait in the lanes that have just advanced.
     pub(super) wait_after_commit_ms: i64,

@@ -23,7 +23,7 @@ const GAP_MS: i64 = 5 * MINUTE_MS;
 /// A consumer that hangs loses its membership after `max.poll.interval.ms`, by default five minutes. It is then stuck, not stopped.
 const HUNG_MS: i64 = 4 * MINUTE_MS;
 /// A group that has run without a topic for this long no longer needs it.
-const ABANDONED_MS: i64 = 7 * DAY_MS;
+pub(crate) const ABANDONED_MS: i64 = 7 * DAY_MS;
 /// A lane of a reader without members is stuck only after the other lanes have advanced this many times.
 const ROUNDS_MIN: i64 = 3;
 
@@ -98,7 +98,7 @@ impl TopicBehaviour {
             };
             let wait_ms = state.time_lag_ms(lane, now_ms);
             sample.lag = sample.lag.saturating_add(lane.lag.map_or(0, |lag| lag.amount));
-            sample.longest_wait_ms = sample.longest_wait_ms.max(wait_ms);
+            sample.longest_wait_ms = sample.longest_wait_ms.max(state.time_lag_max_ms(lane, now_ms));
             if state.advanced_ms == Some(now_ms) {
                 sample.wait_after_commit_ms = sample.wait_after_commit_ms.max(wait_ms);
                 sample.has_age |= lane.age_ms.is_some();

@@ -199,7 +199,7 @@ impl Judge<'_> {
         let Some(since_ms) = source.slow_since_ms() else { return };
         let waits = lanes.iter().filter_map(|lane| {
             let state = source.lanes.get(&lane.index())?;
-            Some((lane, state.time_lag_ms(lane, self.observation.time_ms)))
+            Some((lane, state.time_lag_max_ms(lane, self.observation.time_ms)))
         });
         let Some((lane, waited_ms)) = waits.max_by_key(|(_, waited_ms)| *waited_ms) else { return };
         if !self.is_within_lag_limit(waited_ms) {

@@ -316,7 +316,6 @@ impl LaneState {
         if lane.is_uncommitted || lane.waiting == Waiting::HeldBack {
             self.probe = None;
             self.has_backlog = false;
-            self.has_stood_in_doubt = true;
             return;
         }
         let Some(end) = lane.end else { return };
@@ -369,6 +368,14 @@ impl LaneState {
             age_ms = age_ms.min(now_ms - arrived_after_ms);
         }
         age_ms.max(seen_for_ms)
+    }
+
+    /// Like [`LaneState::time_lag_ms`], but without a timestamp this is an upper bound where that is a lower one.
+    pub(super) fn time_lag_max_ms(&self, lane: &LaneObservation<'_>, now_ms: i64) -> i64 {
+        match (lane.age_ms, self.arrived_after_ms) {
+            (None, Some(after_ms)) => now_ms - after_ms,
+            _ => self.time_lag_ms(lane, now_ms),
+        }
     }
 
     /// Returns what the looks say about when the unread records arrived.

@@ -72,6 +72,7 @@ mod wording;
 
 use milepost_doctor::{Finding, GroupFacts, Severity};
 
+pub(crate) use behaviour::ABANDONED_MS;
 pub use behaviour::Behaviour;
 pub use limits::{LagLimit, LagLimits};
 pub use observation::{

@@ -105,8 +105,9 @@ pub(super) fn too_slow(
     since_ms: i64,
 ) -> Finding {
     let message = format!(
-        "the reader has fallen behind: the next record of {} has waited for {}{}",
+        "the reader has fallen behind: the next record of {} has waited for {}{}{}",
         lane.name(),
+        if lane.age_ms.is_some() { "" } else { "up to " },
         format_ms(waited_ms),
         lag_clause(observation, lane)
     );
@@ -153,7 +154,8 @@ pub(super) fn loss_without_commit(
 
 pub(super) fn fix_for_dropped_topic(topic: &str) -> Fix {
     Fix::ByHand(format!(
-        "the group runs without {topic}, so start its consumer; if it was removed on purpose, acknowledge this finding"
+        "the group runs without {topic}, so start its consumer; \
+         if nobody needs these records, acknowledge this on the page, or remove the offsets"
     ))
 }
 

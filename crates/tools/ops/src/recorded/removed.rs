@@ -9,6 +9,7 @@ use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::recorded::{committed, partition, skips, words};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, commit_metadata, same_topic};
 
+use crate::assess::ABANDONED_MS;
 use crate::log::events::Causes;
 use crate::{Error, Session};
 
@@ -122,10 +123,11 @@ impl Removed {
                 continue;
             }
 
-            // A running group that loses the offsets of a topic has usually stopped reading it for good. But two services may
-            // share its name, so whoever keeps the group gets a warning.
+            // A running group loses the offsets of a topic that it has dropped, but also those of a dead listener.
+            // On a quiet topic they expire at once, so the listener may have run until this event.
             let was_unsubscribed = event.members == Members::Active;
-            let has_left_topic = was_unsubscribed && !session.keeps_offsets_of(&event.group);
+            let is_long_ago = session.clock.now() >= event.time.plus_ms(ABANDONED_MS);
+            let has_left_topic = was_unsubscribed && is_long_ago && !session.keeps_offsets_of(&event.group);
             self.by_group.entry(event.group.to_string()).or_default().push(RemovedFacts {
                 topic: partition.topic.to_string(),
                 partition: partition.partition,
