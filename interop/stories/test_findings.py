@@ -8,7 +8,7 @@ import time
 import urllib.request
 
 import pytest
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, Producer
 
 from harness import batches, team, wire
 from harness.asked import BESIDE
@@ -81,6 +81,26 @@ def test_all_views_agree_on_rule_and_severity_and_a_silence_ends_the_alert(cli, 
     ui.start()
     wait_until(lambda: ("urgent", "near-loss", "critical") in open_series(ui, "metrics"))
     assert {reader for reader, _, _ in open_series(ui, "metrics")} == {"urgent", "soon"}
+
+
+def test_markers_are_no_waiting_records_and_old_records_get_a_line(cli, own_server):
+    with own_server.connect() as connection:
+        team.fill(connection, "orders", 3, 1, age_ms=20 * MINUTE_MS)
+        producer = Producer({"bootstrap.servers": own_server.bootstrap, "transactional.id": "checkout"})
+        producer.init_transactions(PATIENCE_SECONDS)
+        producer.begin_transaction()
+        for partition in range(3):
+            producer.produce("orders", b"order", partition=partition)
+        producer.commit_transaction(PATIENCE_SECONDS)
+        for group, offset in (("done", 2), ("late", 0)):
+            team.commit(connection, group, {("orders", partition): offset for partition in range(3)})
+
+    wait_until(lambda: cli.run("group", "describe", "done").ok().count("only markers") == 3)
+    assert cli.run("group", "describe", "late").ok().count(" behind") == 3
+    assert cli.run("group", "describe", "late", "--format=csv", "--columns=status").lines() == ["STATUS", "ok", "ok", "ok"]
+    ran = cli.run("doctor")
+    assert "constant-lag-of-one" not in ran.out and "only markers of transactions remain for done" in ran.err, ran
+    assert "records wait for late (" in ran.err, ran
 
 
 def run_until_poison(server, processed, count):

@@ -21,8 +21,8 @@ use workload::{BEGIN, DAY, END, HOUR, MINUTE, SECOND, STEP, Trouble, duration};
 use world::Reader;
 
 const READERS: u64 = 2;
-/// These have a reader of each kind.
-const SEEDS: Range<u64> = 0..7;
+/// These have a reader of each kind, and an overloaded one.
+const SEEDS: Range<u64> = 0..10;
 /// The views are compared once the page has shown the same for this long. A webhook waits before it announces an end.
 const SETTLED_MS: i64 = 12 * MINUTE;
 
