@@ -10,11 +10,11 @@ use milepost_doctor::Finding;
 use serde::{Deserialize, Serialize};
 
 use super::backlog::{self, Backlog, Sample};
-use super::lane::{LaneState, Movement, standstill_limit_ms};
+use super::lane::{LaneState, Movement, Turn, standstill_limit_ms};
 use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting, has_commits, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
 use super::stops::{Interval, Stops, UNTOLD_STOP_MS};
-use super::turns::{self, Turn};
+use super::turns;
 use super::wait::Wait;
 use super::{DAY_MS, MINUTE_MS, SECOND_LOOK_MS};
 

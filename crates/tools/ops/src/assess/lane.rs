@@ -10,7 +10,6 @@ use super::danger::{Arrival, Danger};
 use super::misplacement::Misplacement;
 use super::observation::{LaneObservation, LanePosition, Waiting, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
-use super::turns::Turn;
 use super::wait::Wait;
 use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
 
@@ -82,6 +81,17 @@ struct Probe {
     seen_ms: i64,
     /// The latency says nothing if the reader was stopped meanwhile, or out of sight.
     has_gap: bool,
+}
+
+/// A lane that has just advanced within a backlog.
+pub(super) struct Turn {
+    pub(super) owner: Option<u32>,
+    /// When the lane had advanced before.
+    pub(super) previous_ms: Option<i64>,
+    /// The age of its next record, by the timestamp.
+    pub(super) age_ms: Option<i64>,
+    /// Its next record has been in the log for at most this long.
+    pub(super) wait_max_ms: Option<i64>,
 }
 
 /// How a position has changed between two looks.

@@ -3,20 +3,9 @@
 //! Such a member serves its lanes in turns, and a turn can take long. The excuse ends when the member shows
 //! that it passes the lane over.
 
-use super::lane::{BEHIND_MIN_MS, STANDSTILL_MS};
+use super::lane::{BEHIND_MIN_MS, STANDSTILL_MS, Turn};
 use super::observation::LaneObservation;
 use super::wait::Wait;
-
-/// A lane that has just advanced within a backlog.
-pub(super) struct Turn {
-    pub(super) owner: Option<u32>,
-    /// When the lane had advanced before.
-    pub(super) previous_ms: Option<i64>,
-    /// The age of its next record, by the timestamp.
-    pub(super) age_ms: Option<i64>,
-    /// Its next record has been in the log for at most this long.
-    pub(super) wait_max_ms: Option<i64>,
-}
 
 /// Whether these turns of other lanes explain the wait in `lane`.
 pub(super) fn explain(turns: &[Turn], lane: &LaneObservation<'_>, wait: &Wait) -> bool {
