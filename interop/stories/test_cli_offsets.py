@@ -101,6 +101,7 @@ def test_the_doctor_finds_what_is_wrong_and_nothing_else(cli, shell, name, tmp_p
         "findings": [],
         "undecided": [],
         "unseen": [],
+        "waiting": [],
     }
     shell("kafka-topics", "--delete", "--topic", name)
     wait_until(lambda: name not in shell("kafka-topics", "--list").lines)
