@@ -58,7 +58,9 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
     }
 
     if let Detail::Times(now) = detail {
-        RecordTimes::for_plan().add_to(cluster, &mut gathered, now)?;
+        // The caller has asked for the times, so the number of lookups has no limit.
+        let is_asked = true;
+        RecordTimes::new(is_asked).add_to(cluster, &mut gathered, now)?;
     }
     Ok(gathered)
 }

@@ -44,8 +44,6 @@ pub struct RecordTimes {
     lookups_left: usize,
     /// Whether a position was not looked up because no lookups were left.
     is_cut: bool,
-    /// Whether an aborted record can be the next record.
-    counts_aborted: bool,
     /// The recent ends of each log. Only a watch has them.
     ends: Option<BTreeMap<TopicPartition, Ends>>,
 }
@@ -65,11 +63,6 @@ impl RecordTimes {
     #[must_use]
     pub fn new(is_asked: bool) -> Self {
         Self { lookups_left: if is_asked { usize::MAX } else { UNASKED_MAX }, ..Self::default() }
-    }
-
-    /// Looks up all positions for a plan. Aborted records count, because some consumers read them.
-    pub(crate) fn for_plan() -> Self {
-        Self { counts_aborted: true, ..Self::new(true) }
     }
 
     /// Creates the state for a watch, which must call [`RecordTimes::begin_refresh`] before each refresh.
@@ -117,10 +110,12 @@ impl RecordTimes {
         now: Timestamp,
     ) -> Result<(), ClientError> {
         let wanted = self.choose_lookups(groups, now);
-        if self.counts_aborted {
-            self.remember(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
-        } else {
+        // Some consumers read aborted records. But a watch judges consumers, and must not accuse the others.
+        let is_watch = self.ends.is_some();
+        if is_watch {
             self.look_up_committed(cluster, wanted, groups)?;
+        } else {
+            self.remember(stamps::next_at_each(cluster, wanted, Isolation::ReadUncommitted)?);
         }
 
         for facts in groups.iter_mut().flat_map(|group| &mut group.partitions) {

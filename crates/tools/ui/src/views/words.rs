@@ -131,7 +131,7 @@ pub(super) fn lag(lag: Lag) -> Markup {
 pub(super) fn time_lag(line: &Line<'_>) -> Markup {
     match (line.row.time_lag_ms.get(), line.row.lag) {
         (Some(0), Lag::Behind { amount: 1.., unit: "records", .. }) if !line.row.is_time_lag_bound => {
-            html! { span.soft title="only markers of transactions remain" { "only markers" } }
+            html! { span.soft title="only markers of transactions or aborted records remain" { "only markers" } }
         }
         (Some(ms), _) => html! { @if line.row.is_time_lag_bound { "≥ " } (format_ms(ms)) },
         (None, Lag::NeverCommitted | Lag::BeyondEnd) => dash(),
