@@ -198,4 +198,14 @@ pub struct Extent {
     pub loss_at: Option<Timestamp>,
     /// The number of records that the reader has missed.
     pub missed_records: Option<u64>,
+    /// Whether it covers only a topic that the group runs without, although its rule is about a whole reader.
+    pub is_topic_dropped: bool,
+}
+
+impl Finding {
+    /// Returns the topic that the group runs without, if the finding covers only that topic.
+    #[must_use]
+    pub fn dropped_topic(&self) -> Option<&str> {
+        if self.extent.is_topic_dropped { self.subject.topic.as_deref() } else { None }
+    }
 }

@@ -166,7 +166,7 @@ fn continuing_loss(mut steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
         fix: fix.unwrap_or(last.fix),
         read: last.read,
         severity: if is_certain { None } else { Some(Severity::Warning) },
-        extent: Extent { since: Some(since), loss_at: None, missed_records: Some(total) },
+        extent: Extent { since: Some(since), missed_records: Some(total), ..Extent::default() },
     })
 }
 
@@ -218,8 +218,8 @@ fn hit(group: &GroupFacts, skip: &Skip<'_>, total: EventTotal, go_back: Option<&
         severity: if facts.is_certain { None } else { Some(Severity::Warning) },
         extent: Extent {
             since: Some(facts.time),
-            loss_at: None,
             missed_records: skip.record_count().try_into().ok(),
+            ..Extent::default()
         },
         ..Hit::partition(&group.group, &facts.topic, facts.partition, message(skip, total), fix)
     }

@@ -264,6 +264,7 @@ impl Judge<'_> {
                 wording::stopped(self.observation, lane, wait, stopped.len() - 1, stops.always_runs());
             if let Some(topic) = dropped_topic {
                 finding.fix = wording::fix_for_dropped_topic(topic);
+                finding.extent.is_topic_dropped = true;
             }
             if !wait.is_stopped {
                 finding.severity = Severity::Notice;

@@ -25,6 +25,8 @@ struct Group {
     /// The partitions from this one on have no commit.
     uncommitted_from: i32,
     is_held_back: bool,
+    /// The holder of a second topic, which is otherwise like the first.
+    refunds_holder: Option<Holder<'static>>,
     member_id: String,
     /// If it is set, the lag may have nothing for the reader, as in a replication slot.
     offered_count: Option<i64>,
@@ -48,6 +50,7 @@ impl Group {
             is_subscribed: true,
             uncommitted_from: i32::MAX,
             is_held_back: false,
+            refunds_holder: None,
             member_id: "m-1".to_owned(),
             offered_count: None,
             left_ms: None,
@@ -112,6 +115,11 @@ impl Group {
                     is_uncommitted: index >= self.uncommitted_from,
                     ..lane.clone()
                 })
+                .chain(self.refunds_holder.map(|holder| LaneObservation {
+                    source: "refunds",
+                    holder,
+                    ..lane.clone()
+                }))
                 .collect(),
             misplaced,
         };
@@ -447,5 +455,20 @@ fn a_wrong_lag_limit_is_named() {
         ("=5m", "names no readers"),
     ] {
         assert!(text.parse::<LagLimit>().unwrap_err().contains(words), "{text}");
+    }
+}
+
+#[test]
+fn a_dropped_topic_hides_neither_the_lag_limit_nor_a_near_loss_of_another() {
+    let mut group = Group { refunds_holder: Some(Holder::Unnamed), ..Group::new("billing") };
+    group.read_for(HOUR_MS);
+    group.refunds_holder = Some(Holder::Nobody);
+    group.lag_limit_ms = Some(5 * MINUTE_MS);
+    group.left_ms = Some(MINUTE_MS);
+    group.stand_for(Presence::Running, HOUR_MS);
+
+    for rule in ["behind-limit", "near-loss"] {
+        let findings = group.last.iter().filter(|finding| finding.rule == rule);
+        assert_eq!(findings.map(Finding::dropped_topic).collect::<Vec<_>>(), [None, Some("refunds")]);
     }
 }

@@ -1,5 +1,7 @@
 //! Collects the findings of one look: those of `causes`, the losses, and the team's lag limit.
 
+use std::collections::BTreeMap;
+
 use milepost_doctor::{Finding, Severity, over_time};
 
 use super::behaviour::Behaviour;
@@ -20,6 +22,12 @@ struct Judge<'a> {
     /// Whether a commit may come at any moment.
     may_be_reading: bool,
     assessment: Assessment,
+}
+
+/// The lanes that share one `near-loss` and one `behind-limit`. Each topic that the group runs without is a
+/// scope of its own, so that accepting its findings hides nothing in the other topics.
+#[derive(Default)]
+struct Scope<'a> {
     /// The lanes that are near a loss. Only the worst one is reported.
     near_losses: Vec<NearLoss>,
     furthest_behind: Option<TimeLag<'a>>,
@@ -52,26 +60,41 @@ pub(super) fn judge(
         has_second_look: behaviour.has_second_look(now_ms),
         may_be_reading: behaviour.may_be_reading(now_ms),
         assessment: causes::judge_waits(observation, behaviour, lag_limit_ms),
-        near_losses: Vec::new(),
-        furthest_behind: None,
     };
 
+    let mut by_dropped_topic: BTreeMap<Option<&str>, Scope<'_>> = BTreeMap::new();
     for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
         let Some(source) = behaviour.sources.get_mut(lanes[0].source) else { continue };
         let is_abandoned = source.is_abandoned(now_ms);
+        let scope = by_dropped_topic.entry(source.is_dropped.then_some(lanes[0].source)).or_default();
         for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
             let Some(state) = source.lanes.get_mut(&lane.index()) else { continue };
             judge.check_position(lane, state, is_abandoned);
             if !is_abandoned {
-                judge.check_danger(lane, state);
+                judge.check_danger(lane, state, scope);
             }
-            judge.measure_time_lag(lane, state);
+            judge.measure_time_lag(lane, state, scope);
         }
     }
     judge.assessment.findings.sort_by_key(|finding| finding.extent.since);
 
-    judge.report_worst_near_loss();
-    judge.check_lag_limit(behaviour);
+    let over_limit_since_ms = behaviour.over_limit_since_ms.take();
+    for (dropped_topic, scope) in by_dropped_topic {
+        let near_loss = judge.worst_near_loss(scope.near_losses);
+        // The wait in a dropped topic only grows, so its finding needs no memory.
+        let since_ms = if dropped_topic.is_some() { None } else { over_limit_since_ms };
+        let behind_limit = judge.check_lag_limit(scope.furthest_behind, since_ms);
+        if dropped_topic.is_none()
+            && let Some(finding) = &behind_limit
+        {
+            behaviour.over_limit_since_ms = finding.extent.since.map(|since| since.0);
+        }
+
+        for mut finding in near_loss.into_iter().chain(behind_limit) {
+            finding.extent.is_topic_dropped = dropped_topic.is_some();
+            judge.assessment.findings.push(finding);
+        }
+    }
     judge.keep_findings_of_unread_lanes(&behaviour.last_findings);
     // A stop with a finding must not be learned as a usual stop.
     if behaviour.waits().any(Wait::has_finding) {
@@ -108,7 +131,7 @@ impl<'a> Judge<'a> {
     }
 
     /// Adds the lane to `near_losses` if retention is about to reach it.
-    fn check_danger(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState) {
+    fn check_danger(&mut self, lane: &LaneObservation<'_>, state: &mut LaneState, scope: &mut Scope<'_>) {
         let now_ms = self.observation.time_ms;
         // A running consumer that has never reached the end may commit its last record instead of the next one.
         let has_read_all = self.observation.presence == Presence::Running
@@ -137,69 +160,70 @@ impl<'a> Judge<'a> {
             Risk::Confirmed => {
                 let (Some(nearest), Some(danger)) = (nearest, state.danger.as_deref()) else { return };
                 let finding = wording::near_loss(self.observation, lane, &nearest, danger);
-                self.near_losses.push(NearLoss { left_share: nearest.left_share, finding });
+                scope.near_losses.push(NearLoss { left_share: nearest.left_share, finding });
             }
         }
     }
 
     /// Turns `near_losses` into one finding, which names the worst lane and counts the others.
-    fn report_worst_near_loss(&mut self) {
+    fn worst_near_loss(&self, mut near_losses: Vec<NearLoss>) -> Option<Finding> {
         // While retention overtakes the reader in a topic, the other partitions of that topic are the same incident.
         for finding in &self.assessment.findings {
             let is_loss = finding.severity == Severity::Critical && finding.extent.missed_records.is_some();
             if is_loss {
-                self.near_losses.retain(|near| near.finding.subject.topic != finding.subject.topic);
+                near_losses.retain(|near| near.finding.subject.topic != finding.subject.topic);
             }
         }
 
-        let other_lanes = self.near_losses.len().saturating_sub(1);
-        let since = self.near_losses.iter().filter_map(|near| near.finding.extent.since).min();
+        let other_lanes = near_losses.len().saturating_sub(1);
+        let since = near_losses.iter().filter_map(|near| near.finding.extent.since).min();
         // The worst lane has the highest severity, and then the smallest share left.
-        let worst = self.near_losses.drain(..).max_by(|near, other| {
+        let worst = near_losses.into_iter().max_by(|near, other| {
             let by_severity = near.finding.severity.cmp(&other.finding.severity);
             by_severity.then(other.left_share.total_cmp(&near.left_share))
         });
-        let Some(NearLoss { mut finding, .. }) = worst else { return };
+        let mut finding = worst?.finding;
 
         finding.message += &wording::other_lanes(self.observation, other_lanes);
         finding.extent.since = since;
-        self.assessment.findings.push(finding);
+        Some(finding)
     }
 
     /// Remembers the lane whose next record has waited longest. Only [`Judge::check_lag_limit`] needs that.
-    fn measure_time_lag(&mut self, lane: &'a LaneObservation<'a>, state: &LaneState) {
+    fn measure_time_lag(&self, lane: &'a LaneObservation<'a>, state: &LaneState, scope: &mut Scope<'a>) {
         if self.lag_limit_ms.is_none() || state.wait.is_none() {
             return;
         }
         let time_lag_ms = state.time_lag_ms(lane, self.observation.time_ms);
-        if self.furthest_behind.is_none_or(|furthest| time_lag_ms > furthest.time_lag_ms) {
-            self.furthest_behind = Some(TimeLag { lane, time_lag_ms });
+        if scope.furthest_behind.is_none_or(|furthest| time_lag_ms > furthest.time_lag_ms) {
+            scope.furthest_behind = Some(TimeLag { lane, time_lag_ms });
         }
     }
 
-    /// Adds the finding `behind-limit` if a record has waited for longer than the team's lag limit.
-    fn check_lag_limit(&mut self, behaviour: &mut Behaviour) {
-        // Each early return ends the finding, because the time is put back only at the end.
-        let since_ms = behaviour.over_limit_since_ms.take();
+    /// Returns the finding `behind-limit` if a record has waited for longer than the team's lag limit.
+    /// `since_ms` is when that finding began, if it held at the last look.
+    fn check_lag_limit(
+        &mut self,
+        furthest_behind: Option<TimeLag<'_>>,
+        since_ms: Option<i64>,
+    ) -> Option<Finding> {
         let had_finding = since_ms.is_some();
-        let Some(limit_ms) = self.lag_limit_ms else { return };
-        let Some(TimeLag { lane, time_lag_ms }) = self.furthest_behind else { return };
+        let limit_ms = self.lag_limit_ms?;
+        let TimeLag { lane, time_lag_ms } = furthest_behind?;
 
         // The finding ends only at three quarters of the limit. A reader at its limit would otherwise have a new one after each commit.
         let threshold_ms = if had_finding { limit_ms / 4 * 3 } else { limit_ms };
         if time_lag_ms <= threshold_ms {
-            return;
+            return None;
         }
         if !had_finding && self.may_be_reading && !self.has_second_look {
             self.assessment.needs_second_look = true;
-            return;
+            return None;
         }
 
         // A new finding dates from the moment at which the record's wait passed the limit.
         let since_ms = since_ms.unwrap_or(self.observation.time_ms - (time_lag_ms - limit_ms));
-        behaviour.over_limit_since_ms = Some(since_ms);
-        let finding = wording::behind_limit(self.observation, lane, time_lag_ms, limit_ms, since_ms);
-        self.assessment.findings.push(finding);
+        Some(wording::behind_limit(self.observation, lane, time_lag_ms, limit_ms, since_ms))
     }
 
     /// Repeats the findings of the last look for the lanes that this look could not read, because a finding ends only on evidence.
@@ -214,8 +238,10 @@ impl<'a> Judge<'a> {
             // The other rules give one finding for the whole reader, which this look may have made for another lane.
             let is_for_each_lane =
                 last.rule == over_time::STUCK.id || milepost_doctor::is_about_position(last.rule);
-            let is_replaced =
-                !is_for_each_lane && self.assessment.findings.iter().any(|finding| finding.rule == last.rule);
+            let is_same = |finding: &Finding| {
+                finding.rule == last.rule && finding.dropped_topic() == last.dropped_topic()
+            };
+            let is_replaced = !is_for_each_lane && self.assessment.findings.iter().any(is_same);
             if is_unread && !is_replaced {
                 self.assessment.findings.push(last.clone());
             }

@@ -89,16 +89,9 @@ fn convert_with_merged_fixes(found: &[&doctor::Finding], flags: &FixFlags) -> Ve
 fn identity(found: &doctor::Finding) -> u64 {
     let severity = found.severity.word();
 
-    // The fix of a topic that the group runs without names that topic. Accepting it must hide no other stop.
-    if found.rule == over_time::STOPPED.id
-        && let Fix::ByHand(fix) = &found.fix
-        && fix != over_time::STOPPED.fix
-    {
-        return stable_hash(["", "", severity, fix]);
-    }
-    // These findings are about a reader as a whole. The lane that they name can change.
+    // These findings are about a reader as a whole, or a dropped topic. The lane that they name can change.
     if [over_time::STOPPED.id, over_time::NEAR_LOSS.id, over_time::BEHIND_LIMIT.id].contains(&found.rule) {
-        return stable_hash(["", "", severity, ""]);
+        return stable_hash([found.dropped_topic().unwrap_or_default(), "", severity, ""]);
     }
 
     let topic = found.subject.topic.as_deref().unwrap_or_default();
@@ -158,4 +151,24 @@ fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
         return None;
     }
     Some(request)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_dropped_topic_changes_the_stored_identity_of_a_finding_about_a_reader() {
+        let stored = stable_hash(["", "", "warning", ""]);
+        for rule in [over_time::STOPPED, over_time::NEAR_LOSS, over_time::BEHIND_LIMIT] {
+            let subject = doctor::Subject { group: None, topic: Some("orders".to_owned()), partition: None };
+            let mut found = rule.finding(subject, String::new());
+            found.severity = doctor::Severity::Warning;
+            found.fix = Fix::ByHand("other words".to_owned());
+            assert_eq!(identity(&found), stored);
+
+            found.extent.is_topic_dropped = true;
+            assert_ne!(identity(&found), stored);
+        }
+    }
 }
