@@ -472,3 +472,14 @@ fn a_dropped_topic_hides_neither_the_lag_limit_nor_a_near_loss_of_another() {
         assert_eq!(findings.map(Finding::dropped_topic).collect::<Vec<_>>(), [None, Some("refunds")]);
     }
 }
+
+#[test]
+fn no_fix_restarts_a_member_that_would_skip_records_without_a_commit() {
+    for presence in [Presence::Running, Presence::Gone] {
+        let mut group = Group { partitions: 2, uncommitted_from: 4, ..Group::prompt("billing") };
+        assert_ne!(group.stand_for(presence, 20 * MINUTE_MS), []);
+        for finding in &group.last {
+            assert!(matches!(&finding.fix, Fix::ByHand(fix) if fix.starts_with("orders:4 has no commit")));
+        }
+    }
+}

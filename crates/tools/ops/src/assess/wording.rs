@@ -152,6 +152,15 @@ pub(super) fn loss_without_commit(
     Some(finding)
 }
 
+/// Returns what must precede a restart. A member that still runs with its old setting could get the lane.
+pub(super) fn precaution_without_commit(lane: &LaneObservation<'_>) -> String {
+    format!(
+        "{} has no commit, so a restart can skip its records; unless the members have \
+         auto.offset.reset=earliest, first stop them all at once and set that",
+        lane.name()
+    )
+}
+
 pub(super) fn fix_for_dropped_topic(topic: &str) -> Fix {
     Fix::ByHand(format!(
         "the group runs without {topic}, so start its consumer; \
