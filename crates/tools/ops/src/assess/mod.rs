@@ -131,7 +131,7 @@ pub fn assess(
         return Assessment { findings: behaviour.last_findings.clone(), ..Assessment::default() };
     }
 
-    let vanished = uncommitted::vanished(observation, behaviour);
+    let vanished = uncommitted::vanished(observation, behaviour, lag_limit_ms.is_some());
     let placed = uncommitted::place(observation, &vanished, behaviour);
     let observation = placed.as_ref().unwrap_or(observation);
 

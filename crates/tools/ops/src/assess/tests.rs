@@ -483,3 +483,19 @@ fn no_fix_restarts_a_member_that_would_skip_records_without_a_commit() {
         }
     }
 }
+
+#[test]
+fn a_member_that_is_evicted_before_its_first_commit_still_passes_its_lag_limit() {
+    let mut group =
+        Group { uncommitted_from: 0, lag_limit_ms: Some(15 * MINUTE_MS), ..Group::new("billing") };
+    assert_eq!(group.stand_for(Presence::Running, 5 * MINUTE_MS), []);
+    assert_eq!(group.stand_for(Presence::Gone, HOUR_MS), [("behind-limit", Severity::Warning, 10)]);
+    assert_eq!(group.last.len(), 1);
+}
+
+#[test]
+fn a_group_that_was_never_seen_to_run_needs_memory_only_for_its_commits() {
+    let mut group = Group { partitions: 100, uncommitted_from: 4, ..Group::new("billing") };
+    group.stand_for(Presence::Gone, MINUTE_MS);
+    assert_eq!(group.behaviour.lane_count(), 1);
+}

@@ -6,9 +6,11 @@
 use milepost_model::PartitionIndex;
 use milepost_positions::{Measure, Unit};
 
-use super::behaviour::{Behaviour, TopicBehaviour};
+use super::behaviour::{ABANDONED_MS, Behaviour, TopicBehaviour};
 use super::lane::LaneState;
-use super::observation::{LaneObservation, LanePosition, Observation, Waiting, has_commits};
+use super::observation::{
+    Holder, LaneObservation, LanePosition, Observation, Presence, Waiting, has_commits,
+};
 use super::wait::FAILURES_APART_MAX_MS;
 use super::wording;
 
@@ -17,25 +19,37 @@ pub(super) struct Vanished {
     topic: String,
     partition: PartitionIndex,
     end: u64,
+    holder: Holder<'static>,
 }
 
-/// Returns the partitions of a group that has never committed, and whose members have just left.
-/// Kafka names no topic for such a group, but it may be between two crashes.
-pub(super) fn vanished(observation: &Observation<'_>, behaviour: &Behaviour) -> Vec<Vanished> {
+/// Returns the partitions of the topics in which a group has never committed, and whose members have left.
+/// Kafka no longer names such a topic, but its member may be between two crashes, or evicted because it hangs.
+pub(super) fn vanished(
+    observation: &Observation<'_>,
+    behaviour: &Behaviour,
+    has_lag_limit: bool,
+) -> Vec<Vanished> {
+    let now_ms = observation.time_ms;
     let has_just_left = observation.member_ids.len() < behaviour.member_ids.len()
-        || observation.time_ms - behaviour.members_changed_ms <= FAILURES_APART_MAX_MS;
-    if !observation.lanes.is_empty() || !has_just_left {
-        return Vec::new();
-    }
+        || now_ms - behaviour.members_changed_ms <= FAILURES_APART_MAX_MS;
+    let runs_without = observation.presence == Presence::Running && !has_just_left;
+    let holder = if runs_without { Holder::Nobody } else { Holder::Unnamed };
 
     let mut vanished = Vec::new();
     for (topic, source) in &behaviour.sources {
+        let has_commits = source.lanes.values().any(|state| !state.is_uncommitted);
+        if has_commits || observation.lanes.iter().any(|lane| lane.source == topic.as_str()) {
+            continue;
+        }
+        let is_limited = has_lag_limit && source.lanes.values().any(|state| state.wait.is_some());
+        let is_abandoned = source.assigned_ms.is_none_or(|assigned_ms| now_ms - assigned_ms >= ABANDONED_MS);
+        if is_abandoned || !(has_just_left || is_limited) {
+            continue;
+        }
+
         for (index, state) in &source.lanes {
-            if !state.is_uncommitted {
-                return Vec::new();
-            }
             let Some((end, _)) = state.end else { continue };
-            vanished.push(Vanished { topic: topic.clone(), partition: PartitionIndex(*index), end });
+            vanished.push(Vanished { topic: topic.clone(), partition: PartitionIndex(*index), end, holder });
         }
     }
     vanished
@@ -51,9 +65,16 @@ pub(super) fn place<'a>(
         return None;
     }
     let mut placed = observation.clone();
+    // No record counts until a member has had the topic, so groups that are long gone need no memory for this.
+    if observation.presence == Presence::Gone {
+        let has_begun =
+            |topic: &str| behaviour.sources.get(topic).is_some_and(|source| source.assigned_ms.is_some());
+        placed.lanes.retain(|lane| !lane.is_uncommitted || has_begun(lane.source));
+    }
     placed.lanes.extend(vanished.iter().map(|lane| LaneObservation {
         is_uncommitted: true,
         end: Some(lane.end),
+        holder: lane.holder,
         ..LaneObservation::unread(&lane.topic, Some(lane.partition))
     }));
 
