@@ -432,6 +432,12 @@ struct Standstill {
 /// Adds the time since the last look to the clock of `wait` that it belongs to: attended, filling or unattended.
 fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, standstill: Standstill) {
     wait.waited_ms += change.length_ms;
+    if standstill.is_filling && change.presence != Presence::Gone && lane.has_open_transaction() {
+        wait.blocked_since_ms.get_or_insert(change.now_ms);
+    } else {
+        wait.blocked_since_ms = None;
+    }
+
     if standstill.is_unassigned {
         wait.count_unattended(change.length_ms);
         return;

@@ -184,15 +184,21 @@ impl Judge<'_> {
     /// Adds one finding `held-back` for a topic in which an open transaction has blocked the reader for too long.
     fn check_held_back(&mut self, lanes: &[LaneObservation<'_>], source: &TopicBehaviour) {
         let mut overdue = Vec::new();
-        for lane in lanes.iter().filter(|lane| lane.waiting == Waiting::HeldBack) {
+        for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
             let Some(LaneState { wait: Some(wait), end: Some((_, end_since_ms)), .. }) =
                 source.lanes.get(&lane.index())
             else {
                 continue;
             };
             // The wait may have begun before an earlier transaction, which was aborted.
-            let open_ms = lane.age_ms.unwrap_or(self.observation.time_ms - end_since_ms);
-            let held_ms = wait.waited_ms.min(open_ms);
+            let same_end_ms = self.observation.time_ms - end_since_ms;
+            let held_ms = if lane.waiting == Waiting::HeldBack {
+                wait.waited_ms.min(lane.age_ms.unwrap_or(same_end_ms))
+            } else if let Some(since_ms) = wait.blocked_since_ms {
+                same_end_ms.min(self.observation.time_ms - since_ms)
+            } else {
+                continue;
+            };
             // By default, Kafka lets no transaction last longer than a stop may.
             if self.is_overdue(held_ms, STOPPED_MS) {
                 overdue.push((lane, held_ms));

@@ -195,6 +195,12 @@ impl<'a> LaneObservation<'a> {
         Some(self.end?.saturating_sub(self.number()?))
     }
 
+    /// Whether the log of a Kafka partition goes on beyond its readable records.
+    pub(super) fn has_open_transaction(&self) -> bool {
+        let (Some(lag), Some(readable)) = (self.lag, self.distance()) else { return false };
+        self.partition.is_some() && lag.amount > readable
+    }
+
     /// Returns a checksum of the id of the member that has this lane.
     pub(super) fn owner(&self) -> Option<u32> {
         match self.holder {

@@ -25,6 +25,7 @@ struct Group {
     /// The partitions from this one on have no commit.
     uncommitted_from: i32,
     is_held_back: bool,
+    stable_end: Option<u64>,
     /// The holder of a second topic, which is otherwise like the first.
     refunds_holder: Option<Holder<'static>>,
     member_id: String,
@@ -50,6 +51,7 @@ impl Group {
             is_subscribed: true,
             uncommitted_from: i32::MAX,
             is_held_back: false,
+            stable_end: None,
             refunds_holder: None,
             member_id: "m-1".to_owned(),
             offered_count: None,
@@ -71,7 +73,7 @@ impl Group {
         let mut lane = LaneObservation {
             position: Some(LanePosition { number: Some(self.position), text: None }),
             start: Some(self.start),
-            end: Some(self.end),
+            end: Some(self.stable_end.unwrap_or(self.end)),
             waiting: match (lag, self.offered_count) {
                 (0, _) => Waiting::Nothing,
                 (1, _) | (_, Some(_)) => Waiting::Perhaps,
@@ -498,4 +500,12 @@ fn a_group_that_was_never_seen_to_run_needs_memory_only_for_its_commits() {
     let mut group = Group { partitions: 100, uncommitted_from: 4, ..Group::new("billing") };
     group.stand_for(Presence::Gone, MINUTE_MS);
     assert_eq!(group.behaviour.lane_count(), 1);
+}
+
+#[test]
+fn a_batch_that_an_open_transaction_keeps_from_filling_is_held_back() {
+    let mut group = Group::new("sink");
+    group.pass(DAY_MS, |group| group.position = group.end.saturating_sub(50) / 300 * 300);
+    group.stable_end = Some(group.end);
+    assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("held-back", Severity::Warning, 15)]);
 }

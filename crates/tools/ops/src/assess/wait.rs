@@ -26,6 +26,8 @@ pub(super) struct Wait {
     pub(super) attended_ms: i64,
     /// The part in which a batch may have been filling.
     pub(super) filling_ms: i64,
+    /// Since when an open transaction has kept that batch from filling.
+    pub(super) blocked_since_ms: Option<i64>,
     /// The part in which nothing read the lane, since the reader was last at work.
     pub(super) unattended_ms: i64,
     /// For how long the reader has been at work since the lane was last unattended.
