@@ -509,3 +509,11 @@ fn a_batch_that_an_open_transaction_keeps_from_filling_is_held_back() {
     group.stable_end = Some(group.end);
     assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("held-back", Severity::Warning, 15)]);
 }
+
+#[test]
+fn a_slow_reader_that_dies_is_first_of_all_stopped() {
+    let mut group = Group::prompt("billing");
+    group.pass(2 * HOUR_MS, |group| group.position += 9);
+    group.stand_for(Presence::Gone, HOUR_MS);
+    assert_eq!(group.last[0].rule, "stopped");
+}

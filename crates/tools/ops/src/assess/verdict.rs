@@ -76,7 +76,11 @@ pub(super) fn judge(
             judge.measure_time_lag(lane, state, scope);
         }
     }
-    judge.assessment.findings.sort_by_key(|finding| finding.extent.since);
+    // If a slow reader hangs or dies, the newer finding says what is wrong now.
+    judge
+        .assessment
+        .findings
+        .sort_by_key(|finding| (finding.rule == over_time::TOO_SLOW.id, finding.extent.since));
 
     let over_limit_since_ms = behaviour.over_limit_since_ms.take();
     for (dropped_topic, scope) in by_dropped_topic {
