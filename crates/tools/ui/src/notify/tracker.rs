@@ -24,8 +24,8 @@ use super::alerts::Alert;
 use super::end_detector::{EndDetector, Evidence, Outcome};
 use crate::model::Acknowledged;
 
-/// Replicas are out of sync during every rolling restart, so that alert must last this many times longer.
-const RESTART_FACTOR: i64 = 20;
+/// Replicas are out of sync during every rolling restart, so that alert must last at least this long.
+const ROLLING_RESTART_MS: i64 = 600_000;
 
 /// How long an alert must last, and how long it must stay away, before that is news.
 #[derive(Clone, Copy, Debug)]
@@ -309,7 +309,7 @@ impl Tracker {
     fn delay_ms(&self, news: &News) -> i64 {
         let usual_ms = self.timing.begin_after_ms;
         if news.kind == Kind::Begins && news.alert.rule == milepost_doctor::UNDER_REPLICATED {
-            return usual_ms * RESTART_FACTOR;
+            return usual_ms.max(ROLLING_RESTART_MS);
         }
         match news.alert.loss_ms {
             // A near loss leaves no time to wait, so its delay is at most an eighth of the time that is left.
