@@ -58,9 +58,18 @@ pub(super) fn status(partition: &Partition) -> Cell {
     let cell = standing(partition.standing, partition.problem.as_ref().map(|problem| problem.error.as_str()));
     match partition.share_start_offset.0.flatten() {
         Some(start) => Cell { text: format!("{}, share start {start}", cell.text), ..cell },
-        None if partition.standing != PositionStatus::Inside => cell,
+        None if partition.standing != PositionStatus::Inside => {
+            with_finding(cell, partition.headline.as_ref())
+        }
         None => cell.for_people(progress(partition.headline.as_ref(), partition.lag, partition.time_lag_ms)),
     }
+}
+
+/// Adds a finding, for people, to the status of a partition that has no position inside its log.
+pub(super) fn with_finding(status: Cell, headline: Option<&Headline>) -> Cell {
+    let Some(Headline { rule: Some(_), words }) = headline else { return status };
+    let text = format!("{}, {words}", status.text);
+    status.for_people(Cell::toned(text, Tone::Bad))
 }
 
 /// The status of a position inside its log: the finding, or else a plain fact about the records that wait.

@@ -89,12 +89,13 @@ impl Column for PartitionColumn {
                 let reason =
                     if let Lag::Unknown(reason) = &watched.lag { Some(&*reason.message) } else { None };
                 let cell = words::standing(watched.standing.into(), reason);
-                match watched.waiting {
+                let status = match watched.waiting {
                     Some(count) if watched.is_unbegun => {
                         Cell::toned(format!("{}, {count} waiting", cell.text), Tone::Warning)
                     }
                     _ => cell,
-                }
+                };
+                words::with_finding(status, watched.headline.as_deref())
             }
             Self::Consumed => figures::rate(watched.consumption()),
             Self::Produced => figures::rate(watched.production()),
