@@ -288,10 +288,11 @@ impl LaneState {
         self.wait = None;
 
         // Such a lag may be a record after all. That matters only if it has waited for long, which it has not just after a commit
-        // and a new end of the log.
+        // or a look without lag, and a new end of the log.
         let is_recent = |time_ms: i64| now_ms - time_ms <= PROMPT_MS;
-        let is_brief = self.advanced_ms.is_some_and(is_recent)
-            && self.end.is_some_and(|(_, since_ms)| is_recent(since_ms));
+        let has_just_begun =
+            self.advanced_ms.is_some_and(is_recent) || self.arrived_after_ms.is_some_and(is_recent);
+        let is_brief = has_just_begun && self.end.is_some_and(|(_, since_ms)| is_recent(since_ms));
         self.has_stood_in_doubt =
             lane.waiting != Waiting::Nothing && self.advanced_ms != Some(now_ms) && !is_brief;
 

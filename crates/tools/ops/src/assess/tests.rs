@@ -26,6 +26,8 @@ struct Group {
     uncommitted_from: i32,
     is_held_back: bool,
     stable_end: Option<u64>,
+    /// What a lag of one counts as, which depends on whether its record was fetched.
+    single_offset: Waiting,
     /// The holder of a second topic, which is otherwise like the first.
     refunds_holder: Option<Holder<'static>>,
     member_id: String,
@@ -52,6 +54,7 @@ impl Group {
             uncommitted_from: i32::MAX,
             is_held_back: false,
             stable_end: None,
+            single_offset: Waiting::Perhaps,
             refunds_holder: None,
             member_id: "m-1".to_owned(),
             offered_count: None,
@@ -76,7 +79,8 @@ impl Group {
             end: Some(self.stable_end.unwrap_or(self.end)),
             waiting: match (lag, self.offered_count) {
                 (0, _) => Waiting::Nothing,
-                (1, _) | (_, Some(_)) => Waiting::Perhaps,
+                (1, _) => self.single_offset,
+                (_, Some(_)) => Waiting::Perhaps,
                 (_, None) => Waiting::Record,
             },
             offered_count: self.offered_count,
@@ -516,4 +520,17 @@ fn a_slow_reader_that_dies_is_first_of_all_stopped() {
     group.pass(2 * HOUR_MS, |group| group.position += 9);
     group.stand_for(Presence::Gone, HOUR_MS);
     assert_eq!(group.last[0].rule, "stopped");
+}
+
+#[test]
+fn a_reader_of_one_record_a_minute_shows_its_rhythm() {
+    let mut group = Group { single_offset: Waiting::NotDue, ..Group::new("billing") };
+    group.pass(14 * MINUTE_MS + STEP_MS, |group| {
+        group.end -= 10;
+        group.position = group.end;
+        if group.now_ms % MINUTE_MS == 0 {
+            group.end += 1;
+        }
+    });
+    assert_eq!(group.stand_for(Presence::Running, 10 * MINUTE_MS), [("stuck", Severity::Warning, 8)]);
 }
