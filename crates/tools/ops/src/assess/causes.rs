@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_doctor::{Fix, Severity, over_time};
+use milepost_doctor::{Severity, over_time};
 
 use super::behaviour::{Behaviour, TopicBehaviour};
 use super::lane::{
@@ -65,7 +65,6 @@ pub(super) fn judge_waits(
     }
     judge.widen_peeks(behaviour);
     judge.check_stopped(behaviour);
-    judge.guard_uncommitted_records();
     judge.assessment
 }
 
@@ -148,20 +147,6 @@ impl Judge<'_> {
         let stuck = self.assessment.findings.iter_mut().filter(|finding| finding.rule == over_time::STUCK.id);
         for peek in stuck.filter_map(|finding| finding.read.as_mut()) {
             peek.flags.clear();
-        }
-    }
-
-    /// Puts a precaution before each fix that starts a member, if records wait in a partition without a commit.
-    /// By default, the member that gets such a partition begins at its end.
-    fn guard_uncommitted_records(&mut self) {
-        let mut uncommitted = self.observation.lanes.iter().filter(|lane| lane.is_uncommitted);
-        let Some(lane) = uncommitted.find(|lane| lane.waiting != Waiting::Nothing) else { return };
-        for finding in &mut self.assessment.findings {
-            if finding.rule != over_time::HELD_BACK.id
-                && let Fix::ByHand(fix) = &mut finding.fix
-            {
-                *fix = format!("{}; then: {fix}", wording::precaution_without_commit(lane));
-            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_doctor::{Finding, Severity, over_time};
+use milepost_doctor::{Finding, Fix, Severity, over_time};
 
 use super::behaviour::Behaviour;
 use super::danger::{self, Nearest, Risk};
@@ -95,10 +95,14 @@ pub(super) fn judge(
         }
 
         for mut finding in near_loss.into_iter().chain(behind_limit) {
-            finding.extent.is_topic_dropped = dropped_topic.is_some();
+            if let Some(topic) = dropped_topic {
+                finding.fix = wording::fix_for_dropped_topic(topic);
+                finding.extent.is_topic_dropped = true;
+            }
             judge.assessment.findings.push(finding);
         }
     }
+    judge.guard_uncommitted_records();
     judge.keep_findings_of_unread_lanes(&behaviour.last_findings);
     // A stop with a finding must not be learned as a usual stop.
     if behaviour.waits().any(Wait::has_finding) {
@@ -228,6 +232,20 @@ impl<'a> Judge<'a> {
         // A new finding dates from the moment at which the record's wait passed the limit.
         let since_ms = since_ms.unwrap_or(self.observation.time_ms - (time_lag_ms - limit_ms));
         Some(wording::behind_limit(self.observation, lane, time_lag_ms, limit_ms, since_ms))
+    }
+
+    /// Puts a precaution before each fix that starts a member, if records wait in a partition without a commit.
+    /// By default, the member that gets such a partition begins at its end.
+    fn guard_uncommitted_records(&mut self) {
+        let mut uncommitted = self.observation.lanes.iter().filter(|lane| lane.is_uncommitted);
+        let Some(lane) = uncommitted.find(|lane| lane.waiting != Waiting::Nothing) else { return };
+        for finding in &mut self.assessment.findings {
+            let may_start_member =
+                finding.rule != over_time::HELD_BACK.id && !milepost_doctor::is_about_position(finding.rule);
+            if may_start_member && let Fix::ByHand(fix) = &mut finding.fix {
+                *fix = format!("{}; then: {fix}", wording::precaution_without_commit(lane));
+            }
+        }
     }
 
     /// Repeats the findings of the last look for the lanes that this look could not read, because a finding ends only on evidence.
