@@ -2,7 +2,7 @@
 
 use milepost_ops::pipeline::{Pipeline, Poll, Poller};
 use milepost_ops::select::{Filter, Lanes};
-use milepost_positions::{Activity, Effort, Holes, Lane, Measure, PositionStatus, Reader, Unit, keeper};
+use milepost_positions::{Effort, Holes, Lane, Measure, PositionStatus, Reader, Unit, keeper};
 use milepost_systems::System;
 
 use crate::commands::group::words;
@@ -80,7 +80,7 @@ fn lane_columns<'a>() -> [Column<(&'a Reader, &'a Lane)>; 14] {
             |(_, lane)| Cell::or_dash(lane.kept_bytes.map(|bytes| Measure::exact(bytes, Unit::Bytes))),
         ),
         Column::if_any("MARGIN", |(_, lane)| !lane.margins.is_empty(), |(_, lane)| margins(lane)),
-        Column::new("STATUS", |(reader, lane)| worst([status(reader, lane)], reader)),
+        Column::new("STATUS", |(reader, lane)| worst([status(lane)], reader)),
         Column::wide("LAG-AMOUNT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.amount))),
         Column::wide("LAG-UNIT", |(_, lane)| Cell::or_dash(lane.lag.first().map(|lag| lag.unit.name()))),
         Column::wide("SOURCE", |(_, lane)| Cell::or_dash(lane.source.as_ref())),
@@ -126,22 +126,22 @@ fn margins(lane: &Lane) -> Cell {
     Cell::list_or_dash(&words)
 }
 
-/// Whether records wait for a connected reader, or have waited for long. One poll cannot call that `ok`.
-fn may_hang(reader: &Reader, lane: &Lane) -> bool {
+/// Whether records have waited for long, or for an unknown time. One poll cannot call that `ok`.
+fn may_hang(lane: &Lane) -> bool {
     match lane.lag_in(Unit::Milliseconds) {
         Some(age) => words::is_long(age.amount.try_into().ok()),
-        None => lane.has_lag() && matches!(reader.activity, Activity::Active(_)),
+        None => lane.has_lag(),
     }
 }
 
-fn status(reader: &Reader, lane: &Lane) -> Cell {
+fn status(lane: &Lane) -> Cell {
     let name = lane.standing.name().replace('-', " ");
     match (&lane.position, &lane.standing) {
         (milepost_positions::Position::Unknown(why), _) => {
             Cell::toned(format!("unknown: {why}"), Tone::Warning)
         }
         (_, PositionStatus::Unchecked) => "-".into(),
-        (_, PositionStatus::Within) if may_hang(reader, lane) => Cell::from(name).for_people("behind".into()),
+        (_, PositionStatus::Within) if may_hang(lane) => Cell::from(name).for_people("behind".into()),
         (_, PositionStatus::Within) => name.into(),
         (_, PositionStatus::Invalid(why)) => Cell::toned(format!("{name}: {why}"), Tone::Bad),
         (_, PositionStatus::BelowStart(_) | PositionStatus::BeyondEnd | PositionStatus::Gone) => {
@@ -151,7 +151,7 @@ fn status(reader: &Reader, lane: &Lane) -> Cell {
 }
 
 pub(in crate::commands::group) fn worst_status(reader: &Reader) -> Cell {
-    worst(reader.lanes.iter().map(|lane| status(reader, lane)), reader)
+    worst(reader.lanes.iter().map(status), reader)
 }
 
 /// Returns the worst among the statuses of lanes and the status of their reader.
