@@ -123,15 +123,15 @@ fn leading<'a>(findings: &[&'a Finding]) -> &'a Finding {
 /// Says what the findings of one rule cost. The total comes first, because the first finding may be the smallest.
 fn describe_cost(findings: &[&Finding]) -> String {
     let Finding { rule, message, why, .. } = leading(findings);
-    if findings.len() == 1 {
+    // The finding about a skip already names the total.
+    if findings.len() == 1 || *rule == SKIPPED {
         return format!("{message}; {why}");
     }
 
-    // The finding about a skip already names the total.
     let missed: Option<u64> = findings.iter().map(|finding| finding.missed_records).sum();
     let total = match missed {
-        Some(missed) if *rule != SKIPPED => format!("up to {} records in all: ", words::number(missed)),
-        _ => String::new(),
+        Some(missed) => format!("up to {} records in all: ", words::number(missed)),
+        None => String::new(),
     };
     format!("{total}{message} (and {} more like this); {why}", findings.len() - 1)
 }
