@@ -7,7 +7,9 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use milepost_shared_store::{Ended, Failure, Reply, Request, RequestId, Store, Waker};
+use milepost_shared_store::{
+    Ended, Failure, Lane, Reply, Request, RequestId, Scheduled, Scheduler, Slot, Slots, Store, Waker,
+};
 use milepost_store_network::OpenError;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -26,6 +28,9 @@ pub(crate) type Answer<'a> = Pin<Box<dyn Future<Output = Result<Reply, Failure>>
 pub(crate) trait Service: Send + Sync {
     /// Sends a request once. It has a time limit.
     fn answer(&self, request: Request) -> Answer<'_>;
+
+    /// How many requests it may get at once.
+    fn slots(&self) -> Slots;
 
     /// The address without credentials, for people.
     fn place(&self) -> String;
@@ -47,7 +52,7 @@ pub(crate) trait Service: Send + Sync {
 /// A service and the thread on which all its requests run.
 pub(crate) struct Worker {
     pub(crate) service: Arc<dyn Service>,
-    requests: Handle,
+    dispatcher: Arc<Dispatcher>,
     /// The thread ends when this is dropped.
     _until_dropped: oneshot::Sender<()>,
 }
@@ -62,11 +67,65 @@ impl Worker {
             let _ = runtime.block_on(dropped);
         };
         thread::Builder::new().name("milepost-store".to_owned()).spawn(run).map_err(OpenError::Thread)?;
-        Ok(Self { service: service.into(), requests, _until_dropped: until_dropped })
+        let service: Arc<dyn Service> = service.into();
+        let scheduler = Mutex::new(Scheduler::new(service.slots()));
+        let dispatcher = Arc::new(Dispatcher { service: Arc::clone(&service), requests, scheduler });
+        Ok(Self { service, dispatcher, _until_dropped: until_dropped })
     }
 }
 
-/// One user's connection. The user limits how many requests are in flight.
+/// Where the answer to a request goes.
+type Sender = (Arc<Results>, RequestId);
+
+/// Sends the requests of all connections when the scheduler lets it.
+struct Dispatcher {
+    service: Arc<dyn Service>,
+    requests: Handle,
+    scheduler: Mutex<Scheduler<Sender>>,
+}
+
+impl Dispatcher {
+    fn scheduler(&self) -> MutexGuard<'_, Scheduler<Sender>> {
+        self.scheduler.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn send_scheduled(self: &Arc<Self>) {
+        loop {
+            let Some(scheduled) = self.scheduler().take_next() else { return };
+            self.requests.spawn(Arc::clone(self).send(scheduled));
+        }
+    }
+
+    fn release(self: &Arc<Self>, slot: &Slot) {
+        self.scheduler().release(slot);
+        self.send_scheduled();
+    }
+
+    async fn send(self: Arc<Self>, scheduled: Scheduled<Sender>) {
+        let Scheduled { request, sender: (results, id), slot } = scheduled;
+        let begun = Instant::now();
+        let failures = results.failures(&request);
+        // Requests that run side by side count as one attempt.
+        let before = failures.load(Ordering::Relaxed).min(DOUBLINGS_MAX);
+        let result = self.service.answer(request).await;
+        failures.store(if result.is_ok() { 0 } else { before + 1 }, Ordering::Relaxed);
+
+        let pause_ends_at = begun + FAILURE_TIME_MIN * (1 << before);
+        if result.is_ok() {
+            self.release(&slot);
+        } else if slot.lane() == Lane::Journal {
+            self.release(&slot);
+            sleep_until(pause_ends_at).await;
+        } else {
+            // Thousands of deletions may wait for this slot, and must not all run into a store that refuses them.
+            sleep_until(pause_ends_at).await;
+            self.release(&slot);
+        }
+        results.add(Ended { id, result });
+    }
+}
+
+/// One user's connection.
 pub(crate) struct Connection {
     worker: Arc<Worker>,
     results: Arc<Results>,
@@ -98,7 +157,7 @@ impl Results {
         match request {
             Request::Create { .. } => create,
             Request::Get { .. } => get,
-            Request::List { .. } => list,
+            Request::List { .. } | Request::ListSizes { .. } => list,
             Request::Delete { .. } => delete,
         }
     }
@@ -122,24 +181,23 @@ impl Connection {
     }
 }
 
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.worker.dispatcher.scheduler().cancel(|(results, _)| Arc::ptr_eq(results, &self.results));
+    }
+}
+
 impl Store for Connection {
     fn begin(&mut self, request: Request) -> RequestId {
+        self.begin_in(Lane::Journal, request)
+    }
+
+    fn begin_in(&mut self, lane: Lane, request: Request) -> RequestId {
         self.last += 1;
         let id = RequestId(self.last);
-        let service = Arc::clone(&self.worker.service);
-        let results = Arc::clone(&self.results);
-        self.worker.requests.spawn(async move {
-            let begun = Instant::now();
-            let failures = results.failures(&request);
-            // Requests that run side by side count as one attempt.
-            let before = failures.load(Ordering::Relaxed).min(DOUBLINGS_MAX);
-            let result = service.answer(request).await;
-            failures.store(if result.is_ok() { 0 } else { before + 1 }, Ordering::Relaxed);
-            if result.is_err() {
-                sleep_until(begun + FAILURE_TIME_MIN * (1 << before)).await;
-            }
-            results.add(Ended { id, result });
-        });
+        let dispatcher = &self.worker.dispatcher;
+        dispatcher.scheduler().add(lane, request, (Arc::clone(&self.results), id));
+        dispatcher.send_scheduled();
         id
     }
 

@@ -1,7 +1,7 @@
 //! Stores for clusters, in the services that teams have already: object storage (S3, Google Cloud Storage, Azure Blob, and servers
 //! compatible with S3) and PostgreSQL.
 //!
-//! Both answer the four requests of [`milepost_shared_store`], and keep its contract as far as the service does. [`milepost_shared_store::check`] finds
+//! Both answer the requests of [`milepost_shared_store`], and keep its contract as far as the service does. [`milepost_shared_store::check`] finds
 //! out whether it does. Nothing is repeated here, because only the caller knows what an unanswered request means to him.
 
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use milepost_shared_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request};
+use milepost_shared_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request, Slots};
 use milepost_store_network::limits::Limits;
 use milepost_store_network::reasons::failed;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
@@ -52,10 +52,20 @@ impl Service for Objects {
             match request {
                 Request::Create { key, bytes } => self.create(&key, bytes).await,
                 Request::Get { key, part } => self.get(&self.path(&key)?, part).await,
-                Request::List { prefix, after } => self.list(&prefix, after.as_ref()).await,
+                Request::List { prefix, after } => {
+                    let listed = self.list(&prefix, after.as_ref()).await?;
+                    Ok(Reply::Listed(listed.into_iter().map(|(key, _)| key).collect()))
+                }
+                Request::ListSizes { prefix, after } => {
+                    self.list(&prefix, after.as_ref()).await.map(Reply::Sizes)
+                }
                 Request::Delete { key } => self.delete(&self.path(&key)?).await,
             }
         })
+    }
+
+    fn slots(&self) -> Slots {
+        Slots::OBJECT_STORAGE
     }
 
     fn place(&self) -> String {
@@ -107,7 +117,7 @@ impl Objects {
 
     /// Services list whole folders, while a prefix may end within a name. And some, such as the emulator of Azure, ignore where to begin.
     /// So other keys are left out here.
-    async fn list(&self, prefix: &Key, after: Option<&Key>) -> Result<Reply, Failure> {
+    async fn list(&self, prefix: &Key, after: Option<&Key>) -> Result<Vec<(Key, u64)>, Failure> {
         let base = &self.bucket.path;
         let folder = format!("{base}{}", prefix.as_str().trim_end_matches(|last| last != '/'));
         let folder = Some(folder.as_str()).filter(|folder| !folder.is_empty());
@@ -124,10 +134,11 @@ impl Objects {
             let page = self.limits.within(0, self.client.list_paginated(folder, options)).await?;
             let page = page.map_err(|error| failure(&error))?;
             // Others may keep objects with other names in the bucket.
-            let names =
-                page.result.objects.iter().filter_map(|object| object.location.as_ref().strip_prefix(base));
-            let found = names.filter_map(|name| Key::new(name).ok());
-            let is_wanted = |key: &Key| {
+            let found = page.result.objects.iter().filter_map(|object| {
+                let name = object.location.as_ref().strip_prefix(base)?;
+                Some((Key::new(name).ok()?, object.size))
+            });
+            let is_wanted = |(key, _): &(Key, u64)| {
                 key.as_str().starts_with(prefix.as_str()) && after.is_none_or(|after| key > after)
             };
             keys.extend(found.filter(is_wanted));
@@ -140,7 +151,7 @@ impl Objects {
         }
         keys.sort_unstable();
         keys.truncate(KEYS_PER_LIST_MAX);
-        Ok(Reply::Listed(keys))
+        Ok(keys)
     }
 
     async fn delete(&self, path: &Path) -> Result<Reply, Failure> {

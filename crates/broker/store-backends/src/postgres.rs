@@ -11,11 +11,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use milepost_postgres::{Login, Primary, Search, Session, read_settings};
-use milepost_shared_store::{Failure, Reply, Request};
+use milepost_shared_store::{Failure, Reply, Request, Slots};
 use milepost_store_network::OpenError;
-use milepost_store_network::limits::Limits;
+use milepost_store_network::limits::{Limits, SMALL_BYTES};
 use milepost_store_network::reasons::failed;
-use tokio::sync::Semaphore;
 
 use crate::Environment;
 use crate::connection::{Answer, Service};
@@ -26,8 +25,6 @@ mod table;
 use session::TableSession;
 use table::Known;
 
-/// The largest number of connections to the database. PostgreSQL allows 100 for everybody unless told otherwise.
-const SESSIONS_MAX: usize = 8;
 /// A session may keep this much under any limit, so that small rounds never need a new one.
 const SESSION_BUFFERS_BYTES_MIN: usize = 512 << 10;
 
@@ -35,7 +32,6 @@ const SESSION_BUFFERS_BYTES_MIN: usize = 512 << 10;
 pub(crate) struct Postgres {
     login: Login,
     limits: Limits,
-    free: Semaphore,
     pool: Mutex<Pool>,
     /// Held during a search for the primary. It has the last failure of a search, and when that ended.
     searching: tokio::sync::Mutex<Option<(Instant, Failure)>>,
@@ -56,8 +52,30 @@ struct Pool {
 }
 
 impl Pool {
+    /// Takes the session that was used last. A large object prefers buffers that are large already, and a deletion, which renews its
+    /// session, prefers old ones.
+    fn take_idle(&mut self, request: &Request) -> Option<TableSession> {
+        let last = self.idle.len().checked_sub(1)?;
+        let preferred = if matches!(request, Request::Delete { .. }) {
+            self.idle.iter().position(TableSession::has_old_buffers)
+        } else if is_large(request) {
+            (0..=last).max_by_key(|index| self.idle[*index].buffers_bytes())
+        } else {
+            None
+        };
+        Some(self.idle.remove(preferred.unwrap_or(last)))
+    }
+
     fn leads_to_primary(&self, session: &Session) -> bool {
         self.primary.as_ref().is_some_and(|primary| primary.started == session.started)
+    }
+}
+
+fn is_large(request: &Request) -> bool {
+    match request {
+        Request::Create { bytes, .. } => bytes.len() as u64 > SMALL_BYTES,
+        Request::Get { part: Some(part), .. } => part.end.saturating_sub(part.start) > SMALL_BYTES,
+        _ => false,
     }
 }
 
@@ -66,7 +84,6 @@ pub(crate) fn open(address: &str, environment: &Environment) -> Result<Postgres,
     Ok(Postgres {
         login: read_settings(address, &environment.variables)?,
         limits: Limits::new(environment.request_time_max),
-        free: Semaphore::new(SESSIONS_MAX),
         pool: Mutex::default(),
         searching: tokio::sync::Mutex::default(),
         known: Known::default(),
@@ -78,10 +95,11 @@ pub(crate) fn open(address: &str, environment: &Environment) -> Result<Postgres,
 impl Service for Postgres {
     fn answer(&self, request: Request) -> Answer<'_> {
         Box::pin(async move {
-            let permit = self.limits.within(0, self.free.acquire()).await;
-            let permit = permit.map_err(|late| failed(format!("{}: {late}", self.place())))?;
-            let _permit = permit.map_err(|error| failed(error.to_string()))?;
-            let mut session = self.session().await?;
+            let mut session = self.session(&request).await?;
+            // No client waits for a deletion, and each checkpoint ends with some.
+            if matches!(request, Request::Delete { .. }) && session.has_old_buffers() {
+                session = session.renew(&self.login).await;
+            }
             let result = session.ask(&request, &self.known).await;
             if result.is_ok() && session.buffers_bytes() > self.session_buffers_bytes_max() {
                 // This does not count as a new connection, after which an owner would look for its last objects.
@@ -89,6 +107,10 @@ impl Service for Postgres {
             }
             self.give_back(session, result)
         })
+    }
+
+    fn slots(&self) -> Slots {
+        Slots::DATABASE
     }
 
     fn place(&self) -> String {
@@ -110,9 +132,9 @@ impl Service for Postgres {
 
 impl Postgres {
     /// A session with the primary.
-    async fn session(&self) -> Result<TableSession, Failure> {
+    async fn session(&self, request: &Request) -> Result<TableSession, Failure> {
         let begun = Instant::now();
-        if let Some(session) = self.session_without_search().await {
+        if let Some(session) = self.session_without_search(request).await {
             return Ok(session);
         }
         let mut last_failure = self.searching.lock().await;
@@ -120,16 +142,16 @@ impl Postgres {
         if let Some((_, failure)) = last_failure.as_ref().filter(|(ended, _)| *ended > begun) {
             return Err(failure.clone());
         }
-        if let Some(session) = self.session_without_search().await {
+        if let Some(session) = self.session_without_search(request).await {
             return Ok(session);
         }
         self.search().await.inspect_err(|failure| *last_failure = Some((Instant::now(), failure.clone())))
     }
 
-    async fn session_without_search(&self) -> Option<TableSession> {
+    async fn session_without_search(&self, request: &Request) -> Option<TableSession> {
         let primary = {
             let mut pool = self.pool();
-            if let Some(session) = pool.idle.pop().filter(|session| session.inner.is_usable()) {
+            if let Some(session) = pool.take_idle(request).filter(|session| session.inner.is_usable()) {
                 return Some(session);
             }
             if pool.is_doubted {
@@ -171,7 +193,7 @@ impl Postgres {
     }
 
     fn session_buffers_bytes_max(&self) -> usize {
-        (self.buffers_bytes_max.load(Ordering::Relaxed) / SESSIONS_MAX).max(SESSION_BUFFERS_BYTES_MIN)
+        (self.buffers_bytes_max.load(Ordering::Relaxed) / self.slots().total).max(SESSION_BUFFERS_BYTES_MIN)
     }
 
     fn give_back(&self, session: TableSession, result: Result<Reply, Failure>) -> Result<Reply, Failure> {

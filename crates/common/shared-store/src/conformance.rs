@@ -31,6 +31,7 @@ macro_rules! with_checks {
             deleted_objects_are_gone
             keys_are_listed_in_the_order_of_their_bytes
             long_lists_come_in_pieces
+            sizes_are_listed
             keys_may_have_the_largest_length
             one_of_many_creations_at_the_same_time_wins
             users_see_what_others_did_before
@@ -138,6 +139,17 @@ pub fn long_lists_come_in_pieces(connect: Connect<'_>) {
     assert!(user.list("", None) == first, "the first {KEYS_PER_LIST_MAX} keys are wrong");
     let found = user.list("", first.last().map(String::as_str));
     assert!(found == rest, "{} keys instead of the last {}", found.len(), rest.len());
+}
+
+/// An owner learns from the sizes how much garbage the objects of earlier owners hold.
+pub fn sizes_are_listed(connect: Connect<'_>) {
+    let mut user = User::new(connect, "sizes");
+    for (name, size) in [("d", 3), ("c", 100_000), ("b", 0), ("a", 1)] {
+        user.create(name, "x".repeat(size));
+    }
+    let expected = vec![(user.key("b"), 0), (user.key("c"), 100_000), (user.key("d"), 3)];
+    let request = Request::ListSizes { prefix: user.key(""), after: Some(user.key("a")) };
+    assert_eq!(user.ask(request), Reply::Sizes(expected));
 }
 
 /// [`KEY_BYTES_MAX`], in parts as long as a file system allows.

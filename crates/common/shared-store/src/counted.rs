@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::{Ended, Request, RequestId, Store, Waker};
+use crate::{Ended, Lane, Request, RequestId, Store, Waker};
 
 /// The requests of any number of connections, failed ones included. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -41,14 +41,18 @@ struct Counted {
 
 impl Store for Counted {
     fn begin(&mut self, request: Request) -> RequestId {
+        self.begin_in(Lane::Journal, request)
+    }
+
+    fn begin_in(&mut self, lane: Lane, request: Request) -> RequestId {
         let count = match request {
             Request::Create { .. } => &self.counts.create,
             Request::Get { .. } => &self.counts.get,
-            Request::List { .. } => &self.counts.list,
+            Request::List { .. } | Request::ListSizes { .. } => &self.counts.list,
             Request::Delete { .. } => &self.counts.delete,
         };
         count.fetch_add(1, Ordering::Relaxed);
-        self.store.begin(request)
+        self.store.begin_in(lane, request)
     }
 
     fn take_ended(&mut self) -> Vec<Ended> {

@@ -1,4 +1,4 @@
-//! A shared store of objects, as a cluster needs it: four requests, and what their answers mean.
+//! A shared store of objects, as a cluster needs it: five requests, and what their answers mean.
 //!
 //! The store may be S3, Google Cloud Storage, Azure Blob, a server compatible with S3, or a PostgreSQL table. Every store keeps
 //! these rules:
@@ -20,11 +20,13 @@ mod check;
 pub mod conformance;
 mod counted;
 mod key;
+mod scheduler;
 mod simulated;
 
 pub use check::{CONTENDERS, Unfit, check};
 pub use counted::RequestCounts;
 pub use key::{InvalidKey, KEY_BYTES_MAX, Key};
+pub use scheduler::{Lane, Scheduled, Scheduler, Slot, Slots};
 pub use simulated::{Objects, SimulatedStore, StoreFaults};
 
 /// The largest object that [`Request::Create`] accepts, in bytes. Larger files are stored in parts.
@@ -61,6 +63,13 @@ pub enum Request {
         /// Only keys after this one.
         after: Option<Key>,
     },
+    /// As [`Request::List`], with the size of each object.
+    ListSizes {
+        /// The prefix.
+        prefix: Key,
+        /// Only keys after this one.
+        after: Option<Key>,
+    },
     /// Deletes an object, if it exists.
     Delete {
         /// Its key.
@@ -82,6 +91,8 @@ pub enum Reply {
     Missing,
     /// The first [`KEYS_PER_LIST_MAX`] keys. Fewer keys are all there are.
     Listed(Vec<Key>),
+    /// As [`Reply::Listed`], with the size of each object in bytes.
+    Sizes(Vec<(Key, u64)>),
     /// There is no object with this key any more.
     Deleted,
 }
@@ -109,9 +120,14 @@ pub type Waker = Arc<dyn Fn() + Send + Sync>;
 /// One user's connection to a store. Requests run side by side and end in any order. Those in flight when it is dropped may still take
 /// effect.
 pub trait Store: Send {
-    /// Begins a request. Every request has a time limit, and a failed one does not end at once, so that its user can repeat it without a
-    /// pause. The store itself repeats nothing.
+    /// Begins a request in [`Lane::Journal`]. Every request has a time limit from when it is sent, and a failed one does not end at once,
+    /// so that its user can repeat it without a pause. The store itself repeats nothing.
     fn begin(&mut self, request: Request) -> RequestId;
+
+    /// Begins a request in this lane of the [`Scheduler`]. A store that wraps another one passes the lane on.
+    fn begin_in(&mut self, _lane: Lane, request: Request) -> RequestId {
+        self.begin(request)
+    }
 
     /// The requests that ended since the last call.
     fn take_ended(&mut self) -> Vec<Ended>;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{Ended, Key, Request, RequestId, Store, Waker};
+use crate::{Ended, Key, Lane, Request, RequestId, Slots, Store, Waker};
 use state::State;
 
 mod state;
@@ -70,10 +70,16 @@ pub type Objects = BTreeMap<Key, Bytes>;
 pub struct SimulatedStore(Arc<Mutex<State>>);
 
 impl SimulatedStore {
-    /// An empty store at time 0.
+    /// An empty store at time 0, with the capacity of object storage.
     #[must_use]
     pub fn new(seed: u64, faults: StoreFaults) -> Self {
-        Self(Arc::new(Mutex::new(State::new(seed, faults))))
+        Self::with_capacity(seed, faults, Slots::OBJECT_STORAGE)
+    }
+
+    /// An empty store that serves so many requests of all its users at once. The others wait in a [`crate::Scheduler`].
+    #[must_use]
+    pub fn with_capacity(seed: u64, faults: StoreFaults, slots: Slots) -> Self {
+        Self(Arc::new(Mutex::new(State::new(seed, faults, slots))))
     }
 
     /// A connection for one more user.
@@ -162,7 +168,11 @@ struct Connection {
 
 impl Store for Connection {
     fn begin(&mut self, request: Request) -> RequestId {
-        self.store.state().begin(self.user, request)
+        self.begin_in(Lane::Journal, request)
+    }
+
+    fn begin_in(&mut self, lane: Lane, request: Request) -> RequestId {
+        self.store.state().begin(self.user, lane, request)
     }
 
     fn take_ended(&mut self) -> Vec<Ended> {

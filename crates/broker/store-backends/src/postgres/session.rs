@@ -10,14 +10,19 @@ use milepost_shared_store::{Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, R
 use milepost_store_network::limits::{SMALL_BYTES, late};
 use milepost_store_network::reasons::failed;
 use tokio::time::timeout;
-use tokio_postgres::Error;
 use tokio_postgres::types::ToSql;
+use tokio_postgres::{Error, Row, Statement};
 
-use super::table::{CREATE_TABLE, IS_MISSING, Known, Statements, failure};
+use super::table::{CREATE_TABLE, IS_MISSING, Known, LIST_SIZES, Statements, failure};
 
 /// How long an answer waits for the session that replaces its own, and how long none does after a failure.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(1);
 const RENEWAL_BACKOFF: Duration = Duration::from_secs(60);
+
+/// Buffers count as large above this size, which only objects of more than [`SMALL_BYTES`] reach.
+const LARGE_BUFFERS_BYTES: usize = 5 * SMALL_BYTES as usize;
+/// A session that is older than this gives large buffers back. Otherwise each would in time keep those of the largest object ever.
+const LARGE_BUFFERS_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// Comes after every character of a key.
 const AFTER_ALL: char = '~';
@@ -29,6 +34,7 @@ pub(super) struct TableSession {
     statements: Option<Statements>,
     largest_sent_bytes: usize,
     largest_received_bytes: usize,
+    opened_at: Instant,
     renewal_failed: Option<Instant>,
 }
 
@@ -39,6 +45,7 @@ impl TableSession {
             statements: None,
             largest_sent_bytes: 0,
             largest_received_bytes: 0,
+            opened_at: Instant::now(),
             renewal_failed: None,
         }
     }
@@ -46,6 +53,10 @@ impl TableSession {
     /// About how much memory the driver keeps. It has two buffers for requests and one for answers, which double and never shrink.
     pub(super) fn buffers_bytes(&self) -> usize {
         3 * self.largest_sent_bytes + 2 * self.largest_received_bytes
+    }
+
+    pub(super) fn has_old_buffers(&self) -> bool {
+        self.buffers_bytes() > LARGE_BUFFERS_BYTES && self.opened_at.elapsed() > LARGE_BUFFERS_AGE_MAX
     }
 
     /// Replaces this session by one with empty buffers. If the database has no free connection, this one serves on.
@@ -83,6 +94,7 @@ impl TableSession {
             (None, Request::Create { .. }) => Ok(Reply::NotCreated),
             (None, Request::Get { .. }) => Ok(Reply::Missing),
             (None, Request::List { .. }) => Ok(Reply::Listed(Vec::new())),
+            (None, Request::ListSizes { .. }) => Ok(Reply::Sizes(Vec::new())),
             (None, Request::Delete { .. }) => Ok(Reply::Deleted),
         };
         if let Request::Create { bytes, .. } = request {
@@ -143,7 +155,18 @@ impl TableSession {
                 Some((content, _)) => Ok(Reply::Found(content)),
                 None => Ok(Reply::Missing),
             },
-            Request::List { prefix, after } => self.list(statements, prefix, after.as_ref()).await,
+            Request::List { prefix, after } => {
+                let (keys, _) = self.list(&statements.list, prefix, after.as_ref()).await?;
+                Ok(Reply::Listed(keys))
+            }
+            Request::ListSizes { prefix, after } => {
+                // Only a new owner asks for sizes, so a new session does not wait for this statement.
+                let statement = self.within(0, self.inner.client.prepare(LIST_SIZES)).await?;
+                let (keys, row) = self.list(&statement, prefix, after.as_ref()).await?;
+                let sizes: Vec<i32> = row.try_get(1).map_err(|error| failure(&error))?;
+                let sizes = sizes.into_iter().map(|size| u64::from(size.unsigned_abs()));
+                Ok(Reply::Sizes(keys.into_iter().zip(sizes).collect()))
+            }
             Request::Delete { key } => {
                 let values: [&(dyn ToSql + Sync); 1] = [&key.as_str()];
                 let deleted = self.inner.client.query_one(&statements.delete, &values);
@@ -175,21 +198,22 @@ impl TableSession {
         Ok(found.map(|(content, size)| (Bytes::copy_from_slice(content), u64::from(size.unsigned_abs()))))
     }
 
+    /// The keys that a listing has in its first column, and its whole answer.
     async fn list(
         &self,
-        statements: &Statements,
+        statement: &Statement,
         prefix: &Key,
         after: Option<&Key>,
-    ) -> Result<Reply, Failure> {
+    ) -> Result<(Vec<Key>, Row), Failure> {
         let first = prefix.as_str();
         let end = format!("{prefix}{AFTER_ALL}");
         let after = after.map_or("", Key::as_str);
         let limit = KEYS_PER_LIST_MAX as i64;
         let values: [&(dyn ToSql + Sync); 4] = [&first, &end, &after, &limit];
-        let row = self.within(0, self.inner.client.query_one(&statements.list, &values)).await?;
+        let row = self.within(0, self.inner.client.query_one(statement, &values)).await?;
         let keys: Vec<&str> = row.try_get(0).map_err(|error| failure(&error))?;
         let keys: Result<_, _> = keys.into_iter().map(Key::new).collect();
-        keys.map(Reply::Listed).map_err(|error| failed(error.to_string()))
+        keys.map(|keys| (keys, row)).map_err(|error| failed(error.to_string()))
     }
 
     /// Waits for an answer with this much data.

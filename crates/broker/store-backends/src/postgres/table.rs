@@ -47,6 +47,13 @@ const LIST: &str = "select array(
     select key from milepost_objects where key >= $1 and key < $2 and key > $3 order by key limit $4),
   pg_logical_emit_message(true, 'milepost', '') is not null";
 
+/// Both arrays come from one snapshot. The length of a large row is known without reading its content.
+pub(super) const LIST_SIZES: &str = "with listed as (
+    select key, octet_length(content) as bytes from milepost_objects
+    where key >= $1 and key < $2 and key > $3 order by key limit $4)
+  select array(select key from listed order by key), array(select bytes from listed order by key),
+    pg_logical_emit_message(true, 'milepost', '') is not null";
+
 const DELETE: &str = "with deleted as (delete from milepost_objects where key = $1)
   select pg_logical_emit_message(true, 'milepost', '') is not null";
 

@@ -32,6 +32,7 @@ further_tests! { "postgres":
     a_cancelled_wait_for_the_standby_is_a_failure
     attempts_without_a_standby_leave_no_connections
     closed_connections_are_replaced
+    large_buffers_are_given_back_without_a_limit
     a_connection_with_large_buffers_gets_a_successor
     a_connection_without_a_successor_serves_on
 }
@@ -302,6 +303,22 @@ fn a_connection_with_large_buffers_gets_a_successor() {
             assert!(begin.elapsed() < Duration::from_secs(200), "the session stays");
             ask(&mut *user, get()).unwrap();
         }
+    }
+    assert_eq!(user.connections_opened(), 1);
+}
+
+fn large_buffers_are_given_back_without_a_limit() {
+    let database = Database::start().ok().unwrap();
+    let mut user = database.store().connect();
+    let large = Request::Create { key: key(), bytes: vec![7; 2 << 20].into() };
+    assert_eq!(ask(&mut *user, large), Ok(Reply::Created));
+    let sessions = || database.run("select pid from pg_stat_activity where application_name = 'milepost'");
+    let first = sessions();
+    let begin = Instant::now();
+    while sessions() == first {
+        assert!(begin.elapsed() < Duration::from_secs(200), "the session stays");
+        user.wait(Duration::from_secs(1));
+        assert_eq!(ask(&mut *user, Request::Delete { key: key() }), Ok(Reply::Deleted));
     }
     assert_eq!(user.connections_opened(), 1);
 }

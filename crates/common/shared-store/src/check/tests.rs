@@ -153,6 +153,7 @@ impl Store for Flawed {
                 (found, _) => found.cloned().map_or(Reply::Missing, Reply::Found),
             },
             Request::List { .. } if self.flaw == Flaw::ListsLate => Reply::Listed(Vec::new()),
+            Request::ListSizes { .. } => unreachable!("the check needs no sizes"),
             Request::List { prefix, after } => Reply::Listed(self.list(&prefix, after.as_ref())),
             Request::Delete { .. } if self.flaw == Flaw::IgnoresDeletions => Reply::Deleted,
             Request::Delete { key } => {

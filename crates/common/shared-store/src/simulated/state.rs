@@ -6,7 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::StoreFaults;
-use crate::{Ended, Failure, KEYS_PER_LIST_MAX, Key, OBJECT_BYTES_MAX, Reply, Request, RequestId, Waker};
+use crate::{
+    Ended, Failure, KEYS_PER_LIST_MAX, Key, Lane, OBJECT_BYTES_MAX, Reply, Request, RequestId, Scheduled,
+    Scheduler, Slot, Slots, Waker,
+};
 
 pub(super) struct State {
     pub(super) faults: StoreFaults,
@@ -22,6 +25,9 @@ pub(super) struct State {
     planned: u64,
     users: BTreeMap<u64, User>,
     last_user: u64,
+    /// A request is known by its user and its id.
+    scheduler: Scheduler<(u64, RequestId)>,
+    in_flight: BTreeMap<(u64, RequestId), Slot>,
 }
 
 #[derive(Default)]
@@ -44,7 +50,7 @@ enum Event {
 }
 
 impl State {
-    pub(super) fn new(seed: u64, faults: StoreFaults) -> Self {
+    pub(super) fn new(seed: u64, faults: StoreFaults, slots: Slots) -> Self {
         Self {
             faults,
             now: Duration::ZERO,
@@ -58,6 +64,8 @@ impl State {
             planned: 0,
             users: BTreeMap::new(),
             last_user: 0,
+            scheduler: Scheduler::new(slots),
+            in_flight: BTreeMap::new(),
         }
     }
 
@@ -69,6 +77,7 @@ impl State {
 
     pub(super) fn remove_user(&mut self, user: u64) {
         self.users.remove(&user);
+        self.scheduler.cancel(|(sender, _)| *sender == user);
     }
 
     pub(super) fn set_waker(&mut self, user: u64, waker: Waker) {
@@ -87,18 +96,31 @@ impl State {
         self.users.get_mut(&user).expect("a connection is removed when it is dropped")
     }
 
-    pub(super) fn begin(&mut self, user: u64, request: Request) -> RequestId {
+    pub(super) fn begin(&mut self, user: u64, lane: Lane, request: Request) -> RequestId {
         self.requests += 1;
         let user_state = self.user(user);
         user_state.last_request += 1;
         let id = RequestId(user_state.last_request);
+        self.scheduler.add(lane, request, (user, id));
+        self.send_scheduled();
+        id
+    }
+
+    fn send_scheduled(&mut self) {
+        while let Some(Scheduled { request, sender: (user, id), slot }) = self.scheduler.take_next() {
+            self.in_flight.insert((user, id), slot);
+            self.send(user, id, request);
+        }
+    }
+
+    fn send(&mut self, user: u64, id: RequestId, request: Request) {
         let duration = self.duration();
         let ends_at = self.now + duration;
         let failed = |reason: &str| Err(Failure { reason: reason.to_owned() });
         if self.chance(self.faults.refused_percent) {
             let ended = Ended { id, result: failed("the store refuses requests") };
             self.plan(ends_at, Event::Answers { user, ended });
-            return id;
+            return;
         }
         if let Request::Create { key, bytes } = &request
             && bytes.len() > self.object_bytes_max
@@ -106,7 +128,7 @@ impl State {
             self.oversized_objects += 1;
             let result = failed(&format!("{key} has more than {} bytes", self.object_bytes_max));
             self.plan(ends_at, Event::Answers { user, ended: Ended { id, result } });
-            return id;
+            return;
         }
         let is_create = matches!(request, Request::Create { .. });
         if is_create && self.chance(self.faults.repeated_percent) {
@@ -118,11 +140,10 @@ impl State {
             self.plan(ends_at, Event::Answers { user, ended });
             let arrives_at = self.now + duration * self.below(10);
             self.plan(arrives_at, Event::Arrives { request, answer: None });
-            return id;
+            return;
         }
         let answer = Some((user, id, ends_at));
         self.plan(self.now + duration / 2, Event::Arrives { request, answer });
-        id
     }
 
     pub(super) fn break_connections(&mut self) {
@@ -162,6 +183,9 @@ impl State {
         self.now = self.now.max(at);
         match event {
             Event::Answers { user, ended } => {
+                let slot = self.in_flight.remove(&(user, ended.id)).expect("each request has one answer");
+                self.scheduler.release(&slot);
+                self.send_scheduled();
                 let Some(user) = self.users.get_mut(&user) else { return Some(None) };
                 user.ended.push(ended);
                 Some(user.waker.clone())
@@ -185,17 +209,26 @@ impl State {
                 None => Reply::Missing,
             },
             Request::List { prefix, after } => {
-                let begins = |key: &&Key| key.as_str().starts_with(prefix.as_str());
-                let from = after.as_ref().map_or(&prefix, |after| after.max(&prefix));
-                let keys = self.objects.range(from.clone()..).map(|(key, _)| key).take_while(begins);
-                let listed = keys.filter(|key| Some(*key) != after.as_ref()).take(KEYS_PER_LIST_MAX);
-                Reply::Listed(listed.cloned().collect())
+                Reply::Listed(self.list(&prefix, after.as_ref()).map(|(key, _)| key).collect())
+            }
+            Request::ListSizes { prefix, after } => {
+                Reply::Sizes(self.list(&prefix, after.as_ref()).collect())
             }
             Request::Delete { key } => {
                 self.objects.remove(&key);
                 Reply::Deleted
             }
         }
+    }
+
+    fn list(&self, prefix: &Key, after: Option<&Key>) -> impl Iterator<Item = (Key, u64)> {
+        let from = after.map_or(prefix, |after| after.max(prefix));
+        self.objects
+            .range(from.clone()..)
+            .take_while(|(key, _)| key.as_str().starts_with(prefix.as_str()))
+            .filter(move |(key, _)| Some(*key) != after)
+            .take(KEYS_PER_LIST_MAX)
+            .map(|(key, bytes)| (key.clone(), bytes.len() as u64))
     }
 
     fn create(&mut self, key: Key, bytes: Bytes) -> Reply {
