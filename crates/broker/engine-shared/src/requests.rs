@@ -14,7 +14,9 @@ use crate::object::Object;
 /// How often a request is sent before the attempt is given up. The next attempt begins anew.
 const ATTEMPTS: usize = 20;
 /// How many objects are read at the same time.
-const READS_IN_FLIGHT: usize = 16;
+const READS_IN_FLIGHT: usize = 32;
+/// After this many failed reads in a row, the attempt is given up. One broken connection can fail all that are in flight.
+const FAILED_READS_MAX: usize = READS_IN_FLIGHT + 4;
 /// The pause after a failure.
 const PAUSE: Duration = Duration::from_millis(100);
 const WAIT: Duration = Duration::from_secs(1);
@@ -183,7 +185,9 @@ impl Requests<'_> {
                 match ended.result {
                     Ok(Reply::Found(bytes)) => found[index] = Some(bytes),
                     Ok(_) => {}
-                    Err(failure) if failures > ATTEMPTS => return Err(self.unavailable(Some(failure))),
+                    Err(failure) if failures > FAILED_READS_MAX => {
+                        return Err(self.unavailable(Some(failure)));
+                    }
                     Err(_) => _ = in_flight.insert(self.0.begin(reads[index].clone()), index),
                 }
             }

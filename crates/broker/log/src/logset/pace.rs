@@ -10,6 +10,11 @@ use super::LogSet;
 
 /// The journal between two checkpoints has at least this many times the size of the document.
 const DOCUMENTS_PER_INTERVAL: u64 = 2;
+/// The rounds between two checkpoints grow by their usual number for each of these sizes in the document. With 1,000 rounds, a round then
+/// pays for at most 1 kB of it.
+const DOCUMENT_BYTES_PER_ROUNDS: u64 = 1 << 20;
+/// They grow for that reason by this factor at most, because a server without copies reads each round before it takes over.
+const ROUNDS_FACTOR_MAX: u64 = 20;
 /// The limit of the journal has this many intervals and the second number of bytes, if the memory allows that. So a checkpoint of usual
 /// length slows nobody.
 const INTERVALS_PER_LIMIT: u64 = 4;
@@ -61,9 +66,12 @@ impl LogSet {
         for_document.min(self.settings.max_journal_bytes / 2).max(self.settings.checkpoint_journal_bytes)
     }
 
-    /// The rounds between two checkpoints. They grow like the bytes.
+    /// The rounds between two checkpoints. They grow with the document, and at least like the bytes.
     pub(super) fn interval_rounds(&self) -> u64 {
-        let factor = self.interval_bytes().checked_div(self.settings.checkpoint_journal_bytes).unwrap_or(1);
+        let for_bytes =
+            self.interval_bytes().checked_div(self.settings.checkpoint_journal_bytes).unwrap_or(1);
+        let for_document = self.upkeep.checkpointing.document_bytes.div_ceil(DOCUMENT_BYTES_PER_ROUNDS);
+        let factor = for_document.min(ROUNDS_FACTOR_MAX).max(for_bytes);
         self.settings.checkpoint_rounds.saturating_mul(factor)
     }
 
