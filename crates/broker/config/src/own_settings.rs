@@ -54,6 +54,12 @@ pub(super) const OWN_SETTINGS: &[Setting] = &[
         "Size of the copies of segment files that a server of a cluster keeps in its data folder. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.store.garbage.ms",
+        Kind::Long { min: 60_000, max: i64::MAX },
+        "86400000",
+        "Time within which a cluster removes from its store the records that retention or compaction has deleted. A shorter time copies more data. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.store.write.interval.ms",
         Kind::Int { min: 0, max: 1_000 },
         "50",

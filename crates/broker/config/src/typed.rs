@@ -89,6 +89,8 @@ pub struct BrokerSettings {
     pub cluster_id: Option<String>,
     /// The size of the cache of a server in a cluster.
     pub store_cache_bytes: u64,
+    /// The time within which deleted records leave the store of a cluster.
+    pub store_garbage_ms: u64,
     /// The shortest time between two writes of a cluster.
     pub store_write_interval_ms: u64,
     /// How often the server looks for segments to delete.
@@ -211,6 +213,7 @@ impl BrokerSettings {
             checkpoint_journal_bytes: ms("milepost.checkpoint.journal.bytes"),
             cluster_id: Some(text("milepost.cluster.id")).filter(|id| !id.is_empty()),
             store_cache_bytes: ms("milepost.store.cache.bytes"),
+            store_garbage_ms: ms("milepost.store.garbage.ms"),
             store_write_interval_ms: ms("milepost.store.write.interval.ms"),
             retention_check_interval_ms: ms("log.retention.check.interval.ms"),
             cleaner_backoff_ms: ms("log.cleaner.backoff.ms"),

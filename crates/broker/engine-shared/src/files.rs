@@ -8,6 +8,7 @@ mod creations;
 mod deletions;
 mod downloads;
 mod erasure;
+mod garbage;
 mod leftovers;
 mod loading;
 mod manifest;

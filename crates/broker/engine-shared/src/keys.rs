@@ -86,9 +86,19 @@ pub(crate) fn part(name: ObjectRef) -> Key {
     key(&format!("segment/0/{:020}-{:012}", name.volume, name.count))
 }
 
+/// The beginning of the keys of all parts.
+pub(crate) fn parts() -> Key {
+    key("segment/0/")
+}
+
+/// The part with this key; `None` for other objects.
+pub(crate) fn parse_part(key: &Key) -> Option<ObjectRef> {
+    parse_checkpoint(key).filter(|name| part(*name) == *key)
+}
+
 /// The beginnings of the keys of all manifests, pieces and parts.
 pub(crate) fn checkpoint_folders() -> [Key; 3] {
-    [key("checkpoint/0/"), key("piece/0/"), key("segment/0/")]
+    [key("checkpoint/0/"), key("piece/0/"), parts()]
 }
 
 /// The object with the key of a manifest, a piece or parts.

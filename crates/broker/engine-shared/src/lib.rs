@@ -77,9 +77,26 @@ pub struct VolumeSettings {
     pub recent_bytes_max: usize,
     /// The memory for a standby's copies of the journal. A takeover reads the rest from the store.
     pub copies_bytes_max: usize,
+    /// The parts may have twice the size of the files, and this much more.
+    pub spare_garbage_bytes: u64,
+    /// The bytes of a removed file leave the store within this time, which is above 0.
+    pub garbage_ms: u64,
+    /// To keep that time, a purge may copy at least this much.
+    pub purge_bytes_min: u64,
+    /// The bug that the simulation has planted. It has no effect in a release build.
+    pub collector_bug: Option<CollectorBug>,
     /// The bug that a test has planted.
     #[cfg(test)]
     pub(crate) bug: Option<Bug>,
+}
+
+/// Bugs in the collection of garbage that the simulation must find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectorBug {
+    /// A part is deleted when it is read, before a checkpoint names the copies.
+    PartDeletedEarly,
+    /// A live extent is not copied, and gets the place of its neighbour's copy.
+    LiveExtentLeftOut,
 }
 
 /// Bugs that the random histories must find.
@@ -127,6 +144,10 @@ impl VolumeSettings {
         }
     }
 
+    fn has_collector_bug(&self, bug: CollectorBug) -> bool {
+        cfg!(debug_assertions) && self.collector_bug == Some(bug)
+    }
+
     #[cfg(test)]
     fn has_bug(&self, bug: Bug) -> bool {
         self.bug == Some(bug)
@@ -147,6 +168,10 @@ impl Default for VolumeSettings {
             cache_bytes_max: 10 << 30,
             recent_bytes_max: 64 << 20,
             copies_bytes_max: 256 << 20,
+            spare_garbage_bytes: 16 << 20,
+            garbage_ms: 86_400_000,
+            purge_bytes_min: 1 << 30,
+            collector_bug: None,
             #[cfg(test)]
             bug: None,
         }

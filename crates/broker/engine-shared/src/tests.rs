@@ -9,9 +9,11 @@ use milepost_shared_store::{SimulatedStore, StoreFaults};
 use super::*;
 
 mod chains;
+mod downloads;
 mod erasure;
 mod file_histories;
 mod full_cache;
+mod garbage;
 mod histories;
 mod leftovers;
 mod losses;

@@ -43,9 +43,10 @@ pub use memory::{FileAccesses, MemoryDisk, MemoryEngine, Pace};
 pub use ownership::{OwnershipProof, ProofNumber, ProofRequest};
 pub use replay::{FoundRound, Replay, RoundReader};
 pub use segments::{
-    CheckpointState, Device, DownloadId, FileId, FileName, LOCAL_DOWNLOADS_MIN, SegmentStore, StoreError,
+    CheckpointState, Device, DownloadId, FileId, FileName, LOCAL_DOWNLOADS_MIN, Reader, SegmentStore,
+    StoreError,
 };
-pub use tasks::{StoreReport, Task, TaskRecord, TaskReport};
+pub use tasks::{StoreReport, StoreUsage, Task, TaskRecord, TaskReport};
 
 /// An opened engine: both halves, the last checkpoint, and the rounds since.
 pub struct Engine {

@@ -375,7 +375,7 @@ fn check_name(name: &FileName) -> Result<(), StoreError> {
 struct MemorySegments {
     lease: Arc<Lease>,
     open: BTreeMap<FileId, FileName>,
-    next_id: u32,
+    next_id: u64,
 }
 
 impl MemorySegments {

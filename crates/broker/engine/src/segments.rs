@@ -26,13 +26,23 @@ impl fmt::Display for FileName {
     }
 }
 
-/// An open segment file.
+/// An open segment file. No id is used twice, and a busy server opens more files in a year than 32 bits can count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct FileId(pub u32);
+pub struct FileId(pub u64);
 
 /// A download of missing parts of a segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DownloadId(pub u64);
+
+/// Who reads. The downloads of different readers take turns.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reader {
+    /// The server itself, for example while it loads groups.
+    #[default]
+    Server,
+    /// The client on the connection with this number.
+    Client(u64),
+}
 
 /// How many downloads stay local at least, the newest ones. A reader that needs several parts at the same time reads all of them
 /// again after each download, and must find those that it has waited for.
@@ -143,6 +153,17 @@ pub trait SegmentStore: Send {
         Vec::new()
     }
 
+    /// Names the reader for whom the following reads begin their downloads.
+    fn set_reader(&mut self, _reader: Reader) {}
+
+    /// How many of the newest downloads a reader can expect to stay local. At least [`LOCAL_DOWNLOADS_MIN`].
+    fn local_downloads(&self) -> usize {
+        LOCAL_DOWNLOADS_MIN
+    }
+
+    /// Tells the wall clock, in milliseconds since 1970. It only decides when the bytes of removed files leave a shared store.
+    fn note_time(&mut self, _wall_ms: i64) {}
+
     /// Closes an open file.
     fn close(&mut self, file: FileId);
 
@@ -182,7 +203,7 @@ pub trait SegmentStore: Send {
     /// If a checkpoint is running.
     fn begin_checkpoint(&mut self, files: &[FileId], document: Vec<u8>);
 
-    /// Whether the data of removed folders stays in the storage until there are further checkpoints.
+    /// Whether the data of removed files or folders stays in the storage until there are further checkpoints.
     fn wants_checkpoint(&self) -> bool {
         false
     }

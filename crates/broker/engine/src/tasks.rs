@@ -32,6 +32,8 @@ pub enum Task {
     CheckpointSweep,
     /// Looks for rounds that earlier owners left: requests.
     JournalSweep,
+    /// Copies the live records out of objects with expired ones: objects.
+    GarbageCollection,
 }
 
 impl Task {
@@ -52,6 +54,7 @@ impl Task {
             Self::JournalDeletion => "journal-deletion",
             Self::CheckpointSweep => "checkpoint-sweep",
             Self::JournalSweep => "journal-sweep",
+            Self::GarbageCollection => "garbage-collection",
         }
     }
 }
@@ -108,4 +111,17 @@ pub struct StoreReport {
     pub manifest_bytes_max: Option<u64>,
     /// The size of all objects that this ownership has created in a shared store.
     pub written_bytes: Option<u64>,
+    /// `None` without a shared store, and until a new owner has listed it.
+    pub usage: Option<StoreUsage>,
+}
+
+/// The space that segment files take in a shared store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoreUsage {
+    /// The size of the files, as far as they are uploaded.
+    pub live_bytes: u64,
+    /// The size of the objects that hold them.
+    pub stored_bytes: u64,
+    /// The live bytes that this ownership has copied to free space.
+    pub copied_bytes: u64,
 }

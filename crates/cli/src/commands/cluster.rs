@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use milepost_client::tasks::{self, Background, Wanted};
 use milepost_client::{ClientError, Cluster, servers};
+use milepost_doctor::size;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
@@ -170,9 +171,10 @@ fn status(flags: &Status) -> Result<(), Failure> {
         let id = visible(&status.cluster_id);
         let level = status.format_level;
         let warning = if status.store_has_standby == Some(false) { NO_STANDBY } else { "" };
+        let usage = background.as_ref().and_then(store_usage).unwrap_or_default();
         let behind = background.as_ref().map(background_warnings).unwrap_or_default();
         output::print(&format!(
-            "cluster {id}, format level {level}; the store {store}\n{warning}{behind}\n"
+            "cluster {id}, format level {level}; the store {store}\n{usage}{warning}{behind}\n"
         ))?;
     }
     let document = ClusterStatus::new(status, background);
@@ -189,6 +191,13 @@ fn status(flags: &Status) -> Result<(), Failure> {
         output::print(&format!("\n{takeovers}"))?;
     }
     Ok(())
+}
+
+/// A line about the space in the store, if the owner tells it.
+fn store_usage(background: &Background) -> Option<String> {
+    let live = size(background.live_bytes?);
+    let stored = size(background.stored_bytes?);
+    Some(format!("{live} of live data take {stored} in the store\n"))
 }
 
 /// A line for each problem of the background work.

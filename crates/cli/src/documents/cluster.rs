@@ -48,6 +48,10 @@ struct Background {
     checkpoint_bytes: i64,
     /// Size of the largest manifest; null from format level 6 on.
     checkpoint_limit_bytes: Option<i64>,
+    /// Size of the segment files in the store; null if it is not known.
+    live_bytes: Option<i64>,
+    /// Size of the objects that hold them, with their garbage; null if it is not known.
+    stored_bytes: Option<i64>,
     /// The background tasks.
     tasks: Vec<Task>,
 }
@@ -89,6 +93,8 @@ impl From<tasks::Background> for Background {
             journal_full: background.refuses_producers,
             checkpoint_bytes: background.checkpoint_bytes,
             checkpoint_limit_bytes: background.checkpoint_max_bytes,
+            live_bytes: background.live_bytes,
+            stored_bytes: background.stored_bytes,
             tasks: tasks.collect(),
         }
     }

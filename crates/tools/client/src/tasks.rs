@@ -28,6 +28,10 @@ pub struct Background {
     pub state_bytes: i64,
     /// Its limit, if the server has a memory ceiling.
     pub state_max_bytes: Option<i64>,
+    /// The segment files in the store of a cluster, if the server tells their size.
+    pub live_bytes: Option<i64>,
+    /// The objects that hold these files.
+    pub stored_bytes: Option<i64>,
 }
 
 /// A background task.
@@ -76,6 +80,8 @@ impl Background {
             is_memory_full: answer.is_memory_full,
             state_bytes: answer.state_bytes,
             state_max_bytes: non_negative(answer.state_max_bytes),
+            live_bytes: non_negative(answer.live_bytes),
+            stored_bytes: non_negative(answer.stored_bytes),
         }
     }
 }

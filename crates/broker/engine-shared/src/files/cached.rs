@@ -124,6 +124,11 @@ impl CachedFile {
         }
     }
 
+    /// The bytes that a download of these blocks must bring.
+    pub(super) fn bytes_of(&self, blocks: &Range<u64>) -> Range<u64> {
+        blocks.start * BLOCK_BYTES..(blocks.end * BLOCK_BYTES).min(self.written_from)
+    }
+
     /// Whether the store has the whole file.
     pub(super) fn is_stored(&self) -> bool {
         self.stored_bytes == self.length

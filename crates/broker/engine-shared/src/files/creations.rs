@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use milepost_engine::{Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store};
+use milepost_shared_store::{Ended, Key, Lane, Reply, Request, RequestId, Store};
 
-/// How many objects are uploaded at the same time. They are in memory, and share the network with rounds.
+/// How many objects a checkpoint holds in memory until the store has them.
 const IN_FLIGHT_MAX: usize = 4;
 /// After this many attempts that the store has not carried out, although it answers, the checkpoint fails. The next one may be smaller.
 const ATTEMPTS_MAX: u32 = 16;
@@ -53,7 +53,7 @@ impl Creations {
 
     pub(super) fn begin(&mut self, store: &mut dyn Store, key: Key, bytes: Bytes) {
         let connections = store.connections_opened();
-        let id = store.begin(Request::Create { key: key.clone(), bytes: bytes.clone() });
+        let id = store.begin_in(Lane::Checkpoint, Request::Create { key: key.clone(), bytes: bytes.clone() });
         self.unused.push(key.clone());
         self.in_flight.insert(id, Creation { key, bytes, connections, refusals: 0, error: None });
     }
@@ -111,7 +111,7 @@ impl Creations {
             ));
         }
         if self.failure.is_none() {
-            self.in_flight.insert(store.begin(again), object);
+            self.in_flight.insert(store.begin_in(Lane::Checkpoint, again), object);
         }
         None
     }

@@ -1,17 +1,14 @@
-//! Deletes the objects that no checkpoint needs any more, a few at a time.
+//! Deletes the objects that no checkpoint needs any more.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_engine::{Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Ended, Key, Request, RequestId, Store};
-
-const IN_FLIGHT_MAX: usize = 8;
+use milepost_shared_store::{Ended, Key, Lane, Request, RequestId, Store};
 
 #[derive(Default)]
 pub(super) struct Deletions {
+    /// The store has these objects, so their keys are a small part of what it holds.
     in_flight: BTreeMap<RequestId, Key>,
-    /// The store has these objects, so the queue is a small part of what it holds.
-    waiting: VecDeque<Key>,
     /// The objects whose last deletion has failed.
     refused: BTreeSet<Key>,
     record: TaskRecord,
@@ -19,11 +16,8 @@ pub(super) struct Deletions {
 
 impl Deletions {
     pub(super) fn add(&mut self, store: &mut dyn Store, keys: Vec<Key>) {
-        self.waiting.extend(keys);
-        while self.in_flight.len() < IN_FLIGHT_MAX
-            && let Some(key) = self.waiting.pop_front()
-        {
-            self.in_flight.insert(store.begin(Request::Delete { key: key.clone() }), key);
+        for key in keys {
+            self.in_flight.insert(store.begin_in(Lane::Cleanup, Request::Delete { key: key.clone() }), key);
         }
     }
 
@@ -40,11 +34,10 @@ impl Deletions {
         if self.refused.is_empty() {
             self.record.note_success();
         }
-        self.add(store, Vec::new());
         true
     }
 
     pub(super) fn report(&self) -> TaskReport {
-        self.record.report(Task::ObjectDeletion, (self.in_flight.len() + self.waiting.len()) as u64)
+        self.record.report(Task::ObjectDeletion, self.in_flight.len() as u64)
     }
 }

@@ -1,136 +1,247 @@
-//! Parts of files on their way from the store into the cache.
+//! Blocks of files on their way from the store into the cache.
+//!
+//! A download waits for the turn of its reader. Then it *runs*: it gets a buffer, which the reads of its extents fill. At last the
+//! owner writes the buffer to the cache.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use bytes::Bytes;
-use milepost_engine::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN, StoreError, Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Reply, Request, RequestId, Store};
+use milepost_engine::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN, Reader, Task, TaskRecord, TaskReport};
+use milepost_shared_store::{Ended, Lane, Reply, Request, RequestId, Slots, Store};
 
 use super::cached::{BLOCK_BYTES, CachedFile};
-use super::stored::StoredFile;
+use super::stored::StoredFiles;
+use crate::VolumeSettings;
 use crate::keys::{self, ObjectRef};
 
+mod reads;
+mod turns;
+
+use reads::{MergedRead, Read, UnsentReads};
+use turns::Turns;
+pub(super) use turns::Urgency;
+
+/// Further readers wait for another download, and then ask again.
+const WAITING_MAX: usize = 100_000;
+/// The buffers of the running downloads have the size of this many parts, and fit into the cache as many times.
+const BUFFERED_PARTS: u64 = 4;
+/// This many downloads run whatever their size is. The cache keeps several times as many.
+const RUNNING_MIN: usize = LOCAL_DOWNLOADS_MIN / 4;
+/// The next reader waits for the running downloads, so their number is limited too, and that of their reads.
+const RUNNING_MAX: usize = 256;
+const UNSENT_READS_MAX: usize = 4_096;
+/// No store sends more downloads at once. Further reads stay here, where they can still be merged.
+const REQUESTS_MAX: usize = Slots::OBJECT_STORAGE.lane;
+
 /// A range of blocks of a file.
-#[derive(Clone, Debug)]
 pub(super) struct Download {
-    id: DownloadId,
+    pub(super) id: DownloadId,
     pub(super) file: FileName,
     pub(super) generation: u64,
     pub(super) blocks: Range<u64>,
-    /// All blocks of the read that began it.
-    read_blocks: Range<u64>,
-    /// How many requests have no answer yet.
-    open: usize,
-    has_failed: bool,
+    /// The bytes of the read that began it.
+    wanted: Range<u64>,
+    /// The readers in whose queues it waits; none once it runs.
+    readers: BTreeSet<Reader>,
+    /// The bytes of the blocks, once it runs.
+    pub(super) buffer: Vec<u8>,
+    /// How many of its reads have no answer yet.
+    open_reads: usize,
+    pub(super) has_failed: bool,
 }
 
-/// Bytes that arrived, and their position in the file.
-pub(super) struct Arrived {
-    pub(super) file: FileName,
-    pub(super) generation: u64,
-    pub(super) at: u64,
-    pub(super) bytes: Bytes,
+impl Download {
+    fn is_running(&self) -> bool {
+        self.readers.is_empty()
+    }
+
+    fn wanted_blocks(&self) -> Range<u64> {
+        self.wanted.start / BLOCK_BYTES..self.wanted.end.div_ceil(BLOCK_BYTES)
+    }
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Downloads {
+    all: BTreeMap<DownloadId, Download>,
+    by_file: BTreeSet<(FileName, DownloadId)>,
     last_id: u64,
-    running: Vec<Download>,
-    /// Each request with its download, its position in the file and its part.
-    requests: BTreeMap<RequestId, (DownloadId, u64, ObjectRef)>,
+    turns: Turns,
+    last_turn: u64,
+    running_count: usize,
+    buffered_bytes: u64,
+    buffered_bytes_max: u64,
+    unsent: UnsentReads,
+    requests: BTreeMap<RequestId, MergedRead>,
+    /// The running downloads that have all their answers.
+    arrived: VecDeque<DownloadId>,
     /// The last part that was missing, and whether [`Downloads::take_missed`] has returned it.
     missed: Option<(ObjectRef, bool)>,
-    /// The newest ones that succeeded, which must stay in the cache.
-    newest: VecDeque<Download>,
-    record: TaskRecord,
+    /// The blocks that the readers of the newest downloads want, which must stay in the cache.
+    newest: VecDeque<(FileName, Range<u64>)>,
+    pub(super) record: TaskRecord,
 }
 
 impl Downloads {
-    /// Begins to download the missing blocks of this part of a file, unless that is under way.
-    pub(super) fn begin(
-        &mut self,
-        store: &mut dyn Store,
-        name: &FileName,
-        (file, stored): (&CachedFile, &StoredFile),
-        part: &Range<u64>,
-    ) -> DownloadId {
-        let blocks = file.missing(part);
-        let read_blocks = part.start / BLOCK_BYTES..part.end.div_ceil(BLOCK_BYTES);
-        let covers = |download: &&Download| {
-            download.file == *name
-                && download.generation == file.generation
-                && download.blocks.contains(&blocks.start)
-        };
-        if let Some(running) = self.running.iter().find(covers) {
-            return running.id;
+    pub(super) fn new(settings: &VolumeSettings) -> Self {
+        let for_memory = settings.part_bytes as u64 * BUFFERED_PARTS;
+        Self {
+            buffered_bytes_max: for_memory.min(settings.cache_bytes_max / BUFFERED_PARTS),
+            ..Self::default()
         }
+    }
+
+    /// Queues the missing blocks of these bytes of a file, unless they are on their way. Returns the download to wait for.
+    pub(super) fn request(
+        &mut self,
+        name: &FileName,
+        file: &CachedFile,
+        wanted: Range<u64>,
+        reader: Reader,
+        urgency: Urgency,
+    ) -> DownloadId {
+        let blocks = file.missing(&wanted);
+        let covers = |download: &&Download| {
+            download.generation == file.generation && download.blocks.contains(&blocks.start)
+        };
+        let known = self.of_file(name).find(covers).map(|download| download.id);
+        if self.turns.count() >= WAITING_MAX
+            && let Some(oldest) = self.all.keys().next()
+        {
+            return known.unwrap_or(*oldest);
+        }
+        if let Some(download) = known.and_then(|id| self.all.get_mut(&id)) {
+            // It may be far behind in the queue of another reader.
+            if !download.is_running() && download.readers.insert(reader) {
+                self.turns.add(reader, download.id, urgency);
+            }
+            return download.id;
+        }
+
         self.last_id += 1;
         let id = DownloadId(self.last_id);
-        let wanted = blocks.start * BLOCK_BYTES..(blocks.end * BLOCK_BYTES).min(file.written_from);
-        let mut open = 0;
-        let mut begin = 0;
-        for extent in stored.extents() {
-            let from = wanted.start.max(begin);
-            let to = wanted.end.min(begin + extent.length);
-            if from < to {
-                let part = extent.at + from - begin..extent.at + to - begin;
-                let request = store.begin(Request::Get { key: keys::part(extent.object), part: Some(part) });
-                self.requests.insert(request, (id, from, extent.object));
-                open += 1;
-            }
-            begin += extent.length;
-        }
-        let generation = file.generation;
-        let file = name.clone();
-        self.running.push(Download {
+        let download = Download {
             id,
-            file,
-            generation,
+            file: name.clone(),
+            generation: file.generation,
             blocks,
-            read_blocks,
-            open,
-            has_failed: open == 0,
-        });
+            wanted,
+            readers: [reader].into(),
+            buffer: Vec::new(),
+            open_reads: 0,
+            has_failed: false,
+        };
+        self.all.insert(id, download);
+        self.by_file.insert((name.clone(), id));
+        self.turns.add(reader, id, urgency);
         id
     }
 
-    /// Whether this is one of these requests.
-    pub(super) fn began(&self, request: RequestId) -> bool {
-        self.requests.contains_key(&request)
+    /// Runs the downloads that have room, and begins their requests.
+    pub(super) fn advance(
+        &mut self,
+        store: &mut dyn Store,
+        files: &BTreeMap<FileName, CachedFile>,
+        stored: &StoredFiles,
+    ) {
+        while self.has_room()
+            && let Some(id) = self.turns.take_next()
+        {
+            self.run(id, files, stored);
+        }
+        // The downloads that have arrived are about to make room for others, whose reads may be neighbours of the unsent ones.
+        if self.has_arrived() && self.turns.count() > 0 && !self.requests.is_empty() {
+            return;
+        }
+        while self.requests.len() < REQUESTS_MAX
+            && let Some(merged) = self.unsent.take_next()
+        {
+            let request = Request::Get { key: keys::part(merged.part), part: Some(merged.range.clone()) };
+            self.requests.insert(store.begin_in(Lane::Download, request), merged);
+        }
     }
 
-    /// Handles the answer to one of these requests. Returns the bytes, if it has any.
-    pub(super) fn answered(
-        &mut self,
-        request: RequestId,
-        result: Result<Reply, milepost_shared_store::Failure>,
-    ) -> Option<Arrived> {
-        let (id, at, part) = self.requests.remove(&request)?;
-        if result == Ok(Reply::Missing) && self.missed.is_none_or(|(last, _)| last != part) {
-            self.missed = Some((part, false));
+    fn has_room(&self) -> bool {
+        if self.running_count < RUNNING_MIN {
+            return true;
         }
-        let download = self.running.iter_mut().find(|download| download.id == id)?;
-        download.open -= 1;
-        let reason = match result {
-            Ok(Reply::Found(bytes)) => {
-                return Some(Arrived {
-                    file: download.file.clone(),
-                    generation: download.generation,
-                    at,
-                    bytes,
-                });
+        self.running_count < RUNNING_MAX
+            && self.buffered_bytes < self.buffered_bytes_max
+            && self.unsent.count() < UNSENT_READS_MAX
+    }
+
+    /// Looks up only now what is missing and where it is, because both may have changed during the wait.
+    fn run(&mut self, id: DownloadId, files: &BTreeMap<FileName, CachedFile>, stored: &StoredFiles) {
+        let Some(download) = self.all.get_mut(&id).filter(|download| !download.is_running()) else { return };
+        download.readers.clear();
+        self.running_count += 1;
+        self.last_turn += 1;
+
+        let file = files.get(&download.file).filter(|file| file.generation == download.generation);
+        if let Some(file) = file
+            && let Some(stored) = stored.get(&download.file)
+        {
+            download.blocks = file.missing(&download.wanted);
+            let range = file.bytes_of(&download.blocks);
+            let mut position = 0;
+            let mut length = 0;
+            for extent in stored.extents() {
+                let from = range.start.max(position);
+                let to = range.end.min(position + extent.length);
+                if from < to {
+                    let start = extent.at + from - position;
+                    let end = extent.at + to - position;
+                    self.unsent.add(Read {
+                        part: extent.object,
+                        start,
+                        end,
+                        turn: self.last_turn,
+                        download: id,
+                        in_buffer: length,
+                    });
+                    download.open_reads += 1;
+                    length += (to - from) as usize;
+                }
+                position += extent.length;
             }
-            Ok(_) => format!("the store lacks {}", keys::part(part)),
-            Err(failure) => failure.reason,
-        };
-        download.has_failed = true;
-        self.record.note_failure(reason);
-        None
+            download.buffer = vec![0; length];
+            self.buffered_bytes += length as u64;
+        }
+        if download.open_reads == 0 {
+            download.has_failed = true;
+            self.arrived.push_back(id);
+        }
+    }
+
+    /// Handles the answer if it is to a download, and returns whether it is.
+    pub(super) fn answered(&mut self, ended: &Ended, stored: &StoredFiles) -> bool {
+        let Some(MergedRead { part, range, reads }) = self.requests.remove(&ended.id) else { return false };
+        let content: &[u8] = if let Ok(Reply::Found(content)) = &ended.result { content } else { &[] };
+        if let Err(failure) = &ended.result {
+            self.record.note_failure(failure);
+        } else if (content.len() as u64) < range.end - range.start && stored.uses(part) {
+            // A part that a later checkpoint has replaced is not lost.
+            self.record.note_failure(format!("the store lacks {}", keys::part(part)));
+            if self.missed.is_none_or(|(last, _)| last != part) {
+                self.missed = Some((part, false));
+            }
+        }
+
+        for read in reads {
+            let download = self.all.get_mut(&read.download).expect("a download outlasts its reads");
+            match content.get((read.start - range.start) as usize..(read.end - range.start) as usize) {
+                Some(bytes) => download.buffer[read.in_buffer..][..bytes.len()].copy_from_slice(bytes),
+                None => download.has_failed = true,
+            }
+            download.open_reads -= 1;
+            if download.open_reads == 0 {
+                self.arrived.push_back(download.id);
+            }
+        }
+        true
     }
 
     pub(super) fn report(&self) -> TaskReport {
-        self.record.report(Task::Download, self.running.len() as u64)
+        self.record.report(Task::Download, self.all.len() as u64)
     }
 
     /// A part that the store lacks; once, however often readers try.
@@ -139,47 +250,49 @@ impl Downloads {
         (!std::mem::replace(is_taken, true)).then_some(*part)
     }
 
-    /// The downloads that have ended, and whether each succeeded.
-    pub(super) fn take_ended(&mut self) -> Vec<(DownloadId, Option<Download>)> {
-        let ended = self.running.extract_if(.., |download| download.open == 0);
-        let ended: Vec<_> = ended.map(|download| (download.id, download)).collect();
-        let mut all = Vec::with_capacity(ended.len());
-        for (id, download) in ended {
-            if download.has_failed {
-                all.push((id, None));
-                continue;
-            }
-            self.record.note_success();
-            self.newest.push_back(download.clone());
-            all.push((id, Some(download)));
+    pub(super) fn has_arrived(&self) -> bool {
+        !self.arrived.is_empty()
+    }
+
+    /// Takes a download that has all its answers.
+    pub(super) fn take_arrived(&mut self) -> Option<Download> {
+        let download = self.all.remove(&self.arrived.pop_front()?)?;
+        self.by_file.remove(&(download.file.clone(), download.id));
+        self.running_count -= 1;
+        self.buffered_bytes -= download.buffer.len() as u64;
+        if !download.has_failed {
+            self.newest.push_back((download.file.clone(), download.wanted_blocks()));
         }
-        let surplus = self.newest.len().saturating_sub(LOCAL_DOWNLOADS_MIN);
-        self.newest.drain(..surplus);
-        all
+        if self.newest.len() > LOCAL_DOWNLOADS_MIN {
+            self.newest.pop_front();
+        }
+        Some(download)
     }
 
-    /// Bytes that have arrived could not be written to the cache.
-    pub(super) fn note_unwritten(&mut self, file: &FileName, error: &StoreError) {
-        self.record.note_failure(error);
-        self.fail(file);
-    }
-
-    /// The cache lacks what has arrived of the running downloads of a file.
+    /// The file is cut, so its running downloads may bring bytes that it does not have any more.
     pub(super) fn fail(&mut self, file: &FileName) {
-        let downloads = self.running.iter_mut().filter(|download| download.file == *file);
-        for download in downloads {
-            download.has_failed = true;
+        for download in self.all.values_mut() {
+            if download.is_running() && download.file == *file {
+                download.has_failed = true;
+            }
         }
     }
 
     pub(super) fn is_running(&self, file: &FileName) -> bool {
-        self.running.iter().any(|download| download.file == *file)
+        self.of_file(file).any(Download::is_running)
     }
 
     /// The blocks of a file that must stay in the cache, because the reads of the newest downloads need them.
     pub(super) fn protected_blocks(&self, file: &FileName) -> impl Iterator<Item = u64> {
-        let downloads =
-            self.newest.iter().chain(&self.running).filter(move |download| download.file == *file);
-        downloads.flat_map(|download| download.read_blocks.clone())
+        let ended =
+            self.newest.iter().filter(move |(name, _)| name == file).map(|(_, blocks)| blocks.clone());
+        let running =
+            self.of_file(file).filter(|download| download.is_running()).map(Download::wanted_blocks);
+        ended.chain(running).flatten()
+    }
+
+    fn of_file(&self, file: &FileName) -> impl Iterator<Item = &Download> {
+        let ids = self.by_file.range((file.clone(), DownloadId(0))..=(file.clone(), DownloadId(u64::MAX)));
+        ids.map(|(_, id)| &self.all[id])
     }
 }

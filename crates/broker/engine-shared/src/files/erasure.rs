@@ -1,23 +1,30 @@
-//! The data of a deleted partition leaves the store. A part has bytes of many files, so a checkpoint copies what is still in use to a new
+//! Unused data leaves the store. A part has bytes of many files, so a checkpoint copies what is still in use to a new
 //! part, and the old one is deleted like any other that no file uses.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use bytes::Bytes;
 use milepost_engine::{FileName, TaskRecord};
-use milepost_shared_store::{Ended, Reply, Request, RequestId, Store};
+use milepost_shared_store::{Ended, Lane, Reply, Request, RequestId, Store};
 
 use super::manifest::Manifest;
 use super::stored::Extent;
 use crate::keys::{self, ObjectRef};
 
-/// How many parts one checkpoint copies, 256 MiB by default. The journal grows meanwhile.
-const PARTS_PER_CHECKPOINT: usize = 32;
+/// How many parts one erasure copies, 256 MiB by default. The journal grows meanwhile.
+pub(super) const PARTS_PER_CHECKPOINT: usize = 32;
 /// After this many failed reads in a row, a part is left to the next checkpoint.
 const DOWNLOAD_ATTEMPTS_MAX: u32 = 5;
 /// How many extents one step of the search looks at: about a millisecond.
 const SEARCHED_PER_STEP: usize = 20_000;
+
+/// Why parts are erased. A checkpoint has one erasure for each cause.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    DeletedTopic,
+    Garbage,
+}
 
 /// An extent, and where its file has it.
 pub(super) struct Placed {
@@ -33,16 +40,17 @@ pub(super) enum Erasing {
     Searching,
     /// It waits for the store.
     Waiting,
-    /// Copy these extents out of the content of their part.
+    /// Copy these extents out of the content of their part, which was read from `start` on.
     Copy {
         part: ObjectRef,
+        start: u64,
         content: Bytes,
         extents: Vec<Placed>,
     },
     Done,
 }
 
-/// The erasure of one checkpoint. No file changes meanwhile.
+/// An erasure of a checkpoint. No file changes meanwhile.
 pub(super) struct Erasure {
     /// The parts that are not copied yet, each with its extents.
     parts: BTreeMap<ObjectRef, Vec<Placed>>,
@@ -58,9 +66,9 @@ pub(super) struct Erasure {
 }
 
 impl Erasure {
-    pub(super) fn new(manifest: &Manifest) -> Self {
-        let parts = manifest.parts_to_erase().iter().take(PARTS_PER_CHECKPOINT);
-        let parts: BTreeMap<_, _> = parts.map(|part| (*part, Vec::new())).collect();
+    pub(super) fn new(parts: impl IntoIterator<Item = ObjectRef>) -> Self {
+        let parts: BTreeMap<_, _> =
+            parts.into_iter().take(PARTS_PER_CHECKPOINT).map(|part| (part, Vec::new())).collect();
         let unsearched = if parts.is_empty() { None } else { Some(Bound::Unbounded) };
         Self { parts, unsearched, downloading: None, downloaded: None, failures: 0, has_skipped: false }
     }
@@ -73,11 +81,12 @@ impl Erasure {
         if let Some(content) = self.downloaded.take()
             && let Some((part, extents)) = self.parts.pop_first()
         {
-            return Erasing::Copy { part, content, extents };
+            return Erasing::Copy { part, start: span(&extents).start, content, extents };
         }
-        let Some(part) = self.parts.keys().next() else { return Erasing::Done };
+        let Some((part, extents)) = self.parts.first_key_value() else { return Erasing::Done };
         if self.downloading.is_none() {
-            self.downloading = Some(store.begin(Request::Get { key: keys::part(*part), part: None }));
+            let request = Request::Get { key: keys::part(*part), part: Some(span(extents)) };
+            self.downloading = Some(store.begin_in(Lane::Checkpoint, request));
         }
         Erasing::Waiting
     }
@@ -119,12 +128,16 @@ impl Erasure {
         if self.failures >= DOWNLOAD_ATTEMPTS_MAX
             && let Some((part, _)) = self.parts.pop_first()
         {
-            tracing::warn!(
-                "cannot erase the data of a deleted topic from {} now: {failure}",
-                keys::part(part)
-            );
+            tracing::warn!("cannot erase deleted records from {} now: {failure}", keys::part(part));
             record.note_failure(failure);
             self.has_skipped = true;
         }
     }
+}
+
+/// The bytes of a part from the first of these extents to the last.
+fn span(extents: &[Placed]) -> Range<u64> {
+    let start = extents.iter().map(|placed| placed.extent.at).min();
+    let end = extents.iter().map(|placed| placed.extent.at + placed.extent.length).max();
+    start.unwrap_or(0)..end.unwrap_or(0)
 }

@@ -1,7 +1,7 @@
 //! What earlier owners uploaded for checkpoints that never counted, or did not delete any more. Each owner looks for it once.
 
 use milepost_engine::{Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store};
+use milepost_shared_store::{Ended, Key, Lane, Reply, Request, RequestId, Store};
 
 use super::manifest::Manifest;
 use crate::VolumeSettings;
@@ -48,7 +48,7 @@ impl Leftovers {
     }
 
     fn list(&mut self, store: &mut dyn Store, request: Request) {
-        self.listing = Some((store.begin(request.clone()), request));
+        self.listing = Some((store.begin_in(Lane::Cleanup, request.clone()), request));
     }
 
     /// Handles the answer to one of its requests. Returns the objects that nobody needs; `None` if it is not one of them.

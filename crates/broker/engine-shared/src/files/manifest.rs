@@ -21,7 +21,7 @@ mod drafting;
 /// The memory of an owner for a file, an extent, a part, and a part that holds unused bytes of one folder.
 const FILE_MEMORY_BYTES: usize = 700;
 const EXTENT_MEMORY_BYTES: usize = size_of::<Extent>();
-const PART_MEMORY_BYTES: usize = 160;
+const PART_MEMORY_BYTES: usize = 220;
 const HOLDER_MEMORY_BYTES: usize = 32;
 
 /// The files of a store.

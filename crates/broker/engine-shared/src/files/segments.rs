@@ -6,16 +6,17 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use milepost_engine::{
-    CheckpointState, Device, DownloadId, FileId, FileName, SegmentStore, StoreError, StoreReport, Task,
-    TaskRecord, Waker,
+    CheckpointState, Device, DownloadId, FileId, FileName, LOCAL_DOWNLOADS_MIN, Reader, SegmentStore,
+    StoreError, StoreReport, Task, TaskRecord, Waker,
 };
 use milepost_shared_store::{Ended, Key, Store};
 
-use super::cached::CachedFile;
+use super::cached::{BLOCK_BYTES, CachedFile};
 use super::copies::FileCopies;
 use super::creations::{Creation, Creations};
 use super::deletions::Deletions;
-use super::downloads::{Arrived, Downloads};
+use super::downloads::Downloads;
+use super::garbage::Garbage;
 use super::leftovers::Leftovers;
 use super::manifest::Manifest;
 use super::upload::{Removed, Upload};
@@ -26,6 +27,7 @@ use crate::requests::REMEDY;
 use crate::{VolumeSettings, locked};
 
 mod checkpoints;
+mod filling;
 mod room;
 
 /// How often the cache is measured while downloads and writes fill it once. That visits every file.
@@ -36,7 +38,7 @@ pub(crate) struct StoreSegments {
     core: Arc<Mutex<JournalCore>>,
     settings: VolumeSettings,
     open: BTreeMap<FileId, FileName>,
-    next_id: u32,
+    next_id: u64,
     state: RefCell<State>,
     removed: Removed,
     upload: Option<Upload>,
@@ -49,6 +51,12 @@ struct State {
     cache: Box<dyn SegmentStore>,
     files: BTreeMap<FileName, CachedFile>,
     downloads: Downloads,
+    /// Who reads at the moment.
+    reader: Reader,
+    /// The download that the last read had to wait for.
+    awaited: Option<DownloadId>,
+    /// The size that the cache may have, by its limit and its disk.
+    room_bytes: u64,
     /// The bytes that were written to the cache since it was last measured.
     added_bytes: u64,
     /// The evicted files whose removal has failed.
@@ -63,6 +71,7 @@ struct State {
     /// Answers to the reads of the running checkpoint, which are not handled yet.
     upload_replies: Vec<Ended>,
     erasure_record: TaskRecord,
+    garbage: Garbage,
     deletions: Deletions,
     leftovers: Leftovers,
     /// The volume with which the ownership began, and the number of objects since.
@@ -94,7 +103,11 @@ impl StoreSegments {
             added_bytes: 0,
             unremoved: BTreeSet::new(),
             eviction_record: TaskRecord::default(),
-            downloads: Downloads::default(),
+            downloads: Downloads::new(&settings),
+            reader: Reader::Server,
+            awaited: None,
+            room_bytes: settings.cache_bytes_max,
+            garbage: Garbage::new(settings, manifest.files()),
             ended: Vec::new(),
             upload_replies: Vec::new(),
             manifest_bytes: manifest.root_bytes(),
@@ -161,10 +174,13 @@ impl State {
         })
     }
 
-    /// Takes the answers of the store. A reader that only repeats its read gets its download too.
+    /// Takes the answers of the store.
     fn receive(&mut self) {
         for ended in self.store.take_ended() {
-            if self.deletions.answered(&mut *self.store, &ended) {
+            if self.deletions.answered(&mut *self.store, &ended)
+                || self.downloads.answered(&ended, self.manifest.files())
+                || self.garbage.answered(&mut *self.store, &ended, self.manifest.files())
+            {
                 continue;
             }
             if let Some(unused) = self.leftovers.answered(&mut *self.store, &ended, &self.manifest) {
@@ -173,32 +189,12 @@ impl State {
                 if let Some(Creation { key, bytes, connections, .. }) =
                     self.creations.answered(&mut *self.store, ended)
                 {
+                    self.garbage.note_stored(&key, bytes.len() as u64);
                     locked(&self.core).note_uploaded(key, bytes, connections);
                 }
-            } else if !self.downloads.began(ended.id) {
+            } else {
                 self.upload_replies.push(ended);
-            } else if let Some(arrived) = self.downloads.answered(ended.id, ended.result) {
-                self.arrived(&arrived);
             }
-        }
-        for (id, succeeded) in self.downloads.take_ended() {
-            self.ended.push(id);
-            let Some(download) = succeeded else { continue };
-            let file = self.files.get_mut(&download.file);
-            if let Some(file) = file.filter(|file| file.generation == download.generation) {
-                file.blocks.extend(download.blocks);
-            }
-        }
-    }
-
-    fn arrived(&mut self, Arrived { file, generation, at, bytes }: &Arrived) {
-        let is_present = self.files.get(file).is_some_and(|file| file.generation == *generation);
-        if !is_present {
-            return;
-        }
-        if let Err(error) = self.write_cached(file, *at, bytes) {
-            // The next read finds the blocks missing and begins again.
-            self.downloads.note_unwritten(file, &error);
         }
     }
 
@@ -206,6 +202,9 @@ impl State {
         let mut core = locked(&self.core);
         for key in &keys {
             core.note_unused(key);
+            if let Some(part) = keys::parse_part(key) {
+                self.garbage.forget(part);
+            }
         }
         drop(core);
         self.deletions.add(&mut *self.store, keys);
@@ -237,6 +236,7 @@ impl SegmentStore for StoreSegments {
         }
         if file.length > length_bytes {
             file.truncate(length_bytes);
+            self.state.get_mut().downloads.fail(name);
         }
         Ok(self.add(name))
     }
@@ -255,16 +255,21 @@ impl SegmentStore for StoreSegments {
         let name = self.name(file);
         let mut state = self.state.borrow_mut();
         let state = &mut *state;
-        state.receive();
         let missing = || StoreError::Missing { file: name.clone(), reason: "the file does not exist".into() };
         let file = state.files.get(name).ok_or_else(missing)?;
         let part = at.min(file.length)..(at + into.len() as u64).min(file.length);
         if part.is_empty() {
             return Ok(0);
         }
-        if !file.missing(&part).is_empty() {
-            let stored = state.manifest.files().get(name).ok_or_else(missing)?;
-            let download = state.downloads.begin(&mut *state.store, name, (file, stored), &part);
+        let mut awaited = state.download(name, &part)?;
+        if awaited.is_some() && awaited == state.awaited {
+            // While a server opens its logs, it only repeats its read, and never asks for the downloads that have ended.
+            state.receive();
+            state.fill_cache();
+            awaited = state.download(name, &part)?;
+        }
+        if let Some(download) = awaited {
+            state.awaited = awaited;
             return Err(StoreError::NotLocal(download));
         }
         let count = usize::try_from(part.end - part.start).unwrap_or(into.len());
@@ -279,8 +284,8 @@ impl SegmentStore for StoreSegments {
     fn take_downloaded(&mut self) -> Vec<DownloadId> {
         self.answer();
         let state = self.state.get_mut();
-        // A part that a later checkpoint has replaced is not lost.
-        if let Some(part) = state.downloads.take_missed().filter(|part| state.manifest.files().uses(*part)) {
+        state.fill_cache();
+        if let Some(part) = state.downloads.take_missed() {
             let key = keys::part(part);
             let store = state.store.place();
             tracing::error!(
@@ -291,7 +296,29 @@ impl SegmentStore for StoreSegments {
             state.evict(self.settings.cache_bytes_max);
         }
         state.look_for_space();
-        std::mem::take(&mut state.ended)
+        let ended = std::mem::take(&mut state.ended);
+        if state.downloads.has_arrived() {
+            self.wake();
+        }
+        ended
+    }
+
+    fn set_reader(&mut self, reader: Reader) {
+        self.state.get_mut().reader = reader;
+    }
+
+    fn local_downloads(&self) -> usize {
+        // Records that are not uploaded yet may take the other half of the cache.
+        let blocks = self.state.borrow().room_bytes / 2 / BLOCK_BYTES;
+        usize::try_from(blocks).unwrap_or(usize::MAX).max(LOCAL_DOWNLOADS_MIN)
+    }
+
+    fn note_time(&mut self, wall_ms: i64) {
+        let state = self.state.get_mut();
+        if state.garbage.note_time(&mut *state.store, wall_ms) {
+            // The rounds of a quiet cluster can be older than the retention of their records.
+            locked(&self.core).erase_rounds();
+        }
     }
 
     fn close(&mut self, file: FileId) {
@@ -301,6 +328,7 @@ impl SegmentStore for StoreSegments {
     fn remove(&mut self, name: &FileName) -> Result<(), StoreError> {
         let state = self.state.get_mut();
         let Some(file) = state.files.remove(name) else { return Ok(()) };
+        self.removed.stored_bytes += file.stored_bytes;
         state.tail.take_if(|tail| tail.name == *name);
         self.removed.files.insert(name.clone());
         if let Some(cache) = file.cache {
@@ -323,8 +351,10 @@ impl SegmentStore for StoreSegments {
     }
 
     fn wants_checkpoint(&self) -> bool {
+        let state = self.state.borrow();
         !self.removed.directories.is_empty()
-            || self.state.borrow().manifest.wants_checkpoint()
+            || state.manifest.wants_checkpoint()
+            || state.garbage.wants_checkpoint(state.manifest.files(), self.removed.stored_bytes)
             || locked(&self.core).wants_checkpoint()
     }
 
@@ -352,12 +382,14 @@ impl SegmentStore for StoreSegments {
             state.erasure_record.report(Task::Erasure, state.manifest.parts_to_erase().len() as u64),
             state.deletions.report(),
             state.leftovers.report(),
+            state.garbage.report(state.manifest.files()),
         ];
         StoreReport {
             tasks: own.into_iter().chain(core.reports()).collect(),
             manifest_bytes: Some(state.manifest_bytes),
             manifest_bytes_max: is_limited.then_some(self.settings.object_bytes_max as u64),
             written_bytes: Some(core.written_bytes()),
+            usage: state.garbage.usage(state.manifest.files()),
         }
     }
 

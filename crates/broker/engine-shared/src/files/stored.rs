@@ -75,11 +75,25 @@ pub(super) struct Totals {
     pub(super) bytes: u64,
 }
 
+/// What the files use of a part. The bytes wrap, because the lengths in a damaged manifest can be anything.
+#[derive(Debug, Default)]
+struct PartUse {
+    extents: usize,
+    bytes: u64,
+}
+
+impl PartUse {
+    fn add(&mut self, extent: &Extent) {
+        self.extents += 1;
+        self.bytes = self.bytes.wrapping_add(extent.length);
+    }
+}
+
 /// All files, and how many of their extents each part has.
 #[derive(Debug, Default)]
 pub(crate) struct StoredFiles {
     files: BTreeMap<FileName, StoredFile>,
-    uses: BTreeMap<ObjectRef, usize>,
+    uses: BTreeMap<ObjectRef, PartUse>,
     extent_count: usize,
     /// The sum of all lengths. It wraps, because those in a damaged manifest can be anything.
     bytes: u64,
@@ -97,6 +111,11 @@ impl StoredFiles {
     /// Whether any file has an extent in this part.
     pub(crate) fn uses(&self, part: ObjectRef) -> bool {
         self.uses.contains_key(&part)
+    }
+
+    /// The length of all extents in this part.
+    pub(super) fn live_bytes(&self, part: ObjectRef) -> u64 {
+        self.uses.get(&part).map_or(0, |used| used.bytes)
     }
 
     /// The parts with extents.
@@ -125,18 +144,24 @@ impl StoredFiles {
             return Vec::new();
         }
         self.bytes = self.bytes.wrapping_sub(file.length);
+        // The last extent that stays may lose its end.
+        if let Some((position, last)) = file.backwards().find(|(position, _)| *position < kept_bytes)
+            && let Some(used) = self.uses.get_mut(&last.object)
+        {
+            used.bytes = used.bytes.wrapping_sub(last.length.saturating_sub(kept_bytes - position));
+        }
         let dropped = file.truncate(kept_bytes);
         let gap = Extent { object: UNKNOWN, at: 0, length: kept_bytes - file.length };
         file.extents.reserve_exact(extents.len());
         for extent in [gap].iter().filter(|gap| gap.length > 0).chain(extents) {
             file.extents.push(*extent);
             file.length = file.length.saturating_add(extent.length);
-            *self.uses.entry(extent.object).or_default() += 1;
+            self.uses.entry(extent.object).or_default().add(extent);
             self.extent_count += 1;
         }
         self.bytes = self.bytes.wrapping_add(file.length);
         for extent in &dropped {
-            self.release(extent.object);
+            self.release(extent);
         }
         dropped
     }
@@ -155,17 +180,18 @@ impl StoredFiles {
     pub(super) fn relocate(&mut self, name: &FileName, index: usize, to: Extent) {
         let file = self.files.get_mut(name).expect("no file changes during an erasure");
         let old = std::mem::replace(&mut file.extents[index], to);
-        *self.uses.entry(to.object).or_default() += 1;
+        self.uses.entry(to.object).or_default().add(&to);
         self.extent_count += 1;
-        self.release(old.object);
+        self.release(&old);
     }
 
-    fn release(&mut self, part: ObjectRef) {
+    fn release(&mut self, extent: &Extent) {
         self.extent_count -= 1;
-        let uses = self.uses.get_mut(&part).expect("each extent is counted");
-        *uses -= 1;
-        if *uses == 0 {
-            self.uses.remove(&part);
+        let used = self.uses.get_mut(&extent.object).expect("each extent is counted");
+        used.extents -= 1;
+        used.bytes = used.bytes.wrapping_sub(extent.length);
+        if used.extents == 0 {
+            self.uses.remove(&extent.object);
         }
     }
 }
@@ -187,6 +213,7 @@ mod tests {
         assert_eq!(files.cut(&log, 12), [extent(3, 0, 1)]);
         assert_eq!(files.get(&log).unwrap().extents(), [extent(1, 0, 10), extent(2, 5, 2)]);
         assert_eq!((files.totals(), files.part_count()), (Totals { files: 1, bytes: 12 }, 2));
+        assert_eq!([1, 2, 3].map(|count| files.live_bytes(ObjectRef { volume: 3, count })), [10, 2, 0]);
 
         files.write(&log, 20, &[extent(4, 0, 5)]);
         assert_eq!(files.get(&log).map(|file| (file.length(), file.is_known())), Some((25, false)));

@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use milepost_engine::{FileName, TaskRecord};
-use milepost_shared_store::{Ended, Store};
+use milepost_shared_store::{Ended, Request, Store};
 
 use super::creations::Creations;
-use super::erasure::{Erasing, Erasure, Placed};
+use super::erasure::{Cause, Erasing, Erasure, Placed};
+use super::garbage::Garbage;
 use super::manifest::Manifest;
 use super::root::{Draft, Encoded, Root, TooLarge, piece_of};
 use super::stored::Extent;
-use crate::VolumeSettings;
 use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
+use crate::{CollectorBug, VolumeSettings};
 
 /// How many bytes one step reads from the cache, so that it takes no longer than a few milliseconds.
 pub(super) const STEP_BYTES: u64 = 2 << 20;
@@ -41,6 +42,8 @@ pub(super) struct Changed {
 pub(super) struct Removed {
     /// Files, also those that were created anew.
     pub(super) files: BTreeSet<FileName>,
+    /// The bytes that the store has of these files.
+    pub(super) stored_bytes: u64,
     pub(super) directories: BTreeSet<Arc<str>>,
 }
 
@@ -50,12 +53,22 @@ pub(super) struct Means<'a> {
     pub(super) manifest: &'a mut Manifest,
     pub(super) creations: &'a mut Creations,
     pub(super) erasure_record: &'a mut TaskRecord,
+    pub(super) garbage: &'a mut Garbage,
     /// The name of the last object of this ownership.
     pub(super) last_object: &'a mut ObjectRef,
     /// The newest version that the format level allows.
     pub(super) version: Version,
     /// The size of the last manifest.
     pub(super) manifest_bytes: &'a mut u64,
+}
+
+impl Means<'_> {
+    fn record(&mut self, cause: Cause) -> &mut TaskRecord {
+        match cause {
+            Cause::DeletedTopic => self.erasure_record,
+            Cause::Garbage => &mut self.garbage.record,
+        }
+    }
 }
 
 /// What the checkpoint does next.
@@ -114,6 +127,8 @@ pub(super) struct Upload {
     /// The extents that erasure has copied, with their new places, and the parts that they were in.
     moved: Vec<Placed>,
     erased: Vec<ObjectRef>,
+    /// The cause of the running erasure.
+    cause: Cause,
 }
 
 impl Upload {
@@ -137,6 +152,7 @@ impl Upload {
             new_parts: Vec::new(),
             moved: Vec::new(),
             erased: Vec::new(),
+            cause: Cause::DeletedTopic,
         }
     }
 
@@ -264,7 +280,7 @@ impl Upload {
             manifest.note_unused(&folder, &extents);
             return worked_on(extents.len());
         }
-        self.enter(Stage::Erasing(Erasure::new(manifest)))
+        self.enter(Stage::Erasing(Erasure::new(manifest.parts_to_erase().iter().copied())))
     }
 
     fn erase_next(&mut self, means: &mut Means<'_>) -> Next {
@@ -276,25 +292,50 @@ impl Upload {
         match erasure.next(means.store, means.manifest) {
             Erasing::Searching => Next::Worked(STEP_BYTES),
             Erasing::Waiting => Next::Wait,
-            Erasing::Copy { part, content, extents } => {
+            Erasing::Copy { part, start, content, extents } => {
                 for placed in extents {
-                    let Extent { at, length, .. } = placed.extent;
-                    // What the store has lost stays where it was, so that a takeover notices.
-                    let Some(bytes) = content.get(at as usize..(at + length) as usize) else { continue };
-                    let extent = self.fill_part(means, bytes);
-                    self.moved.push(Placed { extent, ..placed });
+                    let at = (placed.extent.at - start) as usize;
+                    match content.get(at..at + placed.extent.length as usize) {
+                        Some(bytes) => self.copy(means, placed, bytes),
+                        // What the store has lost stays where it was, so that a takeover notices. Another attempt would not free the part.
+                        None => means.garbage.forget(part),
+                    }
+                }
+                if self.has_collector_bug(CollectorBug::PartDeletedEarly) {
+                    means.store.begin(Request::Delete { key: keys::part(part) });
                 }
                 self.erased.push(part);
                 Next::Worked(content.len() as u64)
             }
             Erasing::Done if self.finish_parts(means) => {
-                if !self.erased.is_empty() && !has_skipped {
-                    means.erasure_record.note_success();
+                // The collector has also done its work if all garbage was in parts that need no copy.
+                let has_collected = self.cause == Cause::Garbage && means.garbage.is_listed();
+                if !has_skipped && (has_collected || !self.erased.is_empty()) {
+                    means.record(self.cause).note_success();
                 }
                 self.enter(Stage::Moving)
             }
             Erasing::Done => Next::Wait,
         }
+    }
+
+    fn copy(&mut self, means: &mut Means<'_>, placed: Placed, bytes: &[u8]) {
+        if self.has_collector_bug(CollectorBug::LiveExtentLeftOut)
+            && let [first] = &self.moved[..]
+        {
+            let extent = Extent { length: placed.extent.length, ..first.extent };
+            return self.moved.push(Placed { extent, ..placed });
+        }
+
+        let extent = self.fill_part(means, bytes);
+        self.moved.push(Placed { extent, ..placed });
+        if self.cause == Cause::Garbage {
+            means.garbage.copied_bytes += extent.length;
+        }
+    }
+
+    fn has_collector_bug(&self, bug: CollectorBug) -> bool {
+        self.cause == Cause::Garbage && self.settings.has_collector_bug(bug)
     }
 
     fn move_next(&mut self, means: &mut Means<'_>) -> Next {
@@ -310,6 +351,11 @@ impl Upload {
         for part in self.erased.drain(..) {
             means.manifest.note_erased(part);
         }
+        if self.cause == Cause::DeletedTopic {
+            self.cause = Cause::Garbage;
+            return self.enter(Stage::Erasing(Erasure::new(means.garbage.choose(means.manifest.files()))));
+        }
+        means.garbage.drop_purged(means.manifest.files());
         self.describe(means)
     }
 
@@ -353,7 +399,7 @@ impl Upload {
             if self.settings.has_bug(crate::Bug::RootBeforePieces) {
                 let key = keys::piece(name);
                 let bytes = piece_of(&content);
-                means.store.begin(milepost_shared_store::Request::Create { key, bytes });
+                means.store.begin(Request::Create { key, bytes });
                 return Next::Worked(0);
             }
             means.creations.begin(means.store, keys::piece(name), piece_of(&content));
@@ -369,9 +415,9 @@ impl Upload {
     }
 
     /// Handles an answer that may be to the read of an erasure.
-    pub(super) fn answered(&mut self, ended: Ended, erasure_record: &mut TaskRecord) {
+    pub(super) fn answered(&mut self, ended: Ended, means: &mut Means<'_>) {
         if let Stage::Erasing(erasure) = &mut self.stage {
-            erasure.answered(ended, erasure_record);
+            erasure.answered(ended, means.record(self.cause));
         }
     }
 

@@ -403,7 +403,7 @@ impl JournalCore {
         }
         self.sweep.begin_next(&mut *self.store);
         while let Some(key) = self.trimming.next(self.verification.confirmed().trimmed_below) {
-            self.begin(Request::Delete { key: key.clone() }, Purpose::Delete(key));
+            self.delete(key);
         }
         #[cfg(test)]
         self.trim_wrongly();
@@ -494,13 +494,19 @@ impl JournalCore {
         match purpose {
             Purpose::Create(sequence) | Purpose::Settle(sequence) => self.settle(sequence),
             Purpose::Look(_) => self.is_looking = false,
-            Purpose::Delete(key) => self.begin(Request::Delete { key: key.clone() }, Purpose::Delete(key)),
+            Purpose::Delete(key) => self.delete(key),
         }
     }
 
     fn begin(&mut self, request: Request, purpose: Purpose) {
         let id = self.store.begin(request);
         self.requests.insert(id, purpose);
+    }
+
+    fn delete(&mut self, key: Key) {
+        let lane = self.trimming.lane(self.verification.confirmed().trimmed_below);
+        let id = self.store.begin_in(lane, Request::Delete { key: key.clone() });
+        self.requests.insert(id, Purpose::Delete(key));
     }
 
     fn settle(&mut self, sequence: u64) {

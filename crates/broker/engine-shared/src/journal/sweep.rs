@@ -3,7 +3,7 @@
 //! Each owner sweeps once, with one request at a time. It looks at each object first, because seals must stay.
 
 use milepost_engine::{Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Ended, KEYS_PER_LIST_MAX, Key, Reply, Request, RequestId, Store};
+use milepost_shared_store::{Ended, KEYS_PER_LIST_MAX, Key, Lane, Reply, Request, RequestId, Store};
 
 use crate::keys;
 use crate::object::{self, KIND_END};
@@ -48,7 +48,8 @@ impl Sweep {
 
     pub(super) fn begin_next(&mut self, store: &mut dyn Store) {
         if self.in_flight.is_none() {
-            self.in_flight = self.waiting.pop().map(|request| (store.begin(request.clone()), request));
+            self.in_flight =
+                self.waiting.pop().map(|request| (store.begin_in(Lane::Cleanup, request.clone()), request));
         }
     }
 

@@ -3,13 +3,15 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use milepost_engine::{RoundNumber, Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Failure, Key};
+use milepost_shared_store::{Failure, Key, Lane};
 
 use crate::keys;
 use crate::takeover::ClosedVolume;
 
-/// How many deletions are in flight at most.
+/// The keys of rounds are made on demand, so many at a time.
 const DELETIONS_IN_FLIGHT: usize = 8;
+/// With more rounds to delete than this, the journal is written faster than it is deleted.
+const BACKLOG_ROUNDS_MAX: u64 = 50_000;
 
 /// The closed volumes, oldest first, and how far the rounds in them are deleted.
 #[derive(Debug)]
@@ -70,6 +72,12 @@ impl Trimming {
         })
     }
 
+    /// Deletions that have fallen behind queue with the rounds, which slows those down. That would not help while the store refuses them.
+    pub(super) fn lane(&self, trimmed_below: RoundNumber) -> Lane {
+        let is_behind = self.report(trimmed_below).backlog > BACKLOG_ROUNDS_MAX;
+        if is_behind && self.refused.is_empty() { Lane::Journal } else { Lane::Cleanup }
+    }
+
     pub(super) fn note_deleted(&mut self, key: &Key) {
         self.in_flight -= 1;
         self.refused.remove(key);
@@ -94,6 +102,14 @@ impl Trimming {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deletions_queue_with_the_rounds_only_when_they_are_far_behind() {
+        let volume = ClosedVolume { volume: 1, first_round: RoundNumber(1), rounds: 60_000 };
+        let trimming = Trimming::new(vec![volume], RoundNumber(1));
+        assert_eq!(trimming.lane(RoundNumber(30_000)), Lane::Cleanup);
+        assert_eq!(trimming.lane(RoundNumber(60_000)), Lane::Journal);
+    }
 
     #[test]
     fn openings_and_seals_stay() {

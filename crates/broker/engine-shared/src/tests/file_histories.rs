@@ -63,6 +63,8 @@ impl History {
             merged_bytes_max: 20,
             cache_bytes_max: 500,
             bug,
+            spare_garbage_bytes: [0, 0, 0, 1 << 20][seed as usize % 4],
+            garbage_ms: 60_000,
             ..VolumeSettings::default()
         };
         let store = SimulatedStore::new(seed, StoreFaults::default());
@@ -189,6 +191,7 @@ impl History {
     fn turn(&mut self) {
         self.storage.pass_time();
         self.owner.journal.poll();
+        self.owner.segments.note_time(self.storage.now.as_millis() as i64);
         self.owner.segments.take_downloaded();
         match self.owner.segments.poll_checkpoint() {
             CheckpointState::Running => return,

@@ -76,7 +76,7 @@ impl Working {
 }
 
 /// Runs a function before each request.
-struct Watched<F>(Box<dyn Store>, F);
+pub(super) struct Watched<F>(pub(super) Box<dyn Store>, pub(super) F);
 
 impl<F: FnMut(&Request) + Send> Store for Watched<F> {
     fn begin(&mut self, request: Request) -> RequestId {
@@ -106,7 +106,7 @@ impl<F: FnMut(&Request) + Send> Store for Watched<F> {
 }
 
 /// The engine of a copy.
-fn exported(store: &mut dyn Store) -> Result<Engine, CopyError> {
+pub(super) fn exported(store: &mut dyn Store) -> Result<Engine, CopyError> {
     let disk = Arc::new(SimulatedFileSystem::new(1));
     let reader = DocumentReader { covered: |_| None, files: |_| None };
     export(store, NewFolder::begin(Arc::clone(&disk) as _, reader)?, &mut |_| {})?;

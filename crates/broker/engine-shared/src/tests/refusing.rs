@@ -1,7 +1,7 @@
 //! A store that refuses some requests, as its rights or its limits may do.
 
 use milepost_engine::Waker;
-use milepost_shared_store::{Ended, Failure, Request, RequestId};
+use milepost_shared_store::{Ended, Failure, Lane, Request, RequestId};
 
 use super::*;
 
@@ -45,8 +45,12 @@ struct Refusing {
 
 impl Store for Refusing {
     fn begin(&mut self, request: Request) -> RequestId {
+        self.begin_in(Lane::Journal, request)
+    }
+
+    fn begin_in(&mut self, lane: Lane, request: Request) -> RequestId {
         if !locked(&self.rule.0)(&request) {
-            return self.store.begin(request);
+            return self.store.begin_in(lane, request);
         }
         self.last_id -= 1;
         let id = RequestId(self.last_id);

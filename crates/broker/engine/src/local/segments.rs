@@ -68,7 +68,7 @@ pub(super) struct LocalSegments {
     paths: BTreeMap<FileId, Arc<str>>,
     handles: RefCell<Handles>,
     open_files: usize,
-    next_id: u32,
+    next_id: u64,
     /// The last round that began before a write, and the bytes that were written since then without the queue.
     direct: (RoundNumber, u64),
     _write_thread: Option<WriteThread>,

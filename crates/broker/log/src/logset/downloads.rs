@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_engine::DownloadId;
+use milepost_engine::{DownloadId, Reader};
 use milepost_model::TopicPartition;
 
 use super::LogSet;
@@ -11,6 +11,20 @@ use super::LogSet;
 pub(super) type Downloads = BTreeMap<DownloadId, BTreeSet<TopicPartition>>;
 
 impl LogSet {
+    /// Runs the reads of a client, whose downloads take turns with those of other readers.
+    pub fn for_reader<T>(&mut self, reader: Reader, read: impl FnOnce(&mut Self) -> T) -> T {
+        self.store.set_reader(reader);
+        let result = read(self);
+        self.store.set_reader(Reader::Server);
+        result
+    }
+
+    /// How many of the newest downloads a reader can expect to stay local.
+    #[must_use]
+    pub fn local_downloads(&self) -> usize {
+        self.store.local_downloads()
+    }
+
     /// A read of this partition has to wait for a download.
     pub(super) fn note_download(&mut self, id: TopicPartition, download: DownloadId) {
         self.upkeep.downloads.entry(download).or_default().insert(id);

@@ -565,6 +565,7 @@ impl LogSet {
         let mut advanced = Vec::new();
         // Notice a jump of the clock early, so that the clock counts as steady early.
         self.wall_clock(now);
+        self.store.note_time(now.wall.0);
         self.poll_rounds(&mut advanced);
         self.poll_checkpoint(now);
         let downloaded = self.poll_downloads();

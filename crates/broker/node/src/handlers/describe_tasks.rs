@@ -36,6 +36,8 @@ fn describe<'a>(
         is_memory_full: memory.room() != Room::Plenty,
         state_bytes: on_wire(memory.stored().total_bytes()),
         state_max_bytes: node.settings().memory.state_bytes.map_or(-1, on_wire),
+        live_bytes: background.store_usage.map_or(-1, |usage| on_wire(usage.live_bytes)),
+        stored_bytes: background.store_usage.map_or(-1, |usage| on_wire(usage.stored_bytes)),
         ..DescribeTasksResponse::default()
     }
 }

@@ -64,6 +64,18 @@ const STORE_WRITTEN: Metric = Metric::counter(
     &[],
     "Size of the objects that the owner has created in the store.",
 );
+const STORE_LIVE: Metric =
+    Metric::gauge("milepost_store_live_bytes", &[], "Size of the segment files in the store.");
+const STORE_STORED: Metric = Metric::gauge(
+    "milepost_store_stored_bytes",
+    &[],
+    "Size of the objects that hold segment files, with their garbage.",
+);
+const STORE_COPIED: Metric = Metric::counter(
+    "milepost_store_copied_bytes_total",
+    &[],
+    "Live bytes that the owner has copied to collect garbage.",
+);
 
 pub(super) const METRICS: &[Metric] = &[
     STALLED,
@@ -78,6 +90,9 @@ pub(super) const METRICS: &[Metric] = &[
     CHECKPOINT_LIMIT,
     DOCUMENTS,
     STORE_WRITTEN,
+    STORE_LIVE,
+    STORE_STORED,
+    STORE_COPIED,
 ];
 
 /// Writes the metrics. They have no series unless the server owns the journal.
@@ -101,7 +116,10 @@ pub(super) fn write(page: &mut Page<'_>, background: Option<&Background>) -> fmt
     write_one(&CHECKPOINT_SIZE, |background| Some(background.checkpoint_bytes))?;
     write_one(&CHECKPOINT_LIMIT, |background| background.checkpoint_bytes_max)?;
     write_one(&DOCUMENTS, |background| Some(background.all_documents_bytes))?;
-    write_one(&STORE_WRITTEN, |background| background.store_written_bytes)
+    write_one(&STORE_WRITTEN, |background| background.store_written_bytes)?;
+    write_one(&STORE_LIVE, |background| Some(background.store_usage?.live_bytes))?;
+    write_one(&STORE_STORED, |background| Some(background.store_usage?.stored_bytes))?;
+    write_one(&STORE_COPIED, |background| Some(background.store_usage?.copied_bytes))
 }
 
 fn seconds(ms: u64) -> Value {

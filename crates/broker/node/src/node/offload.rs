@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use milepost_batch::{BatchView, RecordsSummary};
+use milepost_engine::Reader;
 use milepost_log::{BatchRules, TimeTarget};
 use milepost_model::{Instant, Secret};
 use milepost_wire::ErrorCode;
@@ -110,7 +111,9 @@ pub(crate) fn search_by_time(
 ) -> Result<Option<StampedOffset>, ErrorCode> {
     let free_bytes = node.answer_room(key);
     let owned = node.ownership.as_mut().ok_or(ErrorCode::NotLeaderOrFollower)?;
-    searches.search(&mut owned.logs, (partition.id(), target), node.jobs.inline_ns(), free_bytes)
+    owned.logs.for_reader(Reader::Client(key.connection.0), |logs| {
+        searches.search(logs, (partition.id(), target), node.jobs.inline_ns(), free_bytes)
+    })
 }
 
 /// Parks a ListOffsets until a job has searched its large batches.

@@ -2,6 +2,7 @@
 //! new leader.
 
 use bytes::Bytes;
+use milepost_engine::Reader;
 use milepost_log::{
     AbortedTransaction, AppendError, Appended, BatchCheck, Device, FirstBatch, IsolationLevel, LogSet,
     PartitionLog, ReadError,
@@ -116,13 +117,15 @@ impl<'a> Records<'a> {
     /// [`ReadError`].
     pub(crate) fn read(
         self,
+        reader: Reader,
         partition: &PermittedPartition<'_>,
         from: Offset,
         max_bytes: usize,
         first: FirstBatch,
         isolation: IsolationLevel,
     ) -> Result<Bytes, ReadError> {
-        self.0.ok_or(ReadError::UnknownPartition)?.read(partition.id(), from, max_bytes, first, isolation)
+        let logs = self.0.ok_or(ReadError::UnknownPartition)?;
+        logs.for_reader(reader, |logs| logs.read(partition.id(), from, max_bytes, first, isolation))
     }
 
     /// The aborted transactions between two offsets.
@@ -131,11 +134,13 @@ impl<'a> Records<'a> {
     /// [`ReadError`].
     pub(crate) fn aborted_transactions(
         self,
+        reader: Reader,
         partition: &PermittedPartition<'_>,
         from: Offset,
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
-        self.0.ok_or(ReadError::UnknownPartition)?.aborted_transactions(partition.id(), from, to)
+        let logs = self.0.ok_or(ReadError::UnknownPartition)?;
+        logs.for_reader(reader, |logs| logs.aborted_transactions(partition.id(), from, to))
     }
 
     /// Deletes the records before an offset, once that is durable.

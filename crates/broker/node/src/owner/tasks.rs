@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_engine::{Task, TaskRecord, TaskReport};
+use milepost_engine::{StoreUsage, Task, TaskRecord, TaskReport};
 use milepost_log::LogSet;
 use milepost_model::Instant;
 
@@ -60,6 +60,8 @@ pub struct Background {
     pub all_documents_bytes: u64,
     /// The objects that this ownership has created in the store; `None` without a cluster.
     pub store_written_bytes: Option<u64>,
+    /// The space of the segment files in the store; `None` without a cluster, or while it is unknown.
+    pub store_usage: Option<StoreUsage>,
 }
 
 /// The tasks of one ownership.
@@ -106,6 +108,7 @@ impl TaskTable {
             checkpoint_bytes_max: store.manifest_bytes_max,
             all_documents_bytes: logs.all_documents_bytes(),
             store_written_bytes: store.written_bytes,
+            store_usage: store.usage,
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use milepost_engine::LOCAL_DOWNLOADS_MIN;
 use milepost_log::{LogSet, ReadError, Searched, TimeSearch, TimeTarget};
 use milepost_model::{LeaderEpoch, Offset, Timestamp, TopicPartition};
 use milepost_wire::ErrorCode;
@@ -14,8 +13,8 @@ use crate::schedule::batch_checks::BatchChecks;
 /// those are searched.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
-/// A request begins this many downloads at once. A search reads three files, and only the newest downloads are sure to stay local.
-const DOWNLOADS_MAX: usize = LOCAL_DOWNLOADS_MIN / 4;
+/// A search needs this many downloads in the cache at the same time: of two indexes, and of the blocks around a batch.
+const DOWNLOADS_PER_SEARCH: usize = 4;
 
 /// The position of a record, its timestamp and leader epoch.
 pub(crate) type StampedOffset = (Offset, Timestamp, LeaderEpoch);
@@ -89,7 +88,8 @@ impl TimeSearches {
             if let Some(code) = self.refusal {
                 return Err(code);
             }
-            if self.pending_bytes >= pending_bytes_max || self.downloads >= DOWNLOADS_MAX {
+            let fills_cache = self.downloads * DOWNLOADS_PER_SEARCH >= logs.local_downloads();
+            if self.pending_bytes >= pending_bytes_max || fills_cache {
                 return Ok(None);
             }
             self.lookups += 1;

@@ -91,11 +91,12 @@ pub(super) fn join(
     });
     remote.limit_buffers(settings.memory.store_connections_bytes);
     // A standby has no state, so its copies can take that memory.
-    let volumes = VolumeSettings { cache_bytes_max: settings.store_cache_bytes, ..VolumeSettings::default() }
-        .within_memory(
-            settings.memory.store_objects_bytes,
-            settings.memory.state_bytes.unwrap_or(usize::MAX),
-        );
+    let volumes = VolumeSettings {
+        cache_bytes_max: settings.store_cache_bytes,
+        garbage_ms: settings.store_garbage_ms,
+        ..VolumeSettings::default()
+    }
+    .within_memory(settings.memory.store_objects_bytes, settings.memory.state_bytes.unwrap_or(usize::MAX));
     let joined = JoinSettings {
         name: serve.cluster.node.clone().unwrap_or_default(),
         cluster_id: settings.cluster_id.clone(),

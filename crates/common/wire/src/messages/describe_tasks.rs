@@ -27,6 +27,9 @@ messages! {
         /// The memory of what clients have stored, and its limit; −1 without one.
         state_bytes: i64 [0..],
         state_max_bytes: i64 [0..] = -1,
+        /// The segment files in the store of a cluster, and the objects that hold them; −1 if unknown.
+        live_bytes: i64 [0..] tag 0 = -1,
+        stored_bytes: i64 [0..] tag 1 = -1,
     }
 
     /// A background task.

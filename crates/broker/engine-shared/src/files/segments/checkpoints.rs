@@ -19,6 +19,10 @@ enum Stepped {
     Stored(ObjectRef),
 }
 
+fn extension(file: &FileName) -> &str {
+    file.name.rsplit('.').next().unwrap_or_default()
+}
+
 impl StoreSegments {
     pub(super) fn begin_upload(&mut self, names: BTreeSet<FileName>, document: Vec<u8>) {
         assert!(self.upload.is_none(), "one checkpoint runs at a time");
@@ -39,6 +43,9 @@ impl StoreSegments {
             let length = file.length;
             changed.push_back(Changed { name, generation, stored_bytes, kept_bytes, length });
         }
+        // Readers want the indexes of many partitions first, and then their records. As neighbours, they share requests.
+        changed.make_contiguous().sort_by(|left, right| extension(&left.name).cmp(extension(&right.name)));
+        state.garbage.note_checkpoint_begun();
         self.upload = Some(Upload::new(changed, std::mem::take(&mut self.removed), document, self.settings));
         // The first step comes with the next poll.
         self.wake();
@@ -95,14 +102,14 @@ impl StoreSegments {
     pub(super) fn answer(&mut self) {
         let state = self.state.get_mut();
         state.receive();
-        for ended in state.upload_replies.drain(..) {
+        for ended in std::mem::take(&mut state.upload_replies) {
             if let Some(upload) = &mut self.upload {
-                upload.answered(ended, &mut state.erasure_record);
+                upload.answered(ended, &mut state.means(state.version()));
             }
         }
     }
 
-    fn wake(&self) {
+    pub(super) fn wake(&self) {
         if let Some(waker) = &self.waker {
             waker();
         }
@@ -121,6 +128,7 @@ impl State {
             manifest: &mut self.manifest,
             creations: &mut self.creations,
             erasure_record: &mut self.erasure_record,
+            garbage: &mut self.garbage,
             last_object: &mut self.last_object,
             version,
             manifest_bytes: &mut self.manifest_bytes,

@@ -47,6 +47,7 @@ impl State {
         let mut bytes: u64 = self.files.values().map(CachedFile::cached_bytes).sum();
         let possible = self.cache.device().usable_bytes.map_or(u64::MAX, |free| free.saturating_add(bytes));
         let bytes_max = bytes_max.min(possible - FREE_BYTES.min(possible / 4));
+        self.room_bytes = bytes_max;
         if bytes <= bytes_max {
             return;
         }
@@ -69,7 +70,7 @@ impl State {
     /// What the cache can drop of a file. The rest is copied, so it must not be longer than that.
     fn evictable(&self, name: &FileName, file: &CachedFile) -> Option<Evictable> {
         file.cache?;
-        // An eviction drops what has arrived of a download, so a reader could start it again and again.
+        // An eviction can make a download useless, so a reader could start it again and again.
         if self.downloads.is_running(name) {
             return None;
         }
@@ -229,8 +230,6 @@ impl State {
             }
             file.forget_cached(end);
         }
-        // What has arrived of a running download is gone too.
-        self.downloads.fail(name);
         Ok(())
     }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use milepost_batch::BatchView;
+use milepost_engine::Reader;
 use milepost_log::{AbortedTransaction, FirstBatch, IsolationLevel, LogSet, PartitionLog, ReadError};
 use milepost_model::{LeaderEpoch, Offset, TopicPartition};
 use milepost_wire::ErrorCode;
@@ -110,6 +111,7 @@ impl Answers {
         limits: (usize, FirstBatch),
         wait_policy: WaitPolicy,
     ) -> Progress {
+        let reader = Reader::Client(key.connection.0);
         while let Some(topic) = plan.topics.get(self.next.0) {
             let found = find_topic(node, key, plan.reader, &topic.key);
             while let Some(PartitionPlan { asked, .. }) = topic.partitions.get(self.next.1) {
@@ -121,8 +123,8 @@ impl Answers {
                 let partition =
                     found.as_ref().map_err(|code| *code).and_then(|found| found.partition(asked.partition));
                 let id = partition.as_ref().ok().map(PermittedPartition::id);
-                let read =
-                    partition.and_then(|it| read_partition(node, &it, asked, plan.isolation_level, wanted));
+                let read = partition
+                    .and_then(|it| read_partition(node, reader, &it, asked, plan.isolation_level, wanted));
                 if let (Some(id), Err(ErrorCode::OffsetOutOfRange)) = (id, &read)
                     && self.unfinished.is_none()
                 {
@@ -299,6 +301,7 @@ fn visible_end(log: &PartitionLog, isolation: IsolationLevel) -> Offset {
 /// The state of a partition, and its next piece if one is wanted.
 fn read_partition(
     node: &mut Node,
+    reader: Reader,
     partition: &PermittedPartition<'_>,
     asked: &FetchPartition,
     isolation: IsolationLevel,
@@ -331,7 +334,7 @@ fn read_partition(
     } else {
         Source::Memory
     };
-    match read_piece(node, partition, (wanted, source), isolation, &mut answer) {
+    match read_piece(node, reader, partition, (wanted, source), isolation, &mut answer) {
         Ok(piece) => Ok((answer, piece)),
         Err(ReadError::NotLocal) => Ok((Answer { is_downloading: true, ..answer }, Bytes::new())),
         Err(error) => Err(errors::read_error_code(&error)),
@@ -348,6 +351,7 @@ enum Source {
 /// Reads the next records, and describes them in `answer`.
 fn read_piece(
     node: &mut Node,
+    reader: Reader,
     partition: &PermittedPartition<'_>,
     (Wanted { from, max_bytes, first }, source): (Wanted, Source),
     isolation: IsolationLevel,
@@ -359,7 +363,7 @@ fn read_piece(
     // A batch that is larger than a piece may still fit the response.
     let piece_first = if max_bytes > PIECE_BYTES { FirstBatch::AlwaysWhole } else { first };
     let piece_max_bytes = max_bytes.min(PIECE_BYTES);
-    let piece = node.records().read(partition, from, piece_max_bytes, piece_first, isolation)?;
+    let piece = node.records().read(reader, partition, from, piece_max_bytes, piece_first, isolation)?;
     let Some(end) = end_of(&piece) else { return Ok(Bytes::new()) };
     node.spend_fetch_budget(match source {
         Source::Memory => piece.len() / 2,
@@ -371,7 +375,7 @@ fn read_piece(
         return Ok(Bytes::new());
     }
     if isolation == IsolationLevel::ReadCommitted {
-        answer.aborted = Some(node.records().aborted_transactions(partition, from, end)?);
+        answer.aborted = Some(node.records().aborted_transactions(reader, partition, from, end)?);
     }
     answer.bytes = piece.len();
     answer.end = Some(end);
