@@ -6,6 +6,7 @@ mod hasty_journal;
 use milepost_config::BrokerSettings;
 use milepost_config::PlantedBug as BrokerBug;
 use milepost_engine::{Bugs, Engine, SimulatedFileSystem};
+use milepost_engine_shared::CollectorBug;
 use milepost_groups::PlantedBug as GroupBug;
 use milepost_history::PlantedBug as HistoryBug;
 use milepost_log::{LogSettings, PlantedBug as LogBug};
@@ -37,6 +38,8 @@ pub enum PlantedBug {
     FarJournal(FarJournalBug),
     /// The engine of a cluster gets wrong answers from its store.
     Store(StoreBug),
+    /// The engine of a cluster collects its garbage wrongly.
+    Collector(CollectorBug),
 }
 
 /// A breach of the contract of stores.
@@ -72,6 +75,7 @@ impl PlantedBug {
             self,
             Self::FarJournal(_)
                 | Self::Store(_)
+                | Self::Collector(_)
                 | Self::Log(LogBug::StoredTimeIgnored)
                 | Self::Broker(BrokerBug::JobAfterTakeover)
         )

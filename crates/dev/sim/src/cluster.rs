@@ -61,6 +61,13 @@ impl Cluster {
         let mut levels = Rng::new(seed, "level");
         let format_level = levels.pick(&[2, 3, CHAINS_LEVEL, CHAINS_LEVEL, CHAINS_LEVEL]);
         settings.slice_bytes = levels.pick(&[1, 2_000]);
+        let mut garbage = Rng::new(seed, "garbage");
+        settings.spare_garbage_bytes = 0;
+        settings.garbage_ms = garbage.pick(&[10_000, settings.garbage_ms]);
+        settings.merged_bytes_max = garbage.pick(&[0, settings.merged_bytes_max]);
+        if let Some(PlantedBug::Collector(bug)) = bug {
+            settings.collector_bug = Some(bug);
+        }
         if format_level == CHAINS_LEVEL {
             settings.part_bytes = settings.part_bytes.min(OBJECT_BYTES_MAX);
             settings.object_bytes_max = OBJECT_BYTES_MAX;

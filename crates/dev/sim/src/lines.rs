@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_shared_store::{Ended, Failure, Reply, Request, RequestId, Store, Waker};
+use milepost_shared_store::{Ended, Failure, Lane, Reply, Request, RequestId, Store, Waker};
 
 use crate::bugs::StoreBug;
 
@@ -33,6 +33,10 @@ impl Line {
 
 impl Store for Line {
     fn begin(&mut self, request: Request) -> RequestId {
+        self.begin_in(Lane::Journal, request)
+    }
+
+    fn begin_in(&mut self, lane: Lane, request: Request) -> RequestId {
         if self.requests_left == Some(0) {
             self.last_lost -= 1;
             let id = RequestId(self.last_lost);
@@ -40,7 +44,7 @@ impl Store for Line {
             return id;
         }
         self.requests_left = self.requests_left.map(|left| left - 1);
-        let id = self.store.begin(request.clone());
+        let id = self.store.begin_in(lane, request.clone());
         self.in_flight.insert(id, request);
         id
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use milepost_engine::Engine;
 use milepost_log::RecoveryReport;
-use milepost_shared_store::{Key, Objects, SimulatedStore, StoreFaults};
+use milepost_shared_store::{Key, Objects, SimulatedStore, Slots, StoreFaults};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
@@ -17,6 +17,7 @@ use crate::rng::Rng;
 use crate::run::Report;
 use crate::servers::{NEVER_MS, Servers};
 use crate::storage::Storage;
+use crate::store_size;
 use crate::verify::Completion;
 use crate::world::{Process, Successor, World};
 
@@ -34,6 +35,9 @@ const OUTAGE_EVENTS_MAX: u64 = 150;
 const FORGOTTEN_EVENTS_MAX: u64 = 100;
 /// The most steps that an owner needs to write again what the store has forgotten.
 const REPAIR_STEPS_MAX: u32 = 2_000;
+/// How often the size of the store is measured until it must be small enough, and the steps of the owner in between.
+const SIZE_CHECKS_MAX: u32 = 10;
+const STEPS_PER_SIZE_CHECK: u32 = 200;
 
 /// How a server becomes the owner of the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +77,8 @@ pub(crate) fn play(seed: u64, bug: Option<PlantedBug>) -> Result<Report, Violati
         repeated_percent: dice.pick(&[0, 10]),
         misleading_percent: dice.pick(&[0, 10]),
     };
-    let store = SimulatedStore::new(seed, faults);
+    let slots = Rng::new(seed, "capacity").pick(&[Slots::DATABASE, Slots::OBJECT_STORAGE]);
+    let store = SimulatedStore::with_capacity(seed, faults, slots);
     let mut world = World::new(seed, Storage::Store(store.clone()));
     world.has_large_records = false;
     let has_own_clocks = world.dice.clock.chance(2);
@@ -121,7 +126,24 @@ impl Run {
         self.take_over(Takeover::AfterKill)?;
         self.world.disconnect_all();
         self.world.note_files();
-        Ok(())
+        self.await_small_store()
+    }
+
+    /// The owner must bring the parts down to twice the size of the files, although no client writes.
+    fn await_small_store(&mut self) -> Checked {
+        self.store.configure(StoreFaults::default());
+        for _ in 0..SIZE_CHECKS_MAX {
+            if store_size::stored_bytes(&self.store) <= 2 * store_size::live_bytes(&self.store)? {
+                return Ok(());
+            }
+            for _ in 0..STEPS_PER_SIZE_CHECK {
+                self.world.step();
+                self.world.pass_ms(STEP_MS);
+            }
+        }
+        let stored_bytes = store_size::stored_bytes(&self.store);
+        let live_bytes = store_size::live_bytes(&self.store)?;
+        Err(Violation::new(format!("the store keeps {stored_bytes} bytes for files of {live_bytes}")))
     }
 
     /// Lets the owner delete what its clock makes too old. The check after the next takeover finds it missing.

@@ -2,6 +2,7 @@
 
 use crate::check::{Checked, Violation, promise};
 use crate::oracle::{PartitionKey, Stability};
+use crate::storage::Storage;
 use crate::world::{ALL_GROUPS, Isolation, LogEnd, Position, Question, VERIFIER, World};
 
 /// Steps of the node within which it must answer a request that only waits for the storage.
@@ -15,6 +16,8 @@ const MARKER_PAUSE_MS: u64 = 10;
 const DOWNLOAD_PAUSE_MS: u64 = 50;
 /// Steps within which the history must have caught up, and have been read.
 const HISTORY_STEPS_MAX: usize = 5_000;
+/// How long a lagging consumer lets a fetch wait for its downloads.
+const LAGGING_WAIT_MS: i32 = 200;
 /// Small, so that a partition is read in pieces.
 const READ_BYTES: i32 = 3000;
 
@@ -51,6 +54,9 @@ impl World {
         self.check_stable_members()?;
         or_interrupted!(self.wait_for_answers());
         or_interrupted!(self.wait_for_markers());
+        if matches!(self.storage, Storage::Store(_)) {
+            or_interrupted!(self.read_as_lagging_consumer());
+        }
         for topic in self.oracle.topics.existing() {
             for index in 0..self.oracle.topics.get(topic).partitions {
                 or_interrupted!(self.read_whole(PartitionKey { topic, index }));
@@ -58,6 +64,22 @@ impl World {
         }
         or_interrupted!(self.check_offsets());
         self.read_history()
+    }
+
+    /// Asks a new owner for the beginnings of all partitions, several at once, so that their downloads compete with its first rounds.
+    fn read_as_lagging_consumer(&mut self) -> Checked<Completion> {
+        for topic in self.oracle.topics.existing() {
+            for index in 0..self.oracle.topics.get(topic).partitions {
+                if !self.may_send(VERIFIER) {
+                    or_interrupted!(self.wait_for_answers());
+                }
+                let partition = PartitionKey { topic, index };
+                let offset = self.oracle.logs.known_ends(partition).start;
+                let position = Position { partition, offset, isolation: Isolation::Uncommitted };
+                self.fetch(VERIFIER, position, LAGGING_WAIT_MS, READ_BYTES)?;
+            }
+        }
+        self.wait_for_answers()
     }
 
     fn read_history(&mut self) -> Checked<Completion> {

@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 use milepost_sim::{
-    BrokerBug, Counts, FarJournalBug, GroupBug, HistoryBug, LogBug, PlantedBug, Report, StoreBug, Violation,
-    run, run_restores,
+    BrokerBug, CollectorBug, Counts, FarJournalBug, GroupBug, HistoryBug, LogBug, PlantedBug, Report,
+    StoreBug, Violation, run, run_restores,
 };
 
 /// Seeds of a long run, and of an ordinary one.
@@ -209,6 +209,16 @@ fn wrong_answers_of_a_store_are_noticed() {
 #[test]
 fn a_store_that_goes_back_behind_a_trusted_connection_is_noticed() {
     assert_noticed(PlantedBug::Store(StoreBug::ConnectionsNotCounted), "acknowledged data is damaged");
+}
+
+#[test]
+fn a_part_that_the_collector_deletes_too_early_is_noticed() {
+    assert_noticed(PlantedBug::Collector(CollectorBug::PartDeletedEarly), "acknowledged data is damaged");
+}
+
+#[test]
+fn a_live_extent_that_the_collector_leaves_out_is_noticed() {
+    assert_noticed(PlantedBug::Collector(CollectorBug::LiveExtentLeftOut), "cannot be read");
 }
 
 #[test]
