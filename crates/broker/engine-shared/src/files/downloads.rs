@@ -148,8 +148,8 @@ impl Downloads {
         {
             self.run(id, files, stored);
         }
-        // The downloads that have arrived are about to make room for others, whose reads may be neighbours of the unsent ones.
-        if self.has_arrived() && self.turns.count() > 0 && !self.requests.is_empty() {
+        // The downloads that have arrived are about to lead to others, whose reads may be neighbours of the unsent ones.
+        if self.has_arrived() {
             return;
         }
         while self.requests.len() < REQUESTS_MAX
@@ -248,6 +248,16 @@ impl Downloads {
     pub(super) fn take_missed(&mut self) -> Option<ObjectRef> {
         let (part, is_taken) = self.missed.as_mut()?;
         (!std::mem::replace(is_taken, true)).then_some(*part)
+    }
+
+    /// Whether no download runs.
+    pub(super) fn is_idle(&self) -> bool {
+        self.running_count == 0
+    }
+
+    /// Whether a waiting download could run.
+    pub(super) fn can_run(&self) -> bool {
+        self.turns.count() > 0 && self.has_room()
     }
 
     pub(super) fn has_arrived(&self) -> bool {

@@ -270,6 +270,9 @@ impl SegmentStore for StoreSegments {
         }
         if let Some(download) = awaited {
             state.awaited = awaited;
+            if state.downloads.can_run() {
+                self.wake();
+            }
             return Err(StoreError::NotLocal(download));
         }
         let count = usize::try_from(part.end - part.start).unwrap_or(into.len());

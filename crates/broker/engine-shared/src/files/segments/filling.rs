@@ -30,7 +30,10 @@ impl State {
         let completes_segment = file.blocks.is_empty() && self.has_downloads_of_segment(name);
         let urgency = if completes_segment { Urgency::CompletesSegment } else { Urgency::Usual };
         let download = self.downloads.request(name, file, wanted.clone(), self.reader, urgency);
-        self.downloads.advance(&mut *self.store, &self.files, self.manifest.files());
+        // Further downloads wait for the next step, so that those of one fetch share their requests.
+        if self.downloads.is_idle() {
+            self.downloads.advance(&mut *self.store, &self.files, self.manifest.files());
+        }
         Ok(Some(download))
     }
 
