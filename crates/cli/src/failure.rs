@@ -1,5 +1,6 @@
 //! Why a command failed, and how it reports that.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
@@ -15,7 +16,7 @@ use crate::visible::{visible, visible_lines};
 use crate::{exit_code, remarks, typed};
 
 /// Why a command did not succeed. Each kind has an exit code of its own.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Failure {
     /// The flags are invalid or contradict each other.
     Usage(String),
@@ -73,11 +74,17 @@ impl Failure {
 
     /// Prints all errors but the last, and returns the last one, which thus decides the exit code. No errors mean success.
     pub(crate) fn report_all(mut errors: Vec<impl Into<Error>>) -> Result<(), Self> {
-        let last = errors.pop();
+        let Some(last) = errors.pop() else { return Ok(()) };
+        let last = Self::from(last.into());
+        // A broker that does not answer gives each of its partitions the same error.
+        let mut known = BTreeSet::from([last.clone().into_message()]);
         for error in errors {
-            say(&Self::from(error.into()).into_message());
+            let message = Self::from(error.into()).into_message();
+            if known.insert(message.clone()) {
+                say(&message);
+            }
         }
-        last.map_or(Ok(()), |error| Err(Self::from(error.into())))
+        Err(last)
     }
 
     /// A write to standard output that failed.

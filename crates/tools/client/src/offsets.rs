@@ -19,6 +19,8 @@ use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
 const PARTITIONS_PER_REQUEST: usize = 2000;
+/// The number of searches by time that share one timeout. A broker may have to download old records for each of them.
+const SEARCHES_PER_TIMEOUT: usize = 200;
 /// The values for the end and the beginning of the log in a request.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -80,6 +82,27 @@ pub struct Found {
 /// # Errors
 /// If the cluster does not answer. Each partition has its own error.
 pub fn look_up(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Moment>,
+) -> Result<PerPartition<Option<Found>>, ClientError> {
+    let (searches, ends): (Vec<_>, Vec<_>) =
+        asked.clone().into_iter().partition(|(_, moment)| matches!(moment, Moment::Time(_)));
+    let mut found = look_up_at_once(cluster, &ends.into_iter().collect())?;
+
+    let mut unasked = searches.into_iter();
+    let mut count = SEARCHES_PER_TIMEOUT;
+    while unasked.len() > 0 {
+        let results = look_up_at_once(cluster, &unasked.by_ref().take(count).collect())?;
+        // A broker that does not answer must not cost a timeout for each further portion.
+        if results.values().any(|result| result.as_ref().is_err_and(ClientError::is_transient)) {
+            count = usize::MAX;
+        }
+        found.extend(results);
+    }
+    Ok(found)
+}
+
+fn look_up_at_once(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Moment>,
 ) -> Result<PerPartition<Option<Found>>, ClientError> {
