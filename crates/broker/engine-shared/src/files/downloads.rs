@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use milepost_engine::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN, Reader, Task, TaskRecord, TaskReport};
-use milepost_shared_store::{Ended, Lane, Reply, Request, RequestId, Slots, Store};
+use milepost_shared_store::{Ended, Lane, Reply, Request, RequestId, Store};
 
 use super::cached::{BLOCK_BYTES, CachedFile};
 use super::stored::StoredFiles;
@@ -30,8 +30,8 @@ const RUNNING_MIN: usize = LOCAL_DOWNLOADS_MIN / 4;
 /// The next reader waits for the running downloads, so their number is limited too, and that of their reads.
 const RUNNING_MAX: usize = 256;
 const UNSENT_READS_MAX: usize = 4_096;
-/// No store sends more downloads at once. Further reads stay here, where they can still be merged.
-const REQUESTS_MAX: usize = Slots::OBJECT_STORAGE.lane;
+/// Further reads stay here, where they can still be merged. More requests would also slow the rounds down in a store that is at its limit.
+const REQUESTS_MAX: usize = 8;
 
 /// A range of blocks of a file.
 pub(super) struct Download {
