@@ -7,7 +7,7 @@ import time
 from faults.load import Client
 from harness import batches, pairs, wire
 from harness.patience import wait_until
-from trials.subject import MB, Commits, Subject, memory_mb, node_seconds, process_figure, scrape, show
+from trials.subject import MB, Commits, Subject, commit, memory_mb, node_seconds, process_figure, scrape, show
 
 PARTITIONS = 1000
 # So many partitions get each request of an even load, at this rate.
@@ -49,6 +49,43 @@ def measure_load(subject: Subject, megabytes: float) -> dict[str, float]:
         "memory_mb": memory_mb(owner),
         "peak_memory_mb": memory_mb(owner, "VmHWM"),
     }
+
+
+def commit_until_checkpoint(subject: Subject) -> int:
+    """Commits one offset again and again until the next checkpoint has ended. Returns how often."""
+    owner, client = subject.owner(), subject.client()
+    documents = "milepost_checkpoint_written_bytes_total"
+    before = scrape(owner)[documents]
+    commits = 0
+    while scrape(owner)[documents] == before:
+        for _ in range(100):
+            commits += 1
+            commit(client, "alone", commits)
+    # The table of tasks is renewed once a second.
+    time.sleep(2)
+    wait_until(lambda: scrape(owner)['milepost_task_backlog{task="checkpoint"}'] == 0, "the checkpoint did not end")
+    return commits
+
+
+def bytes_per_commit(subject: Subject) -> float:
+    """The average from the end of one checkpoint to the end of the next."""
+    commit_until_checkpoint(subject)
+    before = written_bytes(subject)
+    commits = commit_until_checkpoint(subject)
+    return (written_bytes(subject) - before) / commits
+
+
+def run_idle(subject: Subject, count: int) -> None:
+    subject.start()
+    client = subject.client()
+    for producers in (0, count // PARTITIONS):
+        pairs.Pairs("pairs", PARTITIONS).add_producers(client, producers)
+        commit_bytes = bytes_per_commit(subject)
+        # A takeover is slowest just before a checkpoint.
+        rounds = commit_until_checkpoint(subject)
+        for offset in range(rounds - 200):
+            commit(client, "alone", offset)
+        show({"pairs": producers * PARTITIONS, "bytes_per_commit": commit_bytes, "rounds": rounds, "start_seconds": subject.restart_cold()})
 
 
 def run_pairs(subject: Subject, count: int, megabytes: float) -> None:

@@ -12,6 +12,7 @@ import urllib.request
 
 from faults.load import Client
 from harness import wire
+from harness.cluster import CREDENTIALS, Store
 from harness.database import Database
 from harness.failovers import query
 from harness.server import Milepost, free_port
@@ -29,16 +30,22 @@ def scrape(server: Milepost) -> dict[str, float]:
 
 
 class Subject:
-    """A single server, or with `nodes` a cluster on PostgreSQL. Every user must be able to enter `folder`."""
+    """A single server, or with `nodes` a cluster on PostgreSQL or on `s3_program`. Every user must be able to enter `folder`."""
 
-    def __init__(self, binary: str, folder: pathlib.Path, settings: dict[str, int], nodes: int = 0) -> None:
-        self.database = Database(str(folder)).start() if nodes else None
+    def __init__(self, binary: str, folder: pathlib.Path, settings: dict[str, int], nodes: int = 0, s3_program: str | None = None) -> None:
+        self.database = Database(str(folder)).start() if nodes and not s3_program else None
         self.address = f"postgres://milepost@127.0.0.1:{self.database.port}/postgres" if self.database else ""
+        self.s3 = Store(s3_program, str(folder)).start() if s3_program else None
+        wrapper = []
+        if self.s3:
+            self.address = "s3://bucket/trial"
+            wrapper = ["env", *map("=".join, CREDENTIALS.items()), f"AWS_ENDPOINT_URL=http://127.0.0.1:{self.s3.port}"]
         self.servers = []
         for number in range(nodes or 1):
             flags = ["--metrics", "127.0.0.1:0", *(["--store", self.address, "--node", f"node-{number}"] if nodes else [])]
-            self.servers.append(Milepost([binary, "serve"], str(folder / f"server-{number}"), settings, flags))
+            self.servers.append(Milepost([binary, "serve"], str(folder / f"server-{number}"), settings, flags, wrapper))
             self.servers[-1].port = free_port()
+        self.bootstrap = ",".join(server.bootstrap for server in self.servers)
 
     def __enter__(self) -> "Subject":
         return self
@@ -48,6 +55,8 @@ class Subject:
             server.end()
         if self.database:
             self.database.end()
+        if self.s3:
+            self.s3.end()
 
     def client(self) -> Client:
         return Client(self.servers)
@@ -144,13 +153,16 @@ def commit(client: Client, group: str, offset: int) -> None:
 class Commits:
     """Commits one offset after the other during a `with` block, and measures each."""
 
-    def __init__(self, subject: Subject) -> None:
+    def __init__(self, subject: Subject, pause_seconds: float = COMMIT_PAUSE_SECONDS) -> None:
         self.client = subject.client()
+        self.pause_seconds = pause_seconds
         self.latencies_ms: list[float] = []
         self.is_over = threading.Event()
         self.thread = threading.Thread(target=self.run)
 
     def __enter__(self) -> "Commits":
+        # The search for a running server is not measured.
+        commit(self.client, "measured", 0)
         self.thread.start()
         return self
 
@@ -161,7 +173,7 @@ class Commits:
         self.client.close()
 
     def run(self) -> None:
-        while not self.is_over.wait(COMMIT_PAUSE_SECONDS):
+        while not self.is_over.wait(self.pause_seconds):
             began = time.monotonic()
             commit(self.client, "measured", len(self.latencies_ms))
             self.latencies_ms.append((time.monotonic() - began) * 1000)
