@@ -60,7 +60,7 @@ def test_a_move_by_time_over_many_cold_partitions_succeeds_on_a_slow_store(new_s
         subject.client().insist(lambda line: wire.fetch_offsets(line, "later", None)[::-1])
         proxy.lost = b"segment/"
         failed = Cli(server.launch[0], server).run("group", "create", "later", moment, "--topic", restarts.TOPIC, "--yes", "--timeout=3s")
-        assert failed.code != 0 and failed.err.count("did not answer") == 1, failed
+        assert failed.code != 0 and failed.err.count(f"milepost: {server.bootstrap} did not answer") == 1, failed
 
 
 def test_a_quiet_topic_does_not_keep_the_expired_records_of_a_busy_one(new_subject):
