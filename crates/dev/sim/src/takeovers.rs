@@ -124,9 +124,10 @@ impl Run {
             self.cluster.lose_object(&mut self.world.counts)?;
         }
         self.take_over(Takeover::AfterKill)?;
+        self.await_small_store()?;
         self.world.disconnect_all();
         self.world.note_files();
-        self.await_small_store()
+        Ok(())
     }
 
     /// The owner must bring the parts down to twice the size of the files, although no client writes.
