@@ -1,11 +1,12 @@
-//! How commands log in to a Kafka cluster, and the one way in which those that run for long connect again.
+//! The one way in which commands that run for long connect to their Kafka cluster again.
 
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login, Options};
 use milepost_kafka_admin::Reason;
 
-use crate::{Error, Session, settings};
+use crate::session::log_in;
+use crate::{Error, Session};
 
 /// After this time, a kept connection logs in again, which ends the access of a removed user.
 const LIFETIME: Duration = Duration::from_secs(60);
@@ -155,20 +156,4 @@ fn read_options(session: &Session, cluster: &Cluster) -> Result<Options, Error> 
         return Err(Error::Usage(message.to_owned()));
     }
     Ok(options)
-}
-
-/// Calls `connect`. A properties file does not name its encoding, so a login that is refused in Latin-1 is
-/// tried once more in UTF-8.
-pub(crate) fn log_in<T>(
-    mut options: Options,
-    mut connect: impl FnMut(Options) -> Result<T, ClientError>,
-) -> Result<T, ClientError> {
-    let in_utf8 = options.security.login.as_ref().and_then(settings::in_utf8);
-    match connect(options.clone()) {
-        Err(ClientError::Authentication { .. }) if in_utf8.is_some() => {
-            options.security.login = in_utf8;
-            connect(options)
-        }
-        result => result,
-    }
 }

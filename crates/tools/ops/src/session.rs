@@ -14,7 +14,6 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::addresses::{is_other_system, only_kafka};
 use crate::assess::{LagLimit, LagLimits};
-use crate::connection::log_in;
 use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
@@ -442,6 +441,22 @@ pub fn parse_history(text: &str) -> Result<Location, &'static str> {
         Some(name) => Ok(Location::Topic(name.to_owned())),
         None if text.is_empty() => Err("expected a folder, or topic:NAME"),
         None => Ok(Location::Folder(text.into())),
+    }
+}
+
+/// Calls `connect`. A properties file does not name its encoding, so a login that is refused in Latin-1 is
+/// tried once more in UTF-8.
+pub(crate) fn log_in<T>(
+    mut options: Options,
+    mut connect: impl FnMut(Options) -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    let in_utf8 = options.security.login.as_ref().and_then(settings::in_utf8);
+    match connect(options.clone()) {
+        Err(ClientError::Authentication { .. }) if in_utf8.is_some() => {
+            options.security.login = in_utf8;
+            connect(options)
+        }
+        result => result,
     }
 }
 

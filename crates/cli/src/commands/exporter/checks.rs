@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use milepost_doctor::Finding;
 use milepost_ops::Error;
-use milepost_ops::watcher::{Pace, Schedule, Watcher};
+use milepost_ops::doctor::Checker;
+use milepost_ops::watcher::{Pace, Schedule};
 
 use crate::failure::{Failure, say};
 
@@ -29,11 +30,11 @@ pub(super) struct Checks {
 }
 
 impl Checks {
-    pub(super) fn start(watcher: &Arc<Watcher>, interval: Duration) -> Result<Self, Failure> {
+    pub(super) fn start(checker: &Arc<Checker>, interval: Duration) -> Result<Self, Failure> {
         let newest: Arc<Mutex<Arc<LastCheck>>> = Arc::default();
         let shared = Arc::clone(&newest);
-        repeat_on_thread(watcher, Pace { interval, rest: REST }, move |watcher, schedule| {
-            let result = check(watcher);
+        repeat_on_thread(checker, Pace { interval, rest: REST }, move |checker, schedule| {
+            let result = check(checker);
             let mut newest = shared.lock().unwrap_or_else(PoisonError::into_inner);
             match result {
                 Ok(checked) => *newest = Arc::new(checked),
@@ -53,17 +54,17 @@ impl Checks {
     }
 }
 
-fn check(watcher: &Watcher) -> Result<LastCheck, Error> {
-    let checked = watcher.check()?;
+fn check(checker: &Checker) -> Result<LastCheck, Error> {
+    let checked = checker.check()?;
     let failure = checked.examined.unreachable().map(|reason| reason.message.clone());
     Ok(LastCheck { found: checked.examined.found, failure, refusal: checked.refusal })
 }
 
 /// Starts the thread that reads the expiries which no check has found. It reports each problem once.
-pub(super) fn start_reading_expiries(watcher: &Arc<Watcher>, interval: Duration) -> Result<(), Failure> {
+pub(super) fn start_reading_expiries(checker: &Arc<Checker>, interval: Duration) -> Result<(), Failure> {
     let mut last_reported = String::new();
-    repeat_on_thread(watcher, Pace::every(interval), move |watcher, _| {
-        let problem = match watcher.read_missing_expiries() {
+    repeat_on_thread(checker, Pace::every(interval), move |checker, _| {
+        let problem = match checker.read_missing_expiries() {
             Ok(()) | Err(Error::Stopped) => return,
             Err(error) => error.to_string(),
         };
@@ -77,16 +78,16 @@ pub(super) fn start_reading_expiries(watcher: &Arc<Watcher>, interval: Duration)
 }
 
 fn repeat_on_thread(
-    watcher: &Arc<Watcher>,
+    checker: &Arc<Checker>,
     pace: Pace,
-    mut work: impl FnMut(&Watcher, &mut Schedule) + Send + 'static,
+    mut work: impl FnMut(&Checker, &mut Schedule) + Send + 'static,
 ) -> Result<(), Failure> {
-    let watcher = Arc::clone(watcher);
+    let checker = Arc::clone(checker);
     let thread = std::thread::Builder::new().name("check".to_owned()).spawn(move || {
-        let session = watcher.session();
+        let session = checker.watcher.session();
         let mut schedule = Schedule::new(pace, &session.clock);
         while schedule.wait(&session.stop) {
-            work(&watcher, &mut schedule);
+            work(&checker, &mut schedule);
         }
     });
     thread.map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;

@@ -11,6 +11,7 @@ use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_metrics::{Health, Source, render, write_process};
 use milepost_ops::addresses::is_kafka;
 use milepost_ops::assess::visibility::{self, Obstacles};
+use milepost_ops::doctor::Checker;
 use milepost_ops::export::{FindingSeries, Polled};
 use milepost_ops::monitor::{Memory, Monitor, Owner, Scope};
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
@@ -218,7 +219,7 @@ enum Start {
 
 /// The whole Kafka cluster.
 struct KafkaCluster {
-    watcher: Arc<Watcher>,
+    checker: Arc<Checker>,
     last_poll: PollResult,
     checks: Checks,
     recorder: Option<Recorder>,
@@ -253,14 +254,15 @@ impl KafkaCluster {
         }
         let memory = Memory::load_and_keep_saving(&session, Owner::Cluster(&owner), session.lag_limits()?);
         let monitor = Monitor::new(&session.clock).only_for_lagging().assessing(memory);
-        let watcher = Arc::new(Watcher::for_cluster(connect(&session)?, monitor, settings));
-        let checks = Checks::start(&watcher, exporter.interval)?;
-        checks::start_reading_expiries(&watcher, exporter.interval)?;
-        Ok(Self { watcher, last_poll: PollResult::default(), checks, recorder })
+        let watcher = Watcher::for_cluster(connect(&session)?, monitor, settings);
+        let checker = Arc::new(Checker::new(watcher));
+        let checks = Checks::start(&checker, exporter.interval)?;
+        checks::start_reading_expiries(&checker, exporter.interval)?;
+        Ok(Self { checker, last_poll: PollResult::default(), checks, recorder })
     }
 
     fn poll(&mut self) -> Polled {
-        self.last_poll = self.watcher.poll_with(|_| {}, |_, _| {});
+        self.last_poll = self.checker.watcher.poll_with(|_| {}, |_, _| {});
         self.checks.take_result();
         self.last_poll.metrics.take().unwrap_or_default()
     }
@@ -268,7 +270,7 @@ impl KafkaCluster {
 
 /// All addresses except that of the whole Kafka cluster.
 struct OtherSystems {
-    watcher: Arc<Watcher>,
+    checker: Arc<Checker>,
     last_poll: PollResult,
     /// Kafka's groups at addresses get no checks.
     checks: Option<Checks>,
@@ -284,13 +286,13 @@ impl OtherSystems {
             pipeline.session.lag_limits()?,
         );
         let monitor = Monitor::new(&pipeline.session.clock).assessing(memory);
-        let watcher =
-            Arc::new(Watcher::for_addresses(Poller::new(pipeline)?, monitor, exporter.watcher_settings()));
+        let watcher = Watcher::for_addresses(Poller::new(pipeline)?, monitor, exporter.watcher_settings());
+        let checker = Arc::new(Checker::new(watcher));
 
         let recorder = if exporter.record { Some(Self::open_recorder(exporter, pipeline)?) } else { None };
         let is_only_kafka = pipeline.addresses.iter().all(is_kafka);
-        let checks = if is_only_kafka { None } else { Some(Checks::start(&watcher, exporter.interval)?) };
-        Ok(Self { watcher, last_poll: PollResult::default(), checks, recorder })
+        let checks = if is_only_kafka { None } else { Some(Checks::start(&checker, exporter.interval)?) };
+        Ok(Self { checker, last_poll: PollResult::default(), checks, recorder })
     }
 
     /// Opens the histories of the addresses outside Kafka. The exporter's own polls feed them.
@@ -315,7 +317,7 @@ impl OtherSystems {
                 listing.readers.retain(|reader| filter.takes_reader(reader));
             }
         };
-        self.last_poll = self.watcher.poll_with(on_readers, |_, _| {});
+        self.last_poll = self.checker.watcher.poll_with(on_readers, |_, _| {});
         recorded?;
 
         if let Some(checks) = &mut self.checks {

@@ -166,7 +166,7 @@ fn undo(name: &str) -> Request {
 
 fn apply(prepared: Prepared) -> Result<Outcome, Error> {
     // The id of an operation has milliseconds.
-    std::thread::sleep(Duration::from_millis(2));
+    milepost_client::Clock::default().pause(Duration::from_millis(2), &Default::default());
     prepared.apply(
         Approval { user: Some("ann".to_owned()), origin: Origin::Page, reason: Some("INC-7".to_owned()) },
         &mut drop,

@@ -1,5 +1,6 @@
 //! Collects the facts about groups and readers, and applies the rules.
 
+mod checker;
 mod continuity;
 mod fixes;
 mod ignored;
@@ -26,6 +27,7 @@ use crate::pipeline::Poll;
 use crate::select::Selection;
 use crate::{Error, Session};
 
+pub use checker::{Checked, Checker};
 pub(crate) use continuity::Continuity;
 pub use fixes::FixFlags;
 pub use ignored::Ignored;

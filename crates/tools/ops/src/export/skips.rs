@@ -9,7 +9,6 @@ use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
 
-use crate::doctor::Examined;
 use crate::log::events::unconfirmed_skips;
 use crate::recorded::{self, Wanted};
 use crate::select::Filter;
@@ -86,8 +85,8 @@ impl Skips {
     }
 
     /// Takes the skips from a check of `doctor`, which has read the same history. This replaces [`Skips::refresh`].
-    pub(crate) fn learn(&mut self, examined: &Examined) {
-        let Facts { cluster, groups, .. } = &examined.facts;
+    pub(crate) fn learn(&mut self, facts: &Facts) {
+        let Facts { cluster, groups, .. } = facts;
         self.blindness_causes = cluster.blindness.iter().map(cause_label).collect();
 
         let mut totals = SkipTotals::default();

@@ -4,15 +4,16 @@
 //! A *check* applies the other rules of `doctor`. It takes a pass over the history, so it comes less often.
 //!
 //! The watcher has no thread and never sleeps. Its caller advances it step by step, when a [`Schedule`] says
-//! so. One thread may poll while another checks.
+//! so. [`crate::doctor::Checker`] adds the checks.
 
-mod checks;
 mod polls;
 mod schedule;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use milepost_doctor::Facts;
+use milepost_kafka_admin::expiries::Expiries;
 use milepost_kafka_admin::watch::Watched;
 use milepost_positions::Effort;
 
@@ -20,8 +21,6 @@ use crate::monitor::{Monitor, ReaderStatus, Scope};
 use crate::pipeline::{Pipeline, Poll, Poller};
 use crate::recorded::Freshness;
 use crate::{Error, KeptConnection, Session};
-pub use checks::Checked;
-use checks::{Checks, OffsetsTopicReader};
 pub use polls::PollResult;
 use polls::{Polls, Target};
 pub use schedule::{Pace, Schedule};
@@ -72,13 +71,11 @@ pub struct MetricSettings {
 
 /// Watches the groups of one Kafka cluster, or the readers at some addresses.
 pub struct Watcher {
-    session: Session,
+    pub(crate) session: Session,
     /// The addresses, or `None` for the session's Kafka cluster.
-    pipeline: Option<Pipeline>,
-    settings: Settings,
+    pub(crate) pipeline: Option<Pipeline>,
+    pub(crate) settings: Settings,
     polls: Mutex<Polls>,
-    checks: Mutex<Checks>,
-    expiry_reader: Mutex<OffsetsTopicReader>,
 }
 
 impl Watcher {
@@ -102,14 +99,7 @@ impl Watcher {
         monitor: Monitor,
         settings: Settings,
     ) -> Self {
-        Self {
-            polls: Mutex::new(Polls::new(target, monitor, &session)),
-            checks: Mutex::new(Checks::new(&session)),
-            expiry_reader: Mutex::new(OffsetsTopicReader::new(&session)),
-            session,
-            pipeline,
-            settings,
-        }
+        Self { polls: Mutex::new(Polls::new(target, monitor, &session)), session, pipeline, settings }
     }
 
     /// Returns the session, with the clock and the stop.
@@ -139,6 +129,18 @@ impl Watcher {
         lock(&self.polls).look_at(groups)
     }
 
+    /// Gives the metrics the skips that a check has found, unless the polls read them.
+    pub(crate) fn learn_skips(&self, facts: &Facts) {
+        if self.settings.metrics.is_some_and(|metrics| !metrics.reads_skips) {
+            lock(&self.polls).measuring.skips.learn(facts);
+        }
+    }
+
+    /// Lends the expiries that the metrics show.
+    pub(crate) fn with_expiries<T>(&self, work: impl FnOnce(&mut Expiries) -> T) -> T {
+        work(&mut lock(&self.polls).measuring.expiries)
+    }
+
     /// Lends the monitor, with what the polls have shown so far.
     pub fn with_monitor<T>(&self, work: impl FnOnce(&mut Monitor) -> T) -> T {
         work(&mut lock(&self.polls).measuring.monitor)
@@ -146,6 +148,6 @@ impl Watcher {
 }
 
 /// Locks a mutex. A panic ends the program, so a poisoned one is never used for long.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

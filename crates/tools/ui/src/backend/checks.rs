@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 
 use milepost_doctor::{self as doctor, GroupFacts, Retention, expires};
 use milepost_kafka_admin::{Cause, Reason};
-use milepost_ops::doctor::Examined;
+use milepost_ops::doctor::{Checked, Examined};
 use milepost_ops::monitor::reader_name;
-use milepost_ops::watcher::Checked;
 use milepost_positions::Address;
 use milepost_systems::System;
 

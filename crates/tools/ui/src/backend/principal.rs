@@ -11,13 +11,14 @@ use milepost_client::{ClientError, Clock, Cluster, Login};
 use milepost_doctor::{LOST_OFFSETS, OVERWRITTEN_MOVE};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::TopicFilter;
+use milepost_ops::doctor::{Checked, Checker};
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
 use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::SkipNews;
 use milepost_ops::recorded::acknowledge::acknowledge;
-use milepost_ops::watcher::{Checked, Settings, Watcher};
+use milepost_ops::watcher::{Settings, Watcher};
 use milepost_ops::{Identity, KeptConnection, Session};
 use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
@@ -58,7 +59,7 @@ pub(super) struct Principal {
 
 /// What a principal keeps of one place between its polls and checks.
 struct ClusterState {
-    watcher: Watcher,
+    checker: Checker,
     trails: Mutex<Trails>,
     metrics: Mutex<Option<Arc<Polled>>>,
     /// The findings of the last poll, if that poll was complete.
@@ -73,7 +74,7 @@ impl ClusterState {
     fn new(watcher: Watcher) -> Self {
         let news_connection = KeptConnection::new(watcher.session(), POLL_TIMEOUT);
         Self {
-            watcher,
+            checker: Checker::new(watcher),
             trails: Mutex::default(),
             metrics: Mutex::default(),
             polled_findings: Mutex::default(),
@@ -87,7 +88,7 @@ impl ClusterState {
 struct LastCheck {
     /// When the check ended, and its result.
     result: Option<(Instant, Arc<Checked>)>,
-    watcher: Watcher,
+    checker: Checker,
 }
 
 impl LastCheck {
@@ -95,7 +96,7 @@ impl LastCheck {
         let monitor = Monitor::new(&pipeline.session.clock);
         let watcher =
             Watcher::for_addresses(Poller::unopened(pipeline.clone()), monitor, Settings::default());
-        Self { result: None, watcher }
+        Self { result: None, checker: Checker::new(watcher) }
     }
 }
 
@@ -239,15 +240,15 @@ impl Principal {
             return Ok(Arc::clone(checked));
         }
 
-        let checked = Arc::new(last.watcher.check()?);
+        let checked = Arc::new(last.checker.check()?);
         last.result = Some((self.setup.clock.instant(), Arc::clone(&checked)));
         Ok(checked)
     }
 
     /// Checks some groups of a Kafka cluster.
     fn check_groups(&self, source: usize, names: &[String]) -> Result<Checks, Problem> {
-        let watcher = &self.places[source].watcher;
-        Ok(checks::results_for_groups(&watcher.check_groups(names, watcher.well_known())?))
+        let checker = &self.places[source].checker;
+        Ok(checks::results_for_groups(&checker.check_groups(names, checker.well_known())?))
     }
 
     /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the place with the index `source` whose
@@ -298,7 +299,7 @@ impl Backend for Principal {
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
         let state = &self.places[source];
-        let (rows, mut polled) = state.watcher.poll();
+        let (rows, mut polled) = state.checker.watcher.poll();
         if let Some(metrics) = polled.metrics.take() {
             self.store_metrics(source, metrics);
         }
@@ -325,7 +326,7 @@ impl Backend for Principal {
     fn check(&self, source: usize) -> Result<Checks, Problem> {
         let state = &self.places[source];
         let mut checks = match &self.setup.origins[source] {
-            Origin::Kafka { .. } => checks::results_for_groups(&state.watcher.check()?),
+            Origin::Kafka { .. } => checks::results_for_groups(&state.checker.check()?),
             Origin::Other { address, pipeline } => {
                 let checked = self.check_readers(*pipeline)?;
                 checks::results_for_address(&checked, address)
@@ -362,7 +363,7 @@ impl Backend for Principal {
 
         // Naming all these groups as well known keeps the check from reading their recorded commits.
         let well_known = changed.iter().cloned().collect();
-        let mut checks = checks::results_for_groups(&state.watcher.check_groups(&changed, well_known)?);
+        let mut checks = checks::results_for_groups(&state.checker.check_groups(&changed, well_known)?);
         // A check that lacks facts could end a finding that still holds.
         if checks.unreachable.is_some() || checks.lacks_history {
             return Ok(Some(BTreeMap::new()));

@@ -1,14 +1,15 @@
-//! The checks of a watcher, which give the findings about settings, skips and expiries.
+//! The checks beside the polls of a watcher, which give the findings about settings, skips and expiries.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use milepost_client::Options;
 
-use super::{Watcher, lock};
-use crate::doctor::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
+use super::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
 use crate::select::Selection;
+use crate::watcher::{Watcher, lock};
 use crate::{Error, KeptConnection, Session, ledger};
 
 /// What a check has found. The most severe findings come first.
@@ -22,26 +23,26 @@ pub struct Checked {
 }
 
 /// What the checks keep from one to the next.
-pub(super) struct Checks {
+struct Checks {
     continuity: Continuity,
     refusal: Option<String>,
     reader: OffsetsTopicReader,
 }
 
 impl Checks {
-    pub(super) fn new(session: &Session) -> Self {
+    fn new(session: &Session) -> Self {
         Self { continuity: Continuity::default(), refusal: None, reader: OffsetsTopicReader::new(session) }
     }
 }
 
 /// A connection for work that may read `__consumer_offsets`, and when it last did.
-pub(super) struct OffsetsTopicReader {
+struct OffsetsTopicReader {
     connection: KeptConnection,
     read_at: Option<Instant>,
 }
 
 impl OffsetsTopicReader {
-    pub(super) fn new(session: &Session) -> Self {
+    fn new(session: &Session) -> Self {
         Self { connection: another_connection(session), read_at: None }
     }
 }
@@ -52,14 +53,30 @@ fn another_connection(session: &Session) -> KeptConnection {
     KeptConnection::new(&quiet_session, Options::default().timeout)
 }
 
-impl Watcher {
+/// A watcher whose readers are also checked again and again. One thread may poll while another checks.
+pub struct Checker {
+    /// The watcher, for the polls.
+    pub watcher: Watcher,
+    checks: Mutex<Checks>,
+    expiry_reader: Mutex<OffsetsTopicReader>,
+}
+
+impl Checker {
+    /// Adds checks to a watcher.
+    pub fn new(watcher: Watcher) -> Self {
+        let checks = Mutex::new(Checks::new(&watcher.session));
+        let expiry_reader = Mutex::new(OffsetsTopicReader::new(&watcher.session));
+        Self { watcher, checks, expiry_reader }
+    }
+
     /// Checks all readers. A serious finding of the last check stays if this one lacks the facts for it.
     pub fn check(&self) -> Result<Checked, Error> {
-        let clock = &self.session.clock;
+        let clock = &self.watcher.session.clock;
         let mut checks = lock(&self.checks);
 
         let judge = Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier() };
-        let mut query = Query { selection: self.settings.scope.selection.clone(), judge, ..Query::default() };
+        let mut query =
+            Query { selection: self.watcher.settings.scope.selection.clone(), judge, ..Query::default() };
         if !self.may_read_offsets_topic(checks.reader.read_at) {
             query.history = Duration::ZERO;
         }
@@ -74,25 +91,20 @@ impl Watcher {
         }
         checks.refusal.clone_from(&checked.refusal);
 
-        if let Some(metrics) = self.settings.metrics {
-            let measuring = &mut lock(&self.polls).measuring;
-            if !metrics.reads_skips {
-                measuring.skips.learn(&checked.examined);
-            }
-            measuring.expiries.learn(&checked.examined.facts, clock.now());
-        }
+        self.watcher.learn_skips(&checked.examined.facts);
+        self.watcher.with_expiries(|expiries| expiries.learn(&checked.examined.facts, clock.now()));
         Ok(checked)
     }
 
     /// Returns the groups that the polls know so well that a check need not read their recorded commits.
     pub fn well_known(&self) -> BTreeSet<String> {
-        self.with_monitor(|monitor| monitor.memory().well_known(self.session.clock.now().0))
+        self.watcher.with_monitor(|monitor| monitor.memory().well_known(self.watcher.session.clock.now().0))
     }
 
     /// Checks some groups of a Kafka cluster between two checks of all.
     pub fn check_groups(&self, names: &[String], well_known: BTreeSet<String>) -> Result<Checked, Error> {
         self.examine(
-            &mut another_connection(&self.session),
+            &mut another_connection(&self.watcher.session),
             &Query {
                 selection: Selection { names: names.to_vec(), ..Selection::default() },
                 judge: Judge::Monitor { well_known, earlier: None },
@@ -103,8 +115,8 @@ impl Watcher {
 
     /// Runs the rules, and gives the monitor the recorded commits that were read for them.
     fn examine(&self, connection: &mut KeptConnection, query: &Query) -> Result<Checked, Error> {
-        let (session, notes) = self.session.with_notes();
-        let mut examined = match self.pipeline.clone() {
+        let (session, notes) = self.watcher.session.with_notes();
+        let mut examined = match self.watcher.pipeline.clone() {
             Some(mut pipeline) => {
                 pipeline.session = session;
                 pipeline.read_settings_again();
@@ -114,8 +126,8 @@ impl Watcher {
         };
 
         for (group, past) in &examined.pasts {
-            self.with_monitor(|monitor| {
-                monitor.memory_mut().add_past(group, past, self.session.clock.now().0)
+            self.watcher.with_monitor(|monitor| {
+                monitor.memory_mut().add_past(group, past, self.watcher.session.clock.now().0);
             });
         }
         examined.found.sort_by_key(|finding| Reverse(finding.severity));
@@ -124,29 +136,29 @@ impl Watcher {
     }
 
     fn may_read_offsets_topic(&self, last_read_at: Option<Instant>) -> bool {
-        let Some(interval) = self.settings.offsets_topic_interval else { return false };
-        last_read_at.is_none_or(|read_at| self.session.clock.since(read_at) >= interval)
+        let Some(interval) = self.watcher.settings.offsets_topic_interval else { return false };
+        last_read_at.is_none_or(|read_at| self.watcher.session.clock.since(read_at) >= interval)
     }
 
     /// Reads the expiries that the metrics lack, if that is due. Unlike a check, it reads a large
     /// `__consumer_offsets` to the end, which can take minutes. It fails if any expiry may still be missing.
     pub fn read_missing_expiries(&self) -> Result<(), Error> {
-        let clock = &self.session.clock;
+        let clock = &self.watcher.session.clock;
         let mut reader = lock(&self.expiry_reader);
         if !self.may_read_offsets_topic(reader.read_at) {
             return Ok(());
         }
-        let groups = lock(&self.polls).measuring.expiries.wanted(clock.now());
+        let groups = self.watcher.with_expiries(|expiries| expiries.wanted(clock.now()));
         if groups.is_empty() {
             return Ok(());
         }
 
-        let (session, _) = self.session.with_notes();
+        let (session, _) = self.watcher.session.with_notes();
         // The next call tries again if the cluster is away, because nothing was read then.
         reader.connection.cluster()?;
         reader.read_at = Some(clock.instant());
         let checkup = reader.connection.with(|cluster| ledger::with_commits(&session, cluster, &groups))?;
-        lock(&self.polls).measuring.expiries.learn(&checkup.facts, clock.now());
+        self.watcher.with_expiries(|expiries| expiries.learn(&checkup.facts, clock.now()));
         session.fail(checkup.unseen())
     }
 }
