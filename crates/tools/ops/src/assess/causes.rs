@@ -205,9 +205,14 @@ impl Judge<'_> {
         let Some(since_ms) = source.slow_since_ms() else { return };
         let waits = lanes.iter().filter_map(|lane| {
             let state = source.lanes.get(&lane.index())?;
-            Some((lane, state.time_lag_max_ms(lane, self.observation.time_ms)))
+            let has_finding = state.wait.as_deref().is_some_and(Wait::has_finding);
+            Some((lane, has_finding, state.time_lag_max_ms(lane, self.observation.time_ms)))
         });
-        let Some((lane, waited_ms)) = waits.max_by_key(|(_, waited_ms)| *waited_ms) else { return };
+        // A lane that is stuck or stopped has its own finding, so a lane that moves is named first.
+        let worst = waits.max_by_key(|(_, has_finding, waited_ms)| {
+            (!has_finding && *waited_ms > BEHIND_MIN_MS, *waited_ms)
+        });
+        let Some((lane, _, waited_ms)) = worst else { return };
         if !self.is_within_lag_limit(waited_ms) {
             self.assessment.findings.push(wording::too_slow(self.observation, lane, waited_ms, since_ms));
         }

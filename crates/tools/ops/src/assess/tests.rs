@@ -338,6 +338,7 @@ fn a_dead_listener_is_stopped_and_loses_records_until_a_week_has_passed() {
     assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("stopped", Severity::Warning, 15)]);
     group.start = group.position + 100;
     assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("below-log-start", Severity::Critical, 0)]);
+    assert!(group.last[0].message.contains("no member reads orders:3"));
 
     group.now_ms += 7 * DAY_MS;
     assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), [("below-log-start", Severity::Notice, 0)]);

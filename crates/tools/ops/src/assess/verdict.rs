@@ -8,7 +8,7 @@ use super::behaviour::Behaviour;
 use super::danger::{self, Nearest, Risk};
 use super::lane::LaneState;
 use super::misplacement::{self, Context};
-use super::observation::{LaneObservation, Observation, Presence, Waiting};
+use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting};
 use super::wait::Wait;
 use super::{Assessment, causes, wording};
 
@@ -134,6 +134,8 @@ impl<'a> Judge<'a> {
         if is_abandoned {
             finding.severity = Severity::Notice;
             finding.message += "; the group runs without this topic";
+        } else if lane.holder == Holder::Nobody {
+            finding.message += &format!("; no member reads {}, so it needs a consumer too", lane.name());
         }
         self.assessment.findings.push(finding);
     }
