@@ -263,7 +263,7 @@ impl Case {
         false
     }
 
-    /// Tells the oracle that the consumer reads its topic again from these offsets, through no act of milepost.
+    /// Tells the oracle that the consumer reads its topic again from these offsets, without a plan.
     pub(crate) fn stage_rewind(&mut self, offsets: &[i64]) {
         let topic = self.topic().name().to_owned();
         let row = |(partition, new): (i32, &i64)| Move {

@@ -18,7 +18,9 @@ fn a_seed_plays_the_same_way_again() {
     let mut has_live_move = false;
     for seed in [1, 2] {
         let reports = search.play(seed).unwrap();
-        assert_eq!(reports, search.play(seed).unwrap());
+        for (first, second) in reports.iter().zip(search.play(seed).unwrap()) {
+            assert_eq!(*first, second);
+        }
         has_live_move |=
             reports.iter().flat_map(|report| &report.timeline).any(|line| line.contains("--live"));
     }

@@ -82,9 +82,11 @@ impl Port {
     }
 
     fn accept(&mut self) {
-        let (socket, _) = self.listener.accept().expect("a client has connected");
+        let (mut socket, _) = self.listener.accept().expect("a client has connected");
         // The port stays bound while the broker is down, so that no other process can take it.
         if !self.broker.is_up() {
+            // With a part of its first request unread, the client always gets the same error.
+            socket.read_exact(&mut [0]).expect("the tools begin with a request");
             return;
         }
         socket.set_nodelay(true).expect("the socket is open");

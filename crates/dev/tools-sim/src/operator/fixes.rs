@@ -66,7 +66,7 @@ impl Case {
         fixes
     }
 
-    /// Follows the open alerts, or `doctor`. Returns whether any of their commands has done more than a renewal.
+    /// Follows the open alerts, or `doctor`. Returns whether any command has done more than a renewal.
     pub(crate) async fn follow_advice(&mut self) -> bool {
         let open = alerts::open(&self.alerts());
         let mut fixes = Vec::new();

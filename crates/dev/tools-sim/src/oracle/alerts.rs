@@ -51,7 +51,7 @@ impl Harm {
 
     pub(crate) fn is_announced_by(self, rule: &str) -> bool {
         match self {
-            // The cause chooses the rule. A warning of an expiry comes in time only with this short retention.
+            // The cause chooses the rule. With a real retention, a warning of an expiry takes days.
             Self::Waiting => !matches!(rule, "near-expiry" | "expires-at-stop"),
             Self::ComingLoss => rule == "near-loss",
             Self::Loss => matches!(rule, "below-log-start" | "skipped-records"),
@@ -105,7 +105,7 @@ pub(crate) fn second_beginnings(alerts: &[Alert]) -> Vec<Failure> {
     failures
 }
 
-/// The cluster has one broker, so milepost rightly says that it is blind after a restart. Nothing else is wrong.
+/// The cluster has one broker, so milepost may report an outage. Nothing else is ever wrong with it.
 pub(crate) fn false_cluster_alarms(alerts: &[Alert], setup: &Setup) -> Vec<Failure> {
     let is_true = |alert: &Alert| match alert.rule.as_str() {
         "poll-failed" | "poll-incomplete" | "check-failed" | "recorder-behind" | "renewal-failed" => {

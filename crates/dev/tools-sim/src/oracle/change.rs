@@ -65,7 +65,7 @@ impl Change {
     }
 }
 
-/// Whether any field of a warning names a partition: as `orders:1`, `orders:0,1` or an object with `topic` and
+/// Whether a warning names a partition: as `orders:1`, `orders:0,1` or an object with `topic` and
 /// `partition`. A warning that names the topic and none of its partitions is about all of them.
 pub(super) fn names(warning: &Value, topic: &str, partition: i32) -> bool {
     let json = warning.to_string();

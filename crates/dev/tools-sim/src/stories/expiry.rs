@@ -98,6 +98,12 @@ pub(super) async fn listener_expiry(case: &mut Case) {
     }
 }
 
+/// Outlasts the retention of offsets. As in a busy group, some records always wait.
+async fn run_with_lag(case: &mut Case) {
+    case.app.behaviour.delay_ms = 2 * case.app.shape.record_gap_ms;
+    case.wait(BEYOND_EXPIRY_MS).await;
+}
+
 /// A busy group has one quiet partition, whose commit grows old.
 pub(super) async fn old_commit(case: &mut Case) {
     case.app.behaviour.protocol = Protocol::Consumer;
@@ -106,7 +112,7 @@ pub(super) async fn old_commit(case: &mut Case) {
     case.launch(2..=3).await;
     case.trouble("partition 1 gets no more records");
     case.topic().busy = 0..1;
-    case.wait(BEYOND_EXPIRY_MS).await;
+    run_with_lag(case).await;
     case.follow_advice().await;
     case.move_group(RENEW, Risk::Harmless).await;
     case.topic().write_to_all_partitions();
@@ -125,7 +131,7 @@ pub(super) async fn renew_and_run(case: &mut Case) {
     case.stop();
     case.recipe(RENEW, Risk::Harmless).await;
     case.start();
-    case.wait(BEYOND_EXPIRY_MS).await;
+    run_with_lag(case).await;
     if case.rng.bool() {
         case.follow_advice().await;
     }

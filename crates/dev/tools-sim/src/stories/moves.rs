@@ -107,7 +107,7 @@ pub(super) async fn foreign_reset(case: &mut Case) {
     repair(case, Risk::Harmless).await;
 }
 
-/// The consumer is back three seconds after the reset, so a poll rarely sees the reset itself.
+/// The consumer is back a few seconds after the reset, so a poll rarely sees the reset itself.
 pub(super) async fn quick_foreign_reset(case: &mut Case) {
     case.launch(4..=10).await;
     if case.rng.bool() {
@@ -125,7 +125,7 @@ pub(super) async fn quick_foreign_reset(case: &mut Case) {
     case.stop();
     case.wait_seconds(15..=40).await;
     reset_to_end_with_other_tool(case);
-    case.wait(3 * SECOND).await;
+    case.wait_seconds(1..=3).await;
     case.start();
     case.expect_alert(Harm::LostPlace).await;
 
