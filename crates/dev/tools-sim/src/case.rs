@@ -11,8 +11,9 @@ use crate::cluster::Connection;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, ENDING_MS, Harm, LIMIT_ANNOUNCEMENT_MS};
 use crate::oracle::change::{Change, Move, Origin};
+use crate::oracle::evidence::Evidence;
 use crate::oracle::{Failure, Symptom, records};
-use crate::setup::{LAG_LIMIT_MS, LIMITED_SUFFIX, random_stream};
+use crate::setup::{LAG_LIMIT_MS, LIMITED_SUFFIX, pick, random_stream};
 use crate::time::{MINUTE, SECOND, minutes_and_seconds};
 use crate::world::World;
 
@@ -81,6 +82,10 @@ pub(crate) struct Case {
     pub(crate) admin: Connection,
     /// Where the operator types commands.
     pub(crate) machine: Machine,
+    /// How long the operator reads the plan of a live move.
+    pub(crate) confirmation_ms: i64,
+    /// What the last command has written to its standard error.
+    pub(crate) last_errors: String,
     pub(crate) changes: Vec<Change>,
     /// The fixes that a second person on call will run again.
     pub(crate) fixes_to_repeat: Vec<Fix>,
@@ -89,6 +94,8 @@ pub(crate) struct Case {
     pub(crate) started_ms: i64,
     /// The watcher has reason to suspect a loss, and rightly keeps its finding until somebody accepts it.
     pub(crate) needs_acknowledgement: bool,
+    /// Since when the story may have taken offsets or unread records from the group.
+    pub(crate) loss_since_ms: Option<i64>,
     /// Any warning before this time is a false alarm.
     trouble_since_ms: Option<i64>,
     events: Vec<(i64, String)>,
@@ -100,15 +107,21 @@ impl Case {
         Self {
             app: Application::draw(&world.broker, story, &mut rng),
             admin: Connection::open(&world.broker, "adminclient-1"),
+            confirmation_ms: pick(
+                &mut random_stream(world.setup.seed, &format!("{story} confirms")),
+                &[0, MINUTE],
+            ),
             world,
             story,
             rng,
             machine: Machine::Team,
+            last_errors: String::new(),
             changes: Vec::new(),
             fixes_to_repeat: Vec::new(),
             failures: Vec::new(),
             started_ms: 0,
             needs_acknowledgement: false,
+            loss_since_ms: None,
             trouble_since_ms: None,
             events: Vec::new(),
         }
@@ -284,7 +297,8 @@ impl Case {
         });
     }
 
-    /// Starts the consumers, and accepts whatever they lose or repeat, because nobody has repaired the group.
+    /// Starts the consumers, and accepts whatever they lose or repeat. The story must have failed already,
+    /// or have run no command.
     pub(crate) async fn write_off(&mut self) {
         self.note("the team accepts the damage");
         self.needs_acknowledgement = true;
@@ -311,7 +325,10 @@ impl Case {
 
     /// Ends the story: the consumers catch up, the oracle counts their records, and all alerts must end.
     pub(crate) async fn finish(mut self) -> Report {
+        let repaired_ms = self.now_ms();
         if !self.fixes_to_repeat.is_empty() && self.catch_up().await {
+            // The second run of a fix could bring back what the first has lost.
+            self.count_records(repaired_ms);
             self.repeat_fixes().await;
         }
 
@@ -326,7 +343,14 @@ impl Case {
         }
 
         let alerts = self.alerts();
-        self.failures.extend(alerts::false_alarms(&alerts, self.trouble_since_ms.unwrap_or(i64::MAX)));
+        let evidence = Evidence {
+            ledgers: self.app.listeners.iter().map(|listener| &listener.topic.ledger).collect(),
+            changes: &self.changes,
+            trouble_since_ms: self.trouble_since_ms,
+            loss_since_ms: self.loss_since_ms,
+        };
+        self.failures.extend(evidence.false_alarms(&alerts));
+        self.failures.extend(evidence.early_ends(&alerts));
         self.failures.extend(alerts::second_beginnings(&alerts));
 
         // The offsets go with their topics, so the watcher spends no more time on this group.
@@ -344,6 +368,7 @@ impl Case {
             let failures = records::judge(ledger, &self.changes, until_ms);
             self.needs_acknowledgement |=
                 !failures.is_empty() || ledger.records.iter().any(|record| record.is_bad);
+            self.failures.retain(|earlier| !failures.contains(earlier));
             self.failures.extend(failures);
             let due = ledger.records.iter().filter(|record| record.arrived_ms <= until_ms && !record.is_bad);
             deliveries

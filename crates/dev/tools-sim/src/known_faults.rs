@@ -28,20 +28,34 @@ impl Area {
     }
 }
 
+#[derive(Debug)]
 pub(crate) struct KnownFault {
     pub(crate) area: Area,
     symptoms: &'static [Symptom],
     subject: &'static str,
     stories: &'static [&'static str],
+    /// A part of the failure's details, which tells this fault from others with the same symptom.
+    cause: &'static str,
+    /// The seeds of the gate may miss a rare fault, so only the long run can show its repair.
+    pub(crate) is_rare: bool,
 }
 
 impl KnownFault {
+    const fn saying(self, cause: &'static str) -> Self {
+        Self { cause, ..self }
+    }
+
+    const fn rare(self) -> Self {
+        Self { is_rare: true, ..self }
+    }
+
     pub(crate) fn covers(&self, cluster: ClusterKind, story: &str, failure: &Failure) -> bool {
         let is_on_cluster = self.area != Area::Rights || cluster.is_restricted();
         is_on_cluster
             && self.symptoms.contains(&failure.symptom)
             && self.subject == failure.subject
-            && (self.stories == ANY_STORY || self.stories.contains(&story))
+            && self.stories.contains(&story)
+            && failure.details.contains(self.cause)
     }
 }
 
@@ -51,10 +65,32 @@ const fn fault(
     subject: &'static str,
     stories: &'static [&'static str],
 ) -> KnownFault {
-    KnownFault { area, symptoms, subject, stories }
+    KnownFault { area, symptoms, subject, stories, cause: "", is_rare: false }
 }
 
-const ANY_STORY: &[&str] = &[];
+/// In these stories, the operator may follow a printed undo.
+const UNDOS: &[&str] = &[
+    "foreign_reset",
+    "quick_foreign_reset",
+    "foreign_deletion",
+    "return_after_deletion",
+    "plain_expiry",
+    "staggered_expiry",
+    "return_after_expiry",
+];
+/// In these stories, a recipe or an expiry can take the group's place, and no printed undo follows.
+const LOST_PLACES: &[&str] = &[
+    "delete_and_undo",
+    "delete_waiting_offsets",
+    "keep_and_move",
+    "keep_beyond_records",
+    "keep_delete_and_restore",
+    "listener_expiry",
+    "live_reset_and_undo",
+    "renew_and_run",
+    "reset_and_undo",
+    "restore_backup",
+];
 const LOSSES: &[&str] = &["stop_until_loss", "dead_listener_until_loss"];
 /// A consumer without an offset misses records with `latest`, and repeats them with `earliest`.
 const MISPLACED: &[Symptom] = &[Missed, Repeated];
@@ -70,7 +106,8 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Advice, MISPLACED, "delete-offsets", &["delete_waiting_offsets"]),
     // The undo of an expiry restores only the offsets that have expired together.
     fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),
-    fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]),
+    fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]).rare(),
+    fault(Advice, MISPLACED_BY_FIX, "near-expiry: reset", &["staggered_expiry"]).rare(),
     // Plans ignore partitions without an offset, and records that expire before the kept offsets.
     fault(Advice, &[Missed], "retention", &["keep_partly_committed", "keep_beyond_records"]),
     fault(Advice, &[Missed], "copy", &["rename_partly_committed"]),
@@ -85,25 +122,35 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     // A refused import advises `--live`, which rewinds a healthy group.
     fault(Advice, &[FixRepeatedRecords], "refusal: import", &["restore_neighbour"]),
     // These fixes lack `--live` for a running group.
-    fault(Advice, &[FixFailed], "skipped-records: undo", ANY_STORY),
-    fault(Advice, &[FixFailed], "below-log-start: reset", &["dead_listener_until_loss"]),
+    fault(Advice, &[FixFailed], "skipped-records: undo", UNDOS).saying("NON_EMPTY_GROUP"),
+    fault(Advice, &[FixFailed], "below-log-start: reset", &["dead_listener_until_loss"])
+        .saying("NON_EMPTY_GROUP"),
     // These fixes rewind the group when somebody runs them again.
-    fault(Advice, &[FixMovedTwice], "skipped-records: undo", ANY_STORY),
-    fault(Advice, &[FixMovedTwice], "lost-offsets: undo", ANY_STORY),
+    fault(Advice, &[FixMovedTwice], "skipped-records: undo", UNDOS),
+    fault(Advice, &[FixMovedTwice], "lost-offsets: undo", UNDOS),
     fault(Advice, &[FixMovedTwice], "below-log-start: reset", LOSSES),
     fault(Advice, &[FixMovedTwice], "partly-committed: reset", &["partly_committed"]),
     // A move ends the retention that `group retention` has set.
     fault(Rights, MISPLACED, "reset", &["keep_and_move"]),
-    // Polls take a reset for reading, and the undo then reports success for an older event.
+    // Polls take a reset for reading, and the undo then reports success for an older event, or finds none.
     fault(Rights, &[Unannounced], "lost place", &["quick_foreign_reset"]),
     fault(Rights, &[Missed], "undo", &["quick_foreign_reset"]),
+    fault(Rights, &[RecipeFailed], "undo", &["quick_foreign_reset"]).saying("the history has no reset"),
     // The undo does not know milepost's own operations.
-    fault(Rights, &[RecipeFailed], "undo", &["reset_and_undo", "live_reset_and_undo", "delete_and_undo"]),
+    fault(Rights, &[RecipeFailed], "undo", &["reset_and_undo", "live_reset_and_undo", "delete_and_undo"])
+        .saying("history"),
     // Nothing says which checks are off, and a missing right is a warning.
     fault(Rights, &[Unannounced], "near-expiry is off", &["near_expiry"]),
     fault(Rights, &[Unannounced], "near-loss is off", LOSSES),
-    fault(Rights, &[Accused], "check-refused", &["cluster"]),
+    fault(Rights, &[Accused], "check-refused", &["cluster"]).saying("AUTHORIZATION_FAILED"),
     // With a polled history, these alerts outlast an undo and an acknowledgement.
-    fault(Rights, &[NeverEnded], "lost-offsets", ANY_STORY),
-    fault(Rights, &[NeverEnded], "skipped-records", ANY_STORY),
+    fault(Rights, &[NeverEnded], "lost-offsets", UNDOS),
+    fault(Rights, &[NeverEnded], "skipped-records", UNDOS),
+    fault(Rights, &[NeverEnded], "lost-offsets", LOST_PLACES),
+    fault(Rights, &[NeverEnded], "skipped-records", LOST_PLACES),
+    fault(Rights, &[NeverEnded], "skipped-records", LOSSES),
+    // Polls take the commits of a crash loop for a reset, whose undo repeats records.
+    fault(Rights, &[Accused, NeverEnded], "skipped-records", &["crash_loop"]).saying("with the reset").rare(),
+    fault(Rights, &[FixRepeatedRecords, FixMovedTwice], "skipped-records: undo", &["crash_loop"]).rare(),
+    fault(Rights, &[FixFailed], "skipped-records: undo", &["crash_loop"]).saying("NON_EMPTY_GROUP").rare(),
 ];

@@ -7,15 +7,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::case::Report;
-use crate::known_faults::{Area, KNOWN_FAULTS};
+use crate::known_faults::{Area, KNOWN_FAULTS, KnownFault};
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
-use crate::stories::{STORIES, Story};
+use crate::stories::{SEEDS_PER_ROUND, STORIES, Story};
 use crate::world;
 
 /// A run of fresh seeds plays at least this many, however long that takes.
 const FRESH_SEEDS_MIN: usize = 200;
 const FRESH_SEEDS_TIME: Duration = Duration::from_secs(30 * 60);
+/// A seed during which the machine has stalled is played again, at most this many times.
+const REPLAYS_MAX: usize = 2;
+const GATE_SEEDS: Range<u64> = 0..SEEDS_PER_ROUND;
 const STACK_BYTES: usize = 16 << 20;
 
 /// Which seeds and stories to play. An empty filter selects everything.
@@ -48,6 +51,8 @@ pub struct Summary {
     plays: BTreeMap<&'static str, usize>,
     failing_seeds: BTreeMap<Kind, BTreeSet<u64>>,
     panicked_seeds: Vec<u64>,
+    /// The known faults that these seeds must show, and have not shown.
+    absent_faults: Vec<&'static KnownFault>,
 }
 
 /// Reads a list of names from an environment variable.
@@ -61,7 +66,8 @@ fn names(variable: &str, valid: &[&str]) -> Result<Vec<String>, String> {
 }
 
 fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
-    let number = |text: &str| text.parse::<u64>().map_err(|_| "SIM_SEEDS must be N or FIRST..END".to_owned());
+    let number =
+        |text: &str| text.parse::<u64>().map_err(|_| "SIM_SEEDS must be N, FIRST..END or fresh".to_owned());
     match text.split_once("..") {
         Some((first, end)) => Ok(number(first)?..number(end)?),
         None => Ok(number(text)?..number(text)?.saturating_add(1)),
@@ -73,13 +79,12 @@ fn has(names: &[String], wanted: &str) -> bool {
 }
 
 impl Search {
-    /// These seeds, without a filter.
-    #[must_use]
-    pub fn with_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds: Some(seeds), ..Self::default() }
+    #[cfg(test)]
+    pub(crate) fn with_stories(names: &[&str]) -> Self {
+        Self { stories: names.iter().map(|name| (*name).to_owned()).collect(), ..Self::default() }
     }
 
-    /// The search that the variables `SIM_…` describe.
+    /// The search that the variables `SIM_…` describe. Without them, it plays the seeds of the gate.
     ///
     /// # Errors
     /// If a variable has an invalid value.
@@ -87,8 +92,13 @@ impl Search {
         let clusters: Vec<_> = ClusterKind::ALL.iter().map(|cluster| cluster.name()).collect();
         let stories: Vec<_> = STORIES.iter().flat_map(|story| [story.family, story.name]).collect();
         let areas: Vec<_> = Area::ALL.iter().map(|area| area.name()).collect();
+        let seeds = match std::env::var("SIM_SEEDS").as_deref() {
+            Ok("fresh") => None,
+            Ok(text) => Some(parse_seeds(text)?),
+            Err(_) => Some(GATE_SEEDS),
+        };
         Ok(Self {
-            seeds: std::env::var("SIM_SEEDS").ok().as_deref().map(parse_seeds).transpose()?,
+            seeds,
             clusters: names("SIM_CLUSTERS", &clusters)?,
             stories: names("SIM_STORIES", &stories)?,
             repaired: names("SIM_REPAIRED", &areas)?,
@@ -96,10 +106,15 @@ impl Search {
         })
     }
 
-    /// Plays the seeds. `show` gets the timeline of the first failure of each kind that is no known fault.
+    /// Plays the seeds. `show` gets each failure that is no known fault, as soon as its seed has ended.
     pub fn run(&self, show: &dyn Fn(&str)) -> Summary {
         let begin = Instant::now();
         let mut summary = Summary::default();
+        if self.seeds == Some(GATE_SEEDS) && self.clusters.is_empty() && self.stories.is_empty() {
+            let unrepaired = KNOWN_FAULTS.iter().filter(|fault| !has(&self.repaired, fault.area.name()));
+            summary.absent_faults = unrepaired.filter(|fault| !fault.is_rare).collect();
+        }
+
         let seeds = self.seeds.clone().unwrap_or_else(|| fastrand::u64(1_000..1_000_000_000)..u64::MAX);
         show(&format!("the first seed is {}", seeds.start));
         for seed in seeds {
@@ -113,11 +128,12 @@ impl Search {
 
             summary.seeds += 1;
             let Some(reports) = self.play(seed) else {
+                show(&format!("SIM_SEEDS={seed} FAILS with a panic"));
                 summary.panicked_seeds.push(seed);
                 continue;
             };
             for report in reports {
-                let has_new_kind = self.count(seed, &report, &mut summary);
+                let has_new_kind = self.count(seed, &report, &mut summary, show);
                 if has_new_kind || self.shows_all_timelines {
                     show(&describe(seed, &report));
                 }
@@ -128,6 +144,16 @@ impl Search {
 
     /// Returns `None` after a panic, whose message names the seed.
     pub(crate) fn play(&self, seed: u64) -> Option<Vec<Report>> {
+        for _ in 0..REPLAYS_MAX {
+            let play = self.play_once(seed)?;
+            if !play.has_stalled {
+                return Some(play.reports);
+            }
+        }
+        Some(self.play_once(seed)?.reports)
+    }
+
+    fn play_once(&self, seed: u64) -> Option<world::Play> {
         let stories: Vec<_> = STORIES.iter().filter(|story| self.selects(story, seed)).collect();
         let builder = thread::Builder::new().name(format!("seed {seed}")).stack_size(STACK_BYTES);
         builder.spawn(move || world::play(seed, &stories)).expect("the system has a free thread").join().ok()
@@ -144,15 +170,23 @@ impl Search {
     }
 
     /// Returns whether the report has the first failure of a kind that is no known fault.
-    fn count(&self, seed: u64, report: &Report, summary: &mut Summary) -> bool {
+    fn count(&self, seed: u64, report: &Report, summary: &mut Summary, show: &dyn Fn(&str)) -> bool {
         let story = report.story;
         *summary.plays.entry(story).or_default() += 1;
 
         let mut has_new_kind = false;
         for failure in &report.failures {
-            let known =
-                KNOWN_FAULTS.iter().filter(|fault| fault.covers(ClusterKind::for_seed(seed), story, failure));
+            let covers = |fault: &&KnownFault| fault.covers(ClusterKind::for_seed(seed), story, failure);
+            summary.absent_faults.retain(|fault| !covers(fault));
+            let known = KNOWN_FAULTS.iter().filter(covers);
             let area = known.map(|fault| fault.area.name()).find(|area| !has(&self.repaired, area));
+            if area.is_none() {
+                show(&format!(
+                    "SIM_SEEDS={seed} FAILS: {:?} ({}) in {story}",
+                    failure.symptom, failure.subject
+                ));
+            }
+
             let kind = Kind { area, symptom: failure.symptom, subject: failure.subject.clone(), story };
             let seeds = summary.failing_seeds.entry(kind).or_default();
             has_new_kind |= area.is_none() && seeds.is_empty();
@@ -172,11 +206,11 @@ fn describe(seed: u64, report: &Report) -> String {
 }
 
 impl Summary {
-    /// Whether something was played, and each failure is a known fault.
+    /// Whether something was played, each failure is a known fault, and no known fault is absent.
     #[must_use]
     pub fn has_passed(&self) -> bool {
         let are_all_known = self.failing_seeds.keys().all(|kind| kind.area.is_some());
-        self.seeds > 0 && self.panicked_seeds.is_empty() && are_all_known
+        self.seeds > 0 && self.panicked_seeds.is_empty() && are_all_known && self.absent_faults.is_empty()
     }
 }
 
@@ -194,6 +228,12 @@ impl fmt::Display for Summary {
             let share = format!("{}/{}", seeds.len(), self.plays[story]);
             let area = area.unwrap_or("FAILS");
             writeln!(f, "{area:7} {share:>7} {symptom:?} ({subject}) in {story}: {examples}")?;
+        }
+        for fault in &self.absent_faults {
+            writeln!(
+                f,
+                "FAILS because no seed shows {fault:?}; delete it if it is repaired, or else mark it as rare"
+            )?;
         }
         if !self.panicked_seeds.is_empty() {
             writeln!(f, "FAILS with a panic: the seeds {:?}", self.panicked_seeds)?;

@@ -68,7 +68,7 @@ impl Setup {
         rng.shuffle(&mut begins_ms);
         let [broker_outage, watcher_outage] = begins_ms.map(|begin_ms| {
             let end_ms = begin_ms + rng.i64(1..=8) * 15 * SECOND;
-            rng.bool().then_some(begin_ms..end_ms)
+            if rng.bool() { Some(begin_ms..end_ms) } else { None }
         });
         Self { seed, cluster: ClusterKind::for_seed(seed), broker_outage, watcher_outage }
     }

@@ -12,6 +12,11 @@ use crate::time::SECOND;
 use crate::world::World;
 
 const POLL_INTERVAL_MS: i64 = 15 * SECOND;
+/// A poll must be due in each turn, also if the recorder has delayed the poll before by some seconds.
+const INTERVAL_FLAG_SECONDS: i64 = 11;
+/// Sockets keep real time, and a slow machine can exceed the short default of a poll. The timeout also limits
+/// retries on the virtual clock, so a far longer one would hide the broker's outages.
+const TIMEOUT_SECONDS: i64 = 30;
 /// The watcher acts in the middle of a second, after the applications and the commands.
 const PHASE_MS: i64 = SECOND / 2;
 
@@ -20,10 +25,8 @@ fn arguments(world: &World, webhook: SocketAddr) -> Vec<String> {
     let settings = format!("[webhooks.team]\nurl = \"http://{webhook}/\"\n");
     std::fs::write(&file, settings).expect("the folder is writable");
 
-    // A poll must be due in each turn, also if the recorder has delayed the one before.
-    let interval = POLL_INTERVAL_MS / SECOND - 4;
-    let mut line =
-        format!("milepost ui --record --notify '{file}' --interval {interval} {}", lag_limit_flag());
+    let mut line = format!("milepost ui --record --notify '{file}' {}", lag_limit_flag());
+    line += &format!(" --interval {INTERVAL_FLAG_SECONDS} --timeout {TIMEOUT_SECONDS}");
     if !world.setup.cluster.is_restricted() {
         line += &format!(" --keep-offsets '*{KEPT_SUFFIX}'");
     }

@@ -6,6 +6,7 @@ use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tempfile::TempDir;
@@ -23,6 +24,17 @@ use crate::{watcher, webhook};
 const SEED_MS_MAX: i64 = 240 * MINUTE;
 /// A thread of the tools that is silent for this much real time waits for something that is not simulated.
 const SILENCE_MAX: Timespec = Timespec { tv_sec: 120, tv_nsec: 0 };
+/// The tools cut some work short after this much real time, so a longer turn may change their answers.
+const TURN_MAX: Duration = Duration::from_secs(3);
+/// Tools that send this many requests without a sleep are in an endless loop.
+const TURN_REQUESTS_MAX: usize = 100_000;
+
+pub(crate) struct Play {
+    /// A report for each story, and one for the cluster.
+    pub(crate) reports: Vec<Report>,
+    /// Whether a turn has outlasted [`TURN_MAX`].
+    pub(crate) has_stalled: bool,
+}
 
 /// What the stories of a seed share.
 pub(crate) struct World {
@@ -57,8 +69,7 @@ fn listen() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-/// Returns a report for each story, and one for the cluster.
-pub(crate) fn play(seed: u64, stories: &[&'static Story]) -> Vec<Report> {
+pub(crate) fn play(seed: u64, stories: &[&'static Story]) -> Play {
     let setup = Setup::draw(seed);
     let time = Time::default();
     let (listener, address) = listen();
@@ -77,6 +88,7 @@ pub(crate) fn play(seed: u64, stories: &[&'static Story]) -> Vec<Report> {
 
     let mut scripts: Vec<_> = stories.iter().map(|story| Box::pin(story.play(Rc::clone(&world)))).collect();
     let mut reports = Vec::new();
+    let mut has_stalled = false;
     while !scripts.is_empty() {
         assert!(world.now_ms() < SEED_MS_MAX, "a story does not end");
         assert!(!watcher.is_finished(), "the watcher has ended");
@@ -95,8 +107,11 @@ pub(crate) fn play(seed: u64, stories: &[&'static Story]) -> Vec<Report> {
                 }
             });
         }
+        let mut turn_begin = Instant::now();
         while port.send_late_answer() || world.scheduler.wake_next(next_second_ms) {
             serve_turn(&world, &mut port, &webhook);
+            has_stalled |= turn_begin.elapsed() >= TURN_MAX;
+            turn_begin = Instant::now();
         }
         time.advance_to(next_second_ms);
     }
@@ -107,7 +122,7 @@ pub(crate) fn play(seed: u64, stories: &[&'static Story]) -> Vec<Report> {
     let about_cluster = world.alerts_about("");
     let failures = alerts::false_cluster_alarms(&about_cluster, &world.setup);
     reports.push(Report::new(&world, "cluster", Vec::new(), &about_cluster, failures));
-    reports
+    Play { reports, has_stalled }
 }
 
 fn step_broker(world: &World, port: &mut Port) {
@@ -123,7 +138,7 @@ fn step_broker(world: &World, port: &mut Port) {
 
 /// Answers the requests of the thread that has the turn, until its turn ends.
 fn serve_turn(world: &World, port: &mut Port, webhook: &TcpListener) {
-    loop {
+    for _ in 0..TURN_REQUESTS_MAX {
         let sources = [world.scheduler.turn_signal(), webhook.as_fd()].into_iter().chain(port.sockets());
         let mut sources: Vec<_> = sources.map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN)).collect();
         rustix::io::retry_on_intr(|| poll(&mut sources, Some(&SILENCE_MAX))).expect("the sockets are open");
@@ -143,4 +158,5 @@ fn serve_turn(world: &World, port: &mut Port, webhook: &TcpListener) {
             }
         }
     }
+    panic!("the tools send requests without end");
 }

@@ -18,7 +18,7 @@ use super::topic::ledger_index;
 use super::{Behaviour, Commits, OnBadRecord, POLL_INTERVAL_MS, Topic};
 use crate::cluster::admin::Position;
 use crate::cluster::{Broker, Connection};
-use crate::oracle::ledger::{Delivery, Ledger};
+use crate::oracle::ledger::{Delivery, Fallback, Ledger};
 use crate::time::MINUTE;
 
 /// A member fetches only a few records ahead, because the records here stand for far more and larger ones.
@@ -128,6 +128,11 @@ impl Member {
             let committed = self.connection.committed(&self.membership.group, topic.name(), partition);
             let position = committed
                 .unwrap_or_else(|| self.connection.log_edge(topic.name(), partition, behaviour.offset_reset));
+            if committed.is_none() {
+                let fallback =
+                    Fallback { time_ms: now_ms, partition, offset: position.offset, was_out_of_range: false };
+                topic.ledger.fallbacks.push(fallback);
+            }
             self.cursors.push(Cursor {
                 partition,
                 position,
@@ -139,7 +144,7 @@ impl Member {
         }
     }
 
-    fn fetch(&mut self, behaviour: &Behaviour, topic: &Topic) {
+    fn fetch(&mut self, behaviour: &Behaviour, topic: &mut Topic) {
         let mut partitions = Vec::new();
         for &Cursor { partition, fetch_offset, ref fetched, .. } in &self.cursors {
             if fetched.is_empty() && fetch_offset != topic.ends[partition as usize] {
@@ -166,6 +171,12 @@ impl Member {
                 cursor.position =
                     self.connection.log_edge(topic.name(), cursor.partition, behaviour.offset_reset);
                 cursor.fetch_offset = cursor.position.offset;
+                topic.ledger.fallbacks.push(Fallback {
+                    time_ms: self.connection.broker.time.now_ms(),
+                    partition: cursor.partition,
+                    offset: cursor.fetch_offset,
+                    was_out_of_range: true,
+                });
             } else {
                 assert_eq!(data.error_code, ErrorCode::None);
                 cursor.take_records(data);

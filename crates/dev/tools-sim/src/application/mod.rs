@@ -79,6 +79,8 @@ pub(crate) struct Shape {
     pub(crate) idle_partitions: i32,
     pub(crate) retention_ms: i64,
     pub(crate) is_compacted: bool,
+    /// Compaction does not get to the records within a seed.
+    pub(crate) is_cleaner_late: bool,
     /// The mean time between two records of a partition.
     pub(crate) record_gap_ms: i64,
 }
@@ -109,6 +111,7 @@ impl Shape {
             idle_partitions: 0,
             retention_ms: 365 * DAY,
             is_compacted: false,
+            is_cleaner_late: false,
             record_gap_ms: pick(rng, &[15, 30, 30]) * SECOND,
         }
     }

@@ -57,12 +57,11 @@ pub(super) fn ledger_index(value: &[u8]) -> usize {
 }
 
 impl Topic {
-    pub(super) fn create(broker: &Rc<Broker>, name: String, shape: &Shape, mut rng: Rng) -> Self {
+    pub(super) fn create(broker: &Rc<Broker>, name: String, shape: &Shape, rng: Rng) -> Self {
         let retention_ms = shape.retention_ms.to_string();
         let mut settings = vec![("retention.ms", retention_ms.as_str())];
         if shape.is_compacted {
-            // With the longer time, the cleaner does not get to the records within a seed.
-            let segment_ms = if rng.bool() { "600000" } else { "86400000" };
+            let segment_ms = if shape.is_cleaner_late { "86400000" } else { "600000" };
             settings.extend([("cleanup.policy", "compact"), ("segment.ms", segment_ms)]);
         } else if shape.retention_ms < DAY {
             settings.push(("segment.ms", "60000"));
@@ -72,7 +71,7 @@ impl Topic {
         let partitions = shape.partitions + shape.idle_partitions;
         Self {
             id: connection.create_topic(&name, partitions, &settings),
-            ledger: Ledger { topic: name, is_compacted: shape.is_compacted, records: Vec::new() },
+            ledger: Ledger { topic: name, is_compacted: shape.is_compacted, ..Ledger::default() },
             ends: vec![0; partitions as usize],
             busy: 0..shape.partitions,
             records_per_write: 1,

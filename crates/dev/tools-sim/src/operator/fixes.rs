@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::lag_limit_flag;
 use super::shell::COMMAND_MS_MAX;
 use crate::case::Case;
-use crate::oracle::change::{Origin, written_moves};
+use crate::oracle::change::{Origin, planned_moves, written_moves};
 use crate::oracle::{Symptom, alerts, list, text};
 use crate::setup::CHECK_INTERVAL_MS;
 
@@ -60,7 +60,11 @@ impl Case {
             }
             fixes.extend(Fix::parse(rule, text(&finding["read"])));
             if finding["is_command"] == true {
-                fixes.extend(Fix::parse(rule, text(&finding["fix"])));
+                let line = text(&finding["fix"]);
+                match Fix::parse(rule, line) {
+                    Some(fix) => fixes.push(fix),
+                    None => self.fail(Symptom::FixFailed, rule, format!("no command of milepost: {line}")),
+                }
             }
         }
         fixes
@@ -102,16 +106,17 @@ impl Case {
     }
 
     pub(crate) async fn follow(&mut self, fix: &Fix) {
-        let ran = self.run_confirmed(&fix.line).await;
+        let plan = self.dry_run(&fix.line).await;
+        let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
         let subject = format!("{}: {}", fix.source, ran.name());
-        self.note_change(&ran, Origin::Fix, &subject, fix.must_stay);
-        let is_right_refusal = ran.exit_code == 1 && fix.is_outdated;
+        self.note_change(&ran, None, Origin::Fix, &subject, fix.must_stay);
+        let is_right_refusal = ran.exit_code == 1 && fix.is_outdated && ran.errors.contains("--live");
         if ran.exit_code != 0 && !is_right_refusal && !ran.lacks_right(self.world.setup.cluster) {
             self.fail(Symptom::FixFailed, &subject, ran.last_error());
         }
 
         let has_written = !written_moves(&ran.document, &self.app.group).is_empty();
-        if has_written && !fix.must_stay && self.rng.bool() {
+        if has_written && !fix.must_stay {
             self.fixes_to_repeat.push(fix.clone());
         }
     }
@@ -124,12 +129,20 @@ impl Case {
             if !fix.line.contains("--live") && self.app.is_running() {
                 self.stop();
             }
-            let ran = self.run_confirmed(&fix.line).await;
+            let plan = self.dry_run(&fix.line).await;
+            let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
             let subject = format!("{}: {}", fix.source, ran.name());
-            self.note_change(&ran, Origin::Fix, &subject, false);
+            // A second move fails by itself, so its repeats need no further failure.
+            self.note_change(&ran, None, Origin::Staged, &subject, false);
+
+            // Some guards stop only a script, so a plan that a person could confirm counts as a move too.
+            let mut moves = written_moves(&ran.document, &self.app.group);
+            if let Some(plan) = plan.filter(|plan| plan.exit_code == 0) {
+                moves.extend(planned_moves(&plan.document, &self.app.group));
+            }
 
             // A refusal does nothing too. Only an undo that was already done must also succeed.
-            if written_moves(&ran.document, &self.app.group).iter().any(|row| row.old != row.new) {
+            if moves.iter().any(|row| row.old != row.new) {
                 self.fail(Symptom::FixMovedTwice, &subject, &fix.line);
             } else if ran.exit_code != 0 && ran.name() == "undo" {
                 self.fail(Symptom::FixFailed, &format!("{subject} again"), ran.last_error());

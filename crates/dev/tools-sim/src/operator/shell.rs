@@ -8,9 +8,9 @@ use milepost_cli::hosted::{self, Host};
 use serde_json::Value;
 
 use crate::case::{Case, offset_text};
-use crate::oracle::change::{Change, Origin, is_about_loss, written_moves};
-use crate::oracle::{list, text};
-use crate::setup::{ClusterKind, pick};
+use crate::oracle::change::{Change, Origin, is_about_loss, planned_moves, written_moves};
+use crate::oracle::{Symptom, list, text};
+use crate::setup::ClusterKind;
 use crate::time::{MINUTE, SECOND};
 use crate::world::World;
 
@@ -63,6 +63,13 @@ impl Ran {
         self.words.iter().any(|word| word == wanted)
     }
 
+    /// Whether the target depends on the time, so that two runs of the command may find different offsets.
+    fn has_moving_target(&self) -> bool {
+        self.words
+            .iter()
+            .any(|word| matches!(word.as_str(), "earliest" | "latest" | "+0") || word.starts_with("@-"))
+    }
+
     pub(super) fn last_error(&self) -> String {
         format!("exit code {}: {}", self.exit_code, self.errors.lines().last().unwrap_or_default())
     }
@@ -96,7 +103,7 @@ impl Case {
     pub(crate) async fn run(&mut self, line: &str) -> Ran {
         self.wait_for_broker().await;
         self.note(format!("{:?}$ {line}", self.machine));
-        let mut host = self.machine.host(&self.world, pick(&mut self.rng, &[0, MINUTE]));
+        let mut host = self.machine.host(&self.world, self.confirmation_ms);
         let mut words = split_words(line);
         if let Some(index) = words.iter().position(|word| word == "<") {
             host.input = std::fs::read(&words[index + 1]).expect("the input file exists");
@@ -111,20 +118,55 @@ impl Case {
         let ran = Ran { words, begin_ms, exit_code, output, errors: written(&host.errors), document };
 
         self.topic().refresh_ends();
+        self.last_errors.clone_from(&ran.errors);
         self.note_result(&ran);
         ran
     }
 
-    /// Runs a line. If the command changes something, this confirms its plan and asks for the result as JSON.
-    pub(super) async fn run_confirmed(&mut self, line: &str) -> Ran {
-        let mut line = line.to_owned();
-        if self.asks_for_confirmation(&line) {
-            if !line.contains(" --yes") && !line.contains(" --dry-run") {
-                line += " --yes";
-            }
-            line += " --format json";
+    /// Returns the plan that a person would be asked to confirm, or `None` if the command has no plan.
+    pub(super) async fn dry_run(&mut self, line: &str) -> Option<Ran> {
+        if line.contains(" --dry-run") || !self.asks_for_confirmation(line) {
+            return None;
         }
-        self.run(&line).await
+        Some(self.run(&format!("{} --dry-run --format json", line.replace(" --yes", ""))).await)
+    }
+
+    /// Runs a line, and confirms its plan if it has one. The command may write only what the plan has shown.
+    pub(super) async fn run_confirmed(&mut self, line: &str, plan: Option<&Ran>) -> Ran {
+        let Some(plan) = plan else { return self.run(line).await };
+        let offsets_before = self.committed_offsets();
+        let ran = self.run(&format!("{} --yes --format json", line.replace(" --yes", ""))).await;
+        self.compare_with_plan(&ran, plan);
+        if !self.app.is_running() {
+            self.compare_with_cluster(&ran, &offsets_before);
+        }
+        ran
+    }
+
+    fn compare_with_plan(&mut self, ran: &Ran, plan: &Ran) {
+        let planned = planned_moves(&plan.document, &self.app.group);
+        for row in written_moves(&ran.document, &self.app.group).iter().filter(|row| row.old != row.new) {
+            let shown = planned.iter().find(|shown| shown.is_in(&row.topic, row.partition));
+            let is_shown = shown.is_some_and(|shown| shown.new == row.new || ran.has_moving_target());
+            if !is_shown {
+                let details = format!("the dry run lacks this move of {}:{}", row.topic, row.partition);
+                self.fail(Symptom::NotAsShown, ran.name(), details);
+            }
+        }
+    }
+
+    fn compare_with_cluster(&mut self, ran: &Ran, offsets_before: &[Option<i64>]) {
+        let topic = self.topic().name().to_owned();
+        let rows = written_moves(&ran.document, &self.app.group);
+        for (partition, actual) in (0..).zip(self.committed_offsets()) {
+            let row = rows.iter().find(|row| row.is_in(&topic, partition));
+            let claimed = row.map_or(offsets_before[partition as usize], |row| row.new);
+            // An offset can expire at any time.
+            if actual.is_some() && actual != claimed {
+                let details = format!("{topic}:{partition} is at {actual:?}, and not at {claimed:?}");
+                self.fail(Symptom::NotAsShown, ran.name(), details);
+            }
+        }
     }
 
     fn asks_for_confirmation(&self, line: &str) -> bool {
@@ -135,12 +177,26 @@ impl Case {
     }
 
     /// Tells the oracle what a command has said about its change. Other commands have no plan.
-    pub(super) fn note_change(&mut self, ran: &Ran, origin: Origin, subject: &str, must_stay: bool) {
+    /// Warnings of a loss count only from `refused`, the run of the same command that `--strict` has stopped.
+    pub(super) fn note_change(
+        &mut self,
+        ran: &Ran,
+        refused: Option<&Ran>,
+        origin: Origin,
+        subject: &str,
+        must_stay: bool,
+    ) {
         let moves = written_moves(&ran.document, &self.app.group);
         let is_plan = ran.document["warnings"].is_array();
         if !is_plan || (ran.exit_code != 0 && moves.is_empty()) {
             return;
         }
+
+        let mut warnings = list(&refused.unwrap_or(ran).document["warnings"]).to_vec();
+        if refused.is_none() {
+            warnings.retain(|warning| !is_about_loss(warning));
+        }
+
         // Polls can miss an undo, and the watcher cannot read the operations of another machine.
         self.needs_acknowledgement |=
             self.machine == Machine::Laptop && self.world.setup.cluster.is_restricted();
@@ -152,7 +208,7 @@ impl Case {
             must_stay: must_stay || ran.has_word("--renew") || ran.name() == "retention",
             is_undo: ran.name() == "undo" || ran.has_word("restore"),
             moves,
-            warnings: list(&ran.document["warnings"]).to_vec(),
+            warnings,
         });
     }
 

@@ -52,7 +52,7 @@ impl Harm {
     pub(crate) fn is_announced_by(self, rule: &str) -> bool {
         match self {
             // The cause chooses the rule. With a real retention, a warning of an expiry takes days.
-            Self::Waiting => !matches!(rule, "near-expiry" | "expires-at-stop"),
+            Self::Waiting => !matches!(rule, "near-expiry" | "expires-at-stop") && !claims_loss(rule),
             Self::ComingLoss => rule == "near-loss",
             Self::Loss => matches!(rule, "below-log-start" | "skipped-records"),
             Self::ComingExpiry => rule == "near-expiry",
@@ -72,6 +72,11 @@ impl Harm {
     }
 }
 
+/// Whether the rule says that records or offsets are already lost.
+pub(super) fn claims_loss(rule: &str) -> bool {
+    Harm::Loss.is_announced_by(rule) || Harm::LostPlace.is_announced_by(rule)
+}
+
 /// Whether the JSON of `doctor` names the rule or the setting of a check, outside its findings.
 pub(crate) fn admits_hidden_check(doctor: &Value, names: [&str; 2]) -> bool {
     let mut fields = doctor.as_object().into_iter().flatten().filter(|(field, _)| *field != "findings");
@@ -85,13 +90,8 @@ pub(crate) fn open(alerts: &[Alert]) -> Vec<Alert> {
     last_by_rule.into_values().filter(|alert| alert.status != "ends").cloned().collect()
 }
 
-fn beginnings(alerts: &[Alert]) -> impl Iterator<Item = &Alert> {
+pub(super) fn beginnings(alerts: &[Alert]) -> impl Iterator<Item = &Alert> {
     alerts.iter().filter(|alert| alert.status == "begins")
-}
-
-pub(crate) fn false_alarms(alerts: &[Alert], healthy_until_ms: i64) -> Vec<Failure> {
-    let early = beginnings(alerts).filter(|alert| alert.time_ms < healthy_until_ms);
-    early.map(|alert| Failure::new(Symptom::Accused, &alert.rule, &alert.cost)).collect()
 }
 
 pub(crate) fn second_beginnings(alerts: &[Alert]) -> Vec<Failure> {

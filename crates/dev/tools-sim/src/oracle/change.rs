@@ -1,5 +1,7 @@
 //! What a command has told the operator about its change.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::{list, text};
@@ -7,11 +9,11 @@ use super::{list, text};
 /// Why a change was made, which decides what its plan can excuse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// The operator has chosen it, and accepts what its plan names or warns of.
+    /// The operator has chosen the change, and accepts what its plan names or warns of.
     Recipe,
-    /// milepost has advised it, so it may lose no good record, whatever its plan says.
+    /// milepost has advised the change, which may lose no good record, whatever its plan says.
     Fix,
-    /// Another tool or the consumer itself has made it. It excuses repeats, but a loss must be repaired.
+    /// The story accepts the repeats of the change, as after a reset by another tool, but no loss.
     Staged,
 }
 
@@ -29,18 +31,27 @@ pub(crate) struct Change {
     pub(crate) subject: String,
     pub(crate) begin_ms: i64,
     pub(crate) end_ms: i64,
-    /// It must leave the consumer where it is, as a renewal must. So its plan excuses nothing.
+    /// The change must leave the consumer where it is, as a renewal must. So its plan excuses nothing.
     pub(crate) must_stay: bool,
-    /// It claims to take the earlier changes back, so their plans excuse no loss any more.
+    /// The change claims to take the earlier changes back, so their plans excuse no loss any more.
     pub(crate) is_undo: bool,
     pub(crate) moves: Vec<Move>,
     pub(crate) warnings: Vec<Value>,
 }
 
+/// The rows that a dry run shows for this group.
+pub(crate) fn planned_moves(document: &Value, group: &str) -> Vec<Move> {
+    moves(document, group, |_| true)
+}
+
 /// The rows of a plan that a command has written for this group.
 pub(crate) fn written_moves(document: &Value, group: &str) -> Vec<Move> {
+    moves(document, group, |row| row["result"] == "ok")
+}
+
+fn moves(document: &Value, group: &str, is_wanted: fn(&Value) -> bool) -> Vec<Move> {
     let plans = list(&document["groups"]).iter().filter(|plan| plan["group"] == group);
-    let rows = plans.flat_map(|plan| list(&plan["partitions"])).filter(|row| row["result"] == "ok");
+    let rows = plans.flat_map(|plan| list(&plan["partitions"])).filter(|row| is_wanted(row));
     rows.map(|row| Move {
         topic: text(&row["topic"]).to_owned(),
         partition: row["partition"].as_i64().expect("a row has a partition") as i32,
@@ -54,9 +65,15 @@ pub(crate) fn is_about_loss(warning: &Value) -> bool {
     warning["may_lose_records"] == true
 }
 
+impl Move {
+    pub(crate) fn is_in(&self, topic: &str, partition: i32) -> bool {
+        self.topic == topic && self.partition == partition
+    }
+}
+
 impl Change {
     pub(super) fn move_in(&self, topic: &str, partition: i32) -> Option<&Move> {
-        self.moves.iter().find(|row| row.topic == topic && row.partition == partition)
+        self.moves.iter().find(|row| row.is_in(topic, partition))
     }
 
     /// Whether a warning that `--strict` does not accept names this partition.
@@ -65,18 +82,24 @@ impl Change {
     }
 }
 
-/// Whether a warning names a partition: as `orders:1`, `orders:0,1` or an object with `topic` and
-/// `partition`. A warning that names the topic and none of its partitions is about all of them.
-pub(super) fn names(warning: &Value, topic: &str, partition: i32) -> bool {
-    let json = warning.to_string();
-    let mut named: Vec<i64> = Vec::new();
-    for rest in json.split(&format!("{topic}:")).skip(1) {
+/// The partitions of the topic that a message names as `orders:1` or `orders:0,1`.
+pub(super) fn partitions_in_text(message: &str, topic: &str) -> BTreeSet<i32> {
+    let mut named = BTreeSet::new();
+    for rest in message.split(&format!("{topic}:")).skip(1) {
         let numbers =
             rest.split(|next: char| !next.is_ascii_digit() && next != ',').next().unwrap_or_default();
-        named.extend(numbers.split(',').filter_map(|number| number.parse::<i64>().ok()));
+        named.extend(numbers.split(',').filter_map(|number| number.parse::<i32>().ok()));
     }
-    let objects = list(&warning["partitions"]).iter().filter(|object| object["topic"] == topic);
-    named.extend(objects.filter_map(|object| object["partition"].as_i64()));
+    named
+}
 
-    if named.is_empty() { json.contains(topic) } else { named.contains(&i64::from(partition)) }
+/// Whether a warning names a partition, in its `message` or in its list `partitions`. A message that names
+/// the topic and none of its partitions is about all of them.
+pub(super) fn names(warning: &Value, topic: &str, partition: i32) -> bool {
+    let message = text(&warning["message"]);
+    let mut named = partitions_in_text(message, topic);
+    let objects = list(&warning["partitions"]).iter().filter(|object| object["topic"] == topic);
+    named.extend(objects.filter_map(|object| object["partition"].as_i64()).map(|index| index as i32));
+
+    if named.is_empty() { message.contains(topic) } else { named.contains(&partition) }
 }

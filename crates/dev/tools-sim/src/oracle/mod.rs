@@ -3,6 +3,7 @@
 
 pub(crate) mod alerts;
 pub(crate) mod change;
+pub(crate) mod evidence;
 pub(crate) mod ledger;
 pub(crate) mod records;
 
@@ -14,7 +15,7 @@ use serde_json::Value;
 /// A way in which the tools can break one of the four properties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Symptom {
-    /// A healthy reader or cluster has got a warning.
+    /// A healthy reader or cluster has got a warning, or an alert tells of a harm that has not happened.
     Accused,
     Unannounced,
     /// No alert was open any more, although the harm went on.
@@ -27,9 +28,13 @@ pub(crate) enum Symptom {
     Repeated,
     /// `--strict` has refused a harmless plan.
     StrictRefused,
+    /// A command has written offsets that its dry run or its result has not shown.
+    NotAsShown,
     RecipeFailed,
     /// The consumer does not catch up, although all commands have succeeded.
     StillBlocked,
+    /// A command could have saved the records, but milepost has printed none that works.
+    NoFix,
     FixFailed,
     FixLostRecords,
     FixRepeatedRecords,
@@ -43,10 +48,14 @@ impl Symptom {
         match self {
             Self::Accused => "quiet",
             Self::Unannounced | Self::EndedEarly | Self::BeganTwice | Self::NeverEnded => "announced",
-            Self::Missed | Self::Repeated | Self::StrictRefused | Self::RecipeFailed | Self::StillBlocked => {
-                "as planned"
-            }
-            Self::FixFailed
+            Self::Missed
+            | Self::Repeated
+            | Self::StrictRefused
+            | Self::NotAsShown
+            | Self::RecipeFailed
+            | Self::StillBlocked => "as planned",
+            Self::NoFix
+            | Self::FixFailed
             | Self::FixLostRecords
             | Self::FixRepeatedRecords
             | Self::FixMovedTwice

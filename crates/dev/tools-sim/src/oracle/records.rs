@@ -1,6 +1,7 @@
 //! The properties *as planned* and *no harm*: compares what a consumer got with what the plans said.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use super::change::{Change, Move, Origin};
 use super::ledger::{Ledger, Record};
@@ -43,7 +44,8 @@ impl<'a> Fate<'a> {
     fn loss(&self) -> Option<(Symptom, &'a str)> {
         // A plan that promises to replay a record owes it again.
         let last_replay = self.commands().rfind(|change| self.is_replayed_by(change));
-        let owed_since_ms = last_replay.map_or(0, |change| change.begin_ms);
+        let replayed_ms = last_replay.map_or(0, |change| change.begin_ms);
+        let owed_since_ms = replayed_ms.max(self.record.owed_since_ms.unwrap_or(0));
         let is_delivered = self.record.deliveries.iter().any(|delivery| delivery.time_ms >= owed_since_ms);
         if is_delivered
             || self.record.is_written_off
@@ -64,8 +66,10 @@ impl<'a> Fate<'a> {
     fn repeat(&self) -> Option<(Symptom, &'a str)> {
         let planned = self.changes.iter().filter(|change| self.is_repeat_accepted(change)).count();
         let surplus = self.record.deliveries.get(1 + self.record.abandoned + planned)?;
-        let mut earlier = self.commands().filter(|change| change.begin_ms <= surplus.time_ms);
-        Some(blame(earlier.next_back(), Symptom::Repeated, Symptom::FixRepeatedRecords))
+        let earlier = || self.commands().filter(|change| change.begin_ms <= surplus.time_ms);
+        let culprit =
+            earlier().rfind(|change| self.is_replayed_by(change) && !self.is_repeat_accepted(change));
+        Some(blame(culprit.or_else(|| earlier().next_back()), Symptom::Repeated, Symptom::FixRepeatedRecords))
     }
 
     /// Judges the copy of a record that was sent again.
@@ -79,11 +83,11 @@ impl<'a> Fate<'a> {
             return None;
         }
         let hides_newer_value = self.ledger.newer_values(self.record).any(|newer| newer.offset < copy.offset);
-        hides_newer_value.then_some((Symptom::FixSpoiledRecords, "newer value"))
+        if hides_newer_value { Some((Symptom::FixSpoiledRecords, "newer value")) } else { None }
     }
 
     fn is_loss_accepted(&self, change: &Change) -> bool {
-        if change.origin != Origin::Recipe {
+        if change.origin != Origin::Recipe || self.record.owed_since_ms.is_some() {
             return false;
         }
         // A record of an open transaction blocks nobody by itself, so only a warning excuses its skip.
@@ -96,11 +100,22 @@ impl<'a> Fate<'a> {
             return true;
         }
         let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
+        if change.origin == Origin::Fix
+            && !self.has_unprocessed(new..old.unwrap_or(i64::MAX), change.begin_ms)
+        {
+            // Only a missed record is a reason to advise a rewind.
+            return false;
+        }
         // A running group reads on after the plan, so a rewind also repeats records beyond the old offset.
         let was_processed =
             self.record.deliveries.first().is_some_and(|first| first.time_ms <= change.end_ms);
         let goes_back = old.is_none_or(|old| new < old);
         !change.must_stay && goes_back && was_processed && self.record.offset >= new
+    }
+
+    fn has_unprocessed(&self, offsets: Range<i64>, time_ms: i64) -> bool {
+        let mut records = self.ledger.records_in(self.record.partition);
+        records.any(|record| offsets.contains(&record.offset) && !record.was_processed_before(time_ms))
     }
 
     fn is_replayed_by(&self, change: &Change) -> bool {
@@ -117,16 +132,22 @@ impl<'a> Fate<'a> {
         self.row(change).is_some_and(|row| row.new.is_none())
     }
 
+    /// A warning does not cover the records that arrive after the consumer has resumed.
     fn is_warned_by(&self, change: &Change) -> bool {
         change.warns_of(&self.ledger.topic, self.record.partition)
+            && !self.ledger.was_read_during(self.record.partition, change.end_ms..self.record.arrived_ms)
     }
 
     fn row<'c>(&self, change: &'c Change) -> Option<&'c Move> {
         change.move_in(&self.ledger.topic, self.record.partition)
     }
 
+    /// The commands of milepost, except for those that have moved only other topics.
     fn commands(&self) -> impl DoubleEndedIterator<Item = &'a Change> {
-        self.changes.iter().filter(|change| change.origin != Origin::Staged)
+        let commands = self.changes.iter().filter(|change| change.origin != Origin::Staged);
+        commands.filter(|change| {
+            change.moves.is_empty() || change.moves.iter().any(|row| row.topic == self.ledger.topic)
+        })
     }
 }
 

@@ -4,6 +4,7 @@ use super::moves::{printed_undo, repair, return_without_offsets, stop_with_uncom
 use crate::application::Protocol;
 use crate::case::Case;
 use crate::operator::{Machine, Risk};
+use crate::oracle::Symptom;
 use crate::oracle::alerts::Harm;
 use crate::setup::{KEPT_SUFFIX, OFFSETS_RETENTION_MS, pick};
 use crate::time::{MINUTE, SECOND};
@@ -26,7 +27,13 @@ async fn run_and_stop(case: &mut Case) {
 }
 
 async fn wait_for_expiry(case: &mut Case) {
-    let has_expired = |case: &mut Case| case.committed_offsets().iter().all(Option::is_none);
+    let has_expired = |case: &mut Case| {
+        let offsets = case.committed_offsets();
+        if offsets.iter().all(Option::is_some) {
+            case.loss_since_ms = Some(case.now_ms());
+        }
+        offsets.iter().all(Option::is_none)
+    };
     assert!(case.wait_until(2 * OFFSETS_RETENTION_MS, has_expired).await, "the offsets do not expire");
     case.note("the offsets have expired");
 }
@@ -45,8 +52,11 @@ pub(super) async fn near_expiry(case: &mut Case) {
         if case.follow_all(fixes).await {
             return case.wait(OFFSETS_RETENTION_MS / 3).await;
         }
+        // A restart of the broker can delay the operator until the offsets are gone.
+        if case.committed_offsets().iter().all(Option::is_some) {
+            case.fail(Symptom::NoFix, "near-expiry", "the offsets are about to expire");
+        }
     }
-    // A restart of the broker can delay the operator until the offsets are gone.
     case.write_off().await;
 }
 
@@ -91,7 +101,9 @@ pub(super) async fn listener_expiry(case: &mut Case) {
     case.app.stop_listener(0);
     wait_for_expiry(case).await;
     case.wait(8 * MINUTE).await;
-    case.require_alert(Harm::Waiting).await;
+    if !case.is_announced(Harm::LostPlace) {
+        case.require_alert(Harm::Waiting).await;
+    }
     case.stop();
     if case.recipe("group undo GROUP", Risk::Harmless).await.is_none() {
         case.write_off().await;
@@ -100,6 +112,7 @@ pub(super) async fn listener_expiry(case: &mut Case) {
 
 /// Outlasts the retention of offsets. As in a busy group, some records always wait.
 async fn run_with_lag(case: &mut Case) {
+    case.confirmation_ms = MINUTE;
     case.app.behaviour.delay_ms = 2 * case.app.shape.record_gap_ms;
     case.wait(BEYOND_EXPIRY_MS).await;
 }

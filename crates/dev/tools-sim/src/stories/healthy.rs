@@ -1,5 +1,6 @@
 //! Readers that nobody should hear of, through deployments, traffic peaks and added partitions.
 
+use super::alternate;
 use crate::application::{Commits, Protocol};
 use crate::case::Case;
 use crate::cluster::admin::LogEdge;
@@ -14,6 +15,7 @@ const PEAK_FACTOR: usize = 12;
 pub(super) async fn steady(case: &mut Case) {
     case.app.shape.listeners = case.rng.usize(1..=2);
     case.app.shape.is_compacted = case.rng.bool();
+    case.app.shape.is_cleaner_late = alternate(case);
     case.app.shape.retention_ms = pick(&mut case.rng, &[30 * MINUTE, 7 * DAY]);
     case.app.shape.idle_partitions = case.rng.i32(0..=1);
     if case.rng.bool() {

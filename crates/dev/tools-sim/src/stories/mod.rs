@@ -97,6 +97,13 @@ pub(crate) const STORIES: &[Story] = &[
     story!(moves::restore_neighbour),
 ];
 
+/// Chooses between two variants of a story. Unlike a draw, this gives each round both variants, with full
+/// rights and without. Each cluster gets the variants in turns.
+fn alternate(case: &Case) -> bool {
+    let seed = case.world.setup.seed;
+    seed % 2 != seed / SEEDS_PER_ROUND % 2
+}
+
 impl Story {
     const fn only_on(self, clusters: &'static [ClusterKind]) -> Self {
         Self { clusters, ..self }

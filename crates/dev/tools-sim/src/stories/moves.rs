@@ -2,11 +2,12 @@
 
 use serde_json::Value;
 
+use super::alternate;
 use crate::case::Case;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::alerts::Harm;
-use crate::oracle::{list, text};
+use crate::oracle::{Symptom, list, text};
 use crate::setup::pick;
 use crate::time::{MINUTE, SECOND};
 
@@ -16,7 +17,7 @@ pub(super) async fn repair(case: &mut Case, risk: Risk) {
     if follows_advice && case.follow_advice().await {
         return;
     }
-    if case.move_group("group undo GROUP", risk).await.is_none() {
+    if case.undo(risk).await.is_none() {
         case.write_off().await;
     }
 }
@@ -83,6 +84,7 @@ async fn work_on_backlog(case: &mut Case) {
 fn reset_to_end_with_other_tool(case: &mut Case) {
     let ends = case.topic().ends.clone();
     case.trouble(format!("another tool resets the group to the end, {ends:?}"));
+    case.loss_since_ms = Some(case.now_ms());
     reset_with_other_tool(case, &ends);
 }
 
@@ -93,6 +95,7 @@ fn reset_with_other_tool(case: &mut Case, offsets: &[i64]) {
 
 fn delete_with_other_tool(case: &mut Case) {
     case.trouble("another tool deletes the group");
+    case.loss_since_ms = Some(case.now_ms());
     case.admin.delete_group(&case.app.group);
 }
 
@@ -110,7 +113,7 @@ pub(super) async fn foreign_reset(case: &mut Case) {
 /// The consumer is back a few seconds after the reset, so a poll rarely sees the reset itself.
 pub(super) async fn quick_foreign_reset(case: &mut Case) {
     case.launch(4..=10).await;
-    if case.rng.bool() {
+    if alternate(case) {
         case.stop();
         case.wait(30 * SECOND).await;
         case.trouble("another tool rewinds the group to offset 2");
@@ -125,7 +128,7 @@ pub(super) async fn quick_foreign_reset(case: &mut Case) {
     case.stop();
     case.wait_seconds(15..=40).await;
     reset_to_end_with_other_tool(case);
-    case.wait_seconds(1..=3).await;
+    case.wait_seconds(0..=2).await;
     case.start();
     case.expect_alert(Harm::LostPlace).await;
 
@@ -157,9 +160,15 @@ pub(super) async fn replay(case: &mut Case) {
     if case.rng.bool() {
         case.stop();
     }
-    let minutes = case.rng.u8(2..=30);
+    let minutes = case.rng.i64(2..=30);
+    let begin_ms = case.now_ms();
     case.move_group(&format!("group reset GROUP @-{minutes}m --topic TOPIC --only-back"), Risk::Harmless)
         .await;
+
+    let target_ms = case.now_ms() - minutes * MINUTE;
+    for record in &mut case.topic().ledger.records {
+        record.owed_since_ms = Some(if record.arrived_ms >= target_ms { begin_ms } else { 0 });
+    }
     case.catch_up().await;
     case.wait(5 * MINUTE).await;
 }
@@ -172,6 +181,7 @@ pub(super) async fn replay_partly_committed(case: &mut Case) {
 pub(super) async fn partly_committed(case: &mut Case) {
     stop_with_uncommitted_partitions(case).await;
     if !case.follow_advice().await {
+        case.fail(Symptom::NoFix, "partly-committed", "records wait in partitions without an offset");
         case.write_off().await;
     }
 }

@@ -1,12 +1,13 @@
 //! Incidents in which records wait for a reader that used to keep up.
 
+use super::{SEEDS_PER_ROUND, alternate};
 use crate::application::{Commits, OnBadRecord, Protocol};
 use crate::case::Case;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::Symptom;
 use crate::oracle::alerts::Harm;
-use crate::setup::{LIMITED_SUFFIX, pick};
+use crate::setup::{ClusterKind, LIMITED_SUFFIX, pick};
 use crate::time::MINUTE;
 
 const SHORT_RETENTION_MS: i64 = 15 * MINUTE;
@@ -155,7 +156,10 @@ pub(super) async fn crash_loop(case: &mut Case) {
 
 pub(super) async fn bad_batch(case: &mut Case) {
     case.app.behaviour.on_bad_record = OnBadRecord::RetryBatch;
-    case.app.shape.is_compacted = case.rng.u8(..3) == 0;
+    case.app.shape.partitions = 3;
+    case.app.shape.is_compacted = alternate(case);
+    // Old values can be sent again only while they exist, so the cleaner runs only in every third round.
+    case.app.shape.is_cleaner_late = case.world.setup.seed / SEEDS_PER_ROUND % 3 < 2;
     keep_up(case).await;
     block_and_unblock(case, 4).await;
 }
@@ -189,6 +193,14 @@ async fn unblock(case: &mut Case, partition: i32, offset: i64) {
     case.recipe(&format!("group peek GROUP --topic TOPIC:{partition}"), Risk::MayWarn).await;
     let skip = format!("group skip GROUP --topic TOPIC:{partition} --offset {offset}");
     let Some(result) = case.recipe(&skip, Risk::MayWarn).await else { return };
+
+    // The skip may pass the good records before the bad one, but the resend must bring them back.
+    let can_resend = !case.app.shape.is_compacted && case.world.setup.cluster != ClusterKind::Consumer;
+    for record in &mut case.topic().ledger.records {
+        if can_resend || record.partition != partition || record.offset > offset {
+            record.owed_since_ms = Some(0);
+        }
+    }
     let Some(resend) = result["resend"].as_str() else { return };
 
     // A sink reads only its own topic, so the records must go there.
@@ -218,6 +230,8 @@ async fn lose_to_retention(case: &mut Case) {
 
     let committed = case.committed_offsets()[0].expect("the group has committed");
     let name = case.topic().name().to_owned();
+    // The oldest unread record may have arrived shortly before the stop.
+    case.loss_since_ms = Some(case.now_ms() + SHORT_RETENTION_MS - MINUTE);
     case.wait(SHORT_RETENTION_MS).await;
     case.require_alert(Harm::ComingLoss).await;
     // A single offset could have been the marker of a transaction.
@@ -227,6 +241,12 @@ async fn lose_to_retention(case: &mut Case) {
 
     case.expect_alert(Harm::Loss).await;
     case.follow_advice().await;
+
     // Retention goes on, so no command can promise where the consumer will find the start of the log.
-    case.write_off().await;
+    let partitions = case.topic().partitions();
+    let log_starts: Vec<_> =
+        partitions.map(|partition| case.admin.log_edge(&name, partition, LogEdge::Earliest).offset).collect();
+    case.start();
+    case.wait(MINUTE).await;
+    case.topic().ledger.write_off_retention(&log_starts);
 }
