@@ -9,6 +9,7 @@ use milepost_shared_store::{Failure, Key, Reply, Request, Store};
 
 use crate::codec::Invalid;
 use crate::inventory::Inventory;
+use crate::keys::{self, ObjectRef};
 use crate::object::Object;
 
 /// How often a request is sent before the attempt is given up. The next attempt begins anew.
@@ -25,6 +26,15 @@ const WAIT: Duration = Duration::from_secs(1);
 pub(crate) const REMEDY: &str = "restore the store from a backup, or go on without what is lost: stop all servers, and run milepost cluster \
                                  accept-loss";
 pub(crate) const MISSING: &str = "the object is missing";
+
+/// Tells the operator that a part with live records is missing or too short.
+pub(crate) fn log_lost_part(store: &dyn Store, part: ObjectRef) {
+    let key = keys::part(part);
+    let store = store.place();
+    tracing::error!(
+        "the store {store} lacks {key}, so its records cannot be read; unless another server has taken over, {REMEDY}"
+    );
+}
 
 /// Who has the place of an object that was to be created.
 pub(crate) enum Outcome {

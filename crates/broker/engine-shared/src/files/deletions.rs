@@ -1,13 +1,17 @@
 //! Deletes the objects that no checkpoint needs any more.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use milepost_engine::{Task, TaskRecord, TaskReport};
 use milepost_shared_store::{Ended, Key, Lane, Request, RequestId, Store};
 
+/// Further deletions wait here, where they can be held back, and where they do not delay those of rounds.
+const IN_FLIGHT_MAX: usize = 8;
+
 #[derive(Default)]
 pub(super) struct Deletions {
-    /// The store has these objects, so their keys are a small part of what it holds.
+    /// Each object is here at most once, so the queue is no longer than the manifests that named them.
+    waiting: VecDeque<Key>,
     in_flight: BTreeMap<RequestId, Key>,
     /// The objects whose last deletion has failed.
     refused: BTreeSet<Key>,
@@ -15,19 +19,25 @@ pub(super) struct Deletions {
 }
 
 impl Deletions {
-    pub(super) fn add(&mut self, store: &mut dyn Store, keys: Vec<Key>) {
-        for key in keys {
+    pub(super) fn add(&mut self, keys: Vec<Key>) {
+        self.waiting.extend(keys);
+    }
+
+    pub(super) fn send(&mut self, store: &mut dyn Store) {
+        while self.in_flight.len() < IN_FLIGHT_MAX
+            && let Some(key) = self.waiting.pop_front()
+        {
             self.in_flight.insert(store.begin_in(Lane::Cleanup, Request::Delete { key: key.clone() }), key);
         }
     }
 
     /// Handles the answer if it is to a deletion, and returns whether it is.
-    pub(super) fn answered(&mut self, store: &mut dyn Store, ended: &Ended) -> bool {
+    pub(super) fn answered(&mut self, ended: &Ended) -> bool {
         let Some(key) = self.in_flight.remove(&ended.id) else { return false };
         if let Err(failure) = &ended.result {
             self.record.note_failure(failure);
             self.refused.insert(key.clone());
-            self.add(store, vec![key]);
+            self.waiting.push_back(key);
             return true;
         }
         self.refused.remove(&key);
@@ -38,6 +48,6 @@ impl Deletions {
     }
 
     pub(super) fn report(&self) -> TaskReport {
-        self.record.report(Task::ObjectDeletion, self.in_flight.len() as u64)
+        self.record.report(Task::ObjectDeletion, (self.in_flight.len() + self.waiting.len()) as u64)
     }
 }

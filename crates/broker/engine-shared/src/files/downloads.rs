@@ -10,7 +10,7 @@ use milepost_engine::{DownloadId, FileName, LOCAL_DOWNLOADS_MIN, Reader, Task, T
 use milepost_shared_store::{Ended, Lane, Reply, Request, RequestId, Store};
 
 use super::cached::{BLOCK_BYTES, CachedFile};
-use super::stored::StoredFiles;
+use super::stored::{StoredFile, StoredFiles};
 use crate::VolumeSettings;
 use crate::keys::{self, ObjectRef};
 
@@ -21,7 +21,7 @@ use reads::{MergedRead, Read, UnsentReads};
 use turns::Turns;
 pub(super) use turns::Urgency;
 
-/// Further readers wait for another download, and then ask again.
+/// Further clients wait for another download, and then ask again.
 const WAITING_MAX: usize = 100_000;
 /// The buffers of the running downloads have the size of this many parts, and fit into the cache as many times.
 const BUFFERED_PARTS: u64 = 4;
@@ -30,6 +30,8 @@ const RUNNING_MIN: usize = LOCAL_DOWNLOADS_MIN / 4;
 /// The next reader waits for the running downloads, so their number is limited too, and that of their reads.
 const RUNNING_MAX: usize = 256;
 const UNSENT_READS_MAX: usize = 4_096;
+/// A reader without a running download may exceed the limits of number and size by this factor.
+const NEW_READER_FACTOR: usize = 2;
 /// Further reads stay here, where they can still be merged. More requests would also slow the rounds down in a store that is at its limit.
 const REQUESTS_MAX: usize = 8;
 
@@ -41,18 +43,61 @@ pub(super) struct Download {
     pub(super) blocks: Range<u64>,
     /// The bytes of the read that began it.
     wanted: Range<u64>,
-    /// The readers in whose queues it waits; none once it runs.
+    /// The readers that wait for it.
     readers: BTreeSet<Reader>,
+    /// The reader in whose turn it began to run.
+    running_for: Option<Reader>,
     /// The bytes of the blocks, once it runs.
     pub(super) buffer: Vec<u8>,
     /// How many of its reads have no answer yet.
     open_reads: usize,
-    pub(super) has_failed: bool,
+    /// Whether the buffer has nothing for the cache.
+    pub(super) is_void: bool,
 }
 
 impl Download {
     fn is_running(&self) -> bool {
-        self.readers.is_empty()
+        self.running_for.is_some()
+    }
+
+    /// Adds the reads for these bytes of the file. Returns how many of the bytes the store has.
+    fn add_reads(&mut self, range: Range<u64>, stored: &StoredFile, unsent: &mut UnsentReads) -> u64 {
+        let mut position = 0;
+        let mut found_bytes = 0;
+        for extent in stored.extents() {
+            let from = range.start.max(position);
+            let to = range.end.min(position + extent.length);
+            if from < to {
+                unsent.add(Read {
+                    part: extent.object,
+                    start: extent.at + from - position,
+                    end: extent.at + to - position,
+                    download: self.id,
+                    in_buffer: (from - self.blocks.start * BLOCK_BYTES) as usize,
+                });
+                self.open_reads += 1;
+                found_bytes += to - from;
+            }
+            position += extent.length;
+        }
+        found_bytes
+    }
+
+    /// Repeats a read at the place to which a checkpoint has moved its bytes.
+    fn follow_move(&mut self, read: Read, stored: &StoredFiles, unsent: &mut UnsentReads) {
+        let from = self.blocks.start * BLOCK_BYTES + read.in_buffer as u64;
+        let length = read.end - read.start;
+        let found_bytes = match stored.get(&self.file) {
+            Some(file) => self.add_reads(from..from + length, file, unsent),
+            None => 0,
+        };
+        self.is_void |= found_bytes < length;
+    }
+
+    fn queue_for_readers(&self, turns: &mut Turns, urgency: Urgency) {
+        for reader in &self.readers {
+            turns.add(*reader, self.id, urgency);
+        }
     }
 
     fn wanted_blocks(&self) -> Range<u64> {
@@ -65,9 +110,11 @@ pub(super) struct Downloads {
     all: BTreeMap<DownloadId, Download>,
     by_file: BTreeSet<(FileName, DownloadId)>,
     last_id: u64,
+    /// The downloads that wait to run.
     turns: Turns,
-    last_turn: u64,
-    running_count: usize,
+    /// The running downloads that may have unsent reads. Each turn is one request.
+    request_turns: Turns,
+    running: BTreeSet<(Reader, DownloadId)>,
     buffered_bytes: u64,
     buffered_bytes_max: u64,
     unsent: UnsentReads,
@@ -105,14 +152,16 @@ impl Downloads {
         };
         let known = self.of_file(name).find(covers).map(|download| download.id);
         if self.turns.count() >= WAITING_MAX
+            && reader != Reader::Server
             && let Some(oldest) = self.all.keys().next()
         {
             return known.unwrap_or(*oldest);
         }
         if let Some(download) = known.and_then(|id| self.all.get_mut(&id)) {
             // It may be far behind in the queue of another reader.
-            if !download.is_running() && download.readers.insert(reader) {
-                self.turns.add(reader, download.id, urgency);
+            if download.readers.insert(reader) {
+                let turns = if download.is_running() { &mut self.request_turns } else { &mut self.turns };
+                turns.add(reader, download.id, urgency);
             }
             return download.id;
         }
@@ -126,9 +175,10 @@ impl Downloads {
             blocks,
             wanted,
             readers: [reader].into(),
+            running_for: None,
             buffer: Vec::new(),
             open_reads: 0,
-            has_failed: false,
+            is_void: false,
         };
         self.all.insert(id, download);
         self.by_file.insert((name.clone(), id));
@@ -143,71 +193,76 @@ impl Downloads {
         files: &BTreeMap<FileName, CachedFile>,
         stored: &StoredFiles,
     ) {
-        while self.has_room()
-            && let Some(id) = self.turns.take_next()
+        while let Some(reader) = self.next_to_run()
+            && let Some(id) = self.turns.take(reader)
         {
-            self.run(id, files, stored);
+            self.run(id, reader, files, stored);
         }
         // The downloads that have arrived are about to lead to others, whose reads may be neighbours of the unsent ones.
         if self.has_arrived() {
             return;
         }
         while self.requests.len() < REQUESTS_MAX
-            && let Some(merged) = self.unsent.take_next()
+            && let Some(reader) = self.request_turns.next_reader(|_| true)
+            && let Some(id) = self.request_turns.take(reader)
         {
+            let Some(merged) = self.unsent.take_next(id) else { continue };
+            self.request_turns.add(reader, id, Urgency::CompletesSegment);
             let request = Request::Get { key: keys::part(merged.part), part: Some(merged.range.clone()) };
             self.requests.insert(store.begin_in(Lane::Download, request), merged);
         }
     }
 
-    fn has_room(&self) -> bool {
-        if self.running_count < RUNNING_MIN {
+    /// The reader whose download may run now.
+    fn next_to_run(&self) -> Option<Reader> {
+        let has_few_reads = self.running.len() < RUNNING_MIN || self.unsent.count() < UNSENT_READS_MAX;
+        if has_few_reads && self.has_room(1) {
+            return self.turns.next_reader(|_| true);
+        }
+        // The running downloads may need thousands of requests, for which other readers must not wait.
+        if self.has_room(NEW_READER_FACTOR) {
+            return self.turns.next_reader(|reader| !self.runs_for(*reader));
+        }
+        None
+    }
+
+    /// Whether the running downloads are within this multiple of their limits.
+    fn has_room(&self, factor: usize) -> bool {
+        if self.running.len() < RUNNING_MIN * factor {
             return true;
         }
-        self.running_count < RUNNING_MAX
-            && self.buffered_bytes < self.buffered_bytes_max
-            && self.unsent.count() < UNSENT_READS_MAX
+        self.running.len() < RUNNING_MAX * factor
+            && self.buffered_bytes < self.buffered_bytes_max * factor as u64
+    }
+
+    fn runs_for(&self, reader: Reader) -> bool {
+        self.running.range((reader, DownloadId(0))..=(reader, DownloadId(u64::MAX))).next().is_some()
     }
 
     /// Looks up only now what is missing and where it is, because both may have changed during the wait.
-    fn run(&mut self, id: DownloadId, files: &BTreeMap<FileName, CachedFile>, stored: &StoredFiles) {
+    fn run(
+        &mut self,
+        id: DownloadId,
+        reader: Reader,
+        files: &BTreeMap<FileName, CachedFile>,
+        stored: &StoredFiles,
+    ) {
         let Some(download) = self.all.get_mut(&id).filter(|download| !download.is_running()) else { return };
-        download.readers.clear();
-        self.running_count += 1;
-        self.last_turn += 1;
+        download.running_for = Some(reader);
+        self.running.insert((reader, id));
 
         let file = files.get(&download.file).filter(|file| file.generation == download.generation);
         if let Some(file) = file
             && let Some(stored) = stored.get(&download.file)
         {
             download.blocks = file.missing(&download.wanted);
-            let range = file.bytes_of(&download.blocks);
-            let mut position = 0;
-            let mut length = 0;
-            for extent in stored.extents() {
-                let from = range.start.max(position);
-                let to = range.end.min(position + extent.length);
-                if from < to {
-                    let start = extent.at + from - position;
-                    let end = extent.at + to - position;
-                    self.unsent.add(Read {
-                        part: extent.object,
-                        start,
-                        end,
-                        turn: self.last_turn,
-                        download: id,
-                        in_buffer: length,
-                    });
-                    download.open_reads += 1;
-                    length += (to - from) as usize;
-                }
-                position += extent.length;
-            }
-            download.buffer = vec![0; length];
-            self.buffered_bytes += length as u64;
+            let length = download.add_reads(file.bytes_of(&download.blocks), stored, &mut self.unsent);
+            download.buffer = vec![0; length as usize];
+            self.buffered_bytes += length;
+            download.queue_for_readers(&mut self.request_turns, Urgency::Usual);
         }
         if download.open_reads == 0 {
-            download.has_failed = true;
+            download.is_void = true;
             self.arrived.push_back(id);
         }
     }
@@ -230,7 +285,11 @@ impl Downloads {
             let download = self.all.get_mut(&read.download).expect("a download outlasts its reads");
             match content.get((read.start - range.start) as usize..(read.end - range.start) as usize) {
                 Some(bytes) => download.buffer[read.in_buffer..][..bytes.len()].copy_from_slice(bytes),
-                None => download.has_failed = true,
+                None if stored.uses(part) => download.is_void = true,
+                None => {
+                    download.follow_move(read, stored, &mut self.unsent);
+                    download.queue_for_readers(&mut self.request_turns, Urgency::CompletesSegment);
+                }
             }
             download.open_reads -= 1;
             if download.open_reads == 0 {
@@ -252,12 +311,12 @@ impl Downloads {
 
     /// Whether no download runs.
     pub(super) fn is_idle(&self) -> bool {
-        self.running_count == 0
+        self.running.is_empty()
     }
 
     /// Whether a waiting download could run.
     pub(super) fn can_run(&self) -> bool {
-        self.turns.count() > 0 && self.has_room()
+        self.next_to_run().is_some()
     }
 
     pub(super) fn has_arrived(&self) -> bool {
@@ -268,9 +327,9 @@ impl Downloads {
     pub(super) fn take_arrived(&mut self) -> Option<Download> {
         let download = self.all.remove(&self.arrived.pop_front()?)?;
         self.by_file.remove(&(download.file.clone(), download.id));
-        self.running_count -= 1;
+        self.running.remove(&(download.running_for?, download.id));
         self.buffered_bytes -= download.buffer.len() as u64;
-        if !download.has_failed {
+        if !download.is_void {
             self.newest.push_back((download.file.clone(), download.wanted_blocks()));
         }
         if self.newest.len() > LOCAL_DOWNLOADS_MIN {
@@ -283,7 +342,7 @@ impl Downloads {
     pub(super) fn fail(&mut self, file: &FileName) {
         for download in self.all.values_mut() {
             if download.is_running() && download.file == *file {
-                download.has_failed = true;
+                download.is_void = true;
             }
         }
     }

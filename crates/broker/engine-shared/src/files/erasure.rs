@@ -61,7 +61,7 @@ pub(super) struct Erasure {
     downloaded: Option<Bytes>,
     /// How many reads in a row have failed.
     failures: u32,
-    /// Whether it has left a part to the next checkpoint.
+    /// Whether it has left out a part that the store refuses or has lost.
     pub(super) has_skipped: bool,
 }
 
@@ -111,16 +111,15 @@ impl Erasure {
     }
 
     /// Handles the answer if it is to its read. A part that the store keeps refusing must not stop the checkpoint.
-    pub(super) fn answered(&mut self, ended: Ended, record: &mut TaskRecord) {
-        if self.downloading.take_if(|id| *id == ended.id).is_none() {
-            return;
-        }
+    /// Returns the part if it is given up.
+    pub(super) fn answered(&mut self, ended: Ended, record: &mut TaskRecord) -> Option<ObjectRef> {
+        self.downloading.take_if(|id| *id == ended.id)?;
         let failure = match ended.result {
             Ok(reply) => {
                 self.failures = 0;
                 self.downloaded =
                     Some(if let Reply::Found(content) = reply { content } else { Bytes::new() });
-                return;
+                return None;
             }
             Err(failure) => failure,
         };
@@ -131,7 +130,14 @@ impl Erasure {
             tracing::warn!("cannot erase deleted records from {} now: {failure}", keys::part(part));
             record.note_failure(failure);
             self.has_skipped = true;
+            return Some(part);
         }
+        None
+    }
+
+    /// Leaves the remaining parts to later checkpoints.
+    pub(super) fn end_early(&mut self) {
+        self.parts.clear();
     }
 }
 

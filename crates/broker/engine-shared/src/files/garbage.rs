@@ -1,26 +1,40 @@
 //! Chooses the parts that an [erasure](super::erasure) rewrites to free their *garbage*: the bytes that no file uses any more.
 //!
 //! - For space: while the parts have more than twice the live bytes, those that are mostly garbage. Each frees more than it copies.
-//! - For time: a *purge* takes all parts with any garbage, within a budget. Purges follow the wall clock, so takeovers do not put them off.
+//! - For time: a *purge* takes all parts with any garbage, within a budget. Purges follow the wall clock,
+//!   and each takeover.
 //!
 //! No manifest has the sizes of parts, so a new owner lists them.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use milepost_engine::{StoreUsage, Task, TaskRecord, TaskReport};
 use milepost_shared_store::{Ended, KEYS_PER_LIST_MAX, Key, Lane, Reply, Request, RequestId, Store};
 
 use super::erasure::PARTS_PER_CHECKPOINT;
 use super::stored::StoredFiles;
-use crate::VolumeSettings;
 use crate::keys::{self, ObjectRef};
+use crate::{RECENT_PARTS, VolumeSettings};
 
 /// Within [`VolumeSettings::garbage_ms`] this many purges begin, because one takes time and a takeover ends it.
 const PURGES_PER_PERIOD: u64 = 2;
 /// A purge copies the live bytes divided by this number, or [`VolumeSettings::purge_bytes_min`] if that is more.
 const PURGE_DIVISOR: u64 = 20;
-/// A purge adds the size of about this many parts to one checkpoint, because the journal grows meanwhile.
-const PURGED_PARTS_PER_CHECKPOINT: u64 = 4;
+/// A checkpoint reads parts of at most this many times the bytes that it may copy.
+const READ_FACTOR: u64 = 8;
+/// A new owner cannot know whether the last purge took place. It purges when its cache has had time to fill.
+const FIRST_PURGE_DELAY_MS: u64 = 300_000;
+
+/// How near the next purge is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextPurge {
+    NotDue,
+    /// It waits for the next checkpoint, which knows of all files that were removed before.
+    Due,
+    /// The checkpoint has begun, and has yet to choose the parts.
+    Beginning,
+}
 
 /// The search for the sizes of the parts that earlier owners wrote.
 enum Listing {
@@ -42,12 +56,13 @@ pub(super) struct Garbage {
     sizes: BTreeMap<ObjectRef, u64>,
     stored_bytes: u64,
     listing: Listing,
-    /// The number of intervals between purges since 1970, at the last look at the clock.
-    interval: Option<u64>,
-    /// A purge waits for the next checkpoint, which knows of all files that were removed before.
-    is_purge_due: bool,
-    /// That checkpoint has begun, and has yet to choose the parts.
-    is_purge_beginning: bool,
+    /// The next purge is due when the wall clock leaves this range.
+    pause_ms: Option<Range<u64>>,
+    next_purge: NextPurge,
+    /// How much the running checkpoint may copy; `None` if it collects nothing.
+    copy_budget_bytes: Option<u64>,
+    /// How many checkpoints have failed to read each part.
+    refusals: BTreeMap<ObjectRef, u64>,
     /// The parts that the running purge has yet to rewrite.
     purging: VecDeque<ObjectRef>,
     pub(super) copied_bytes: u64,
@@ -61,9 +76,10 @@ impl Garbage {
             sizes: BTreeMap::new(),
             stored_bytes: 0,
             listing: if files.part_count() == 0 { Listing::Done } else { Listing::NotBegun },
-            interval: None,
-            is_purge_due: false,
-            is_purge_beginning: false,
+            pause_ms: None,
+            next_purge: NextPurge::NotDue,
+            copy_budget_bytes: None,
+            refusals: BTreeMap::new(),
             purging: VecDeque::new(),
             copied_bytes: 0,
             record: TaskRecord::default(),
@@ -81,6 +97,16 @@ impl Garbage {
     /// The part is about to be deleted, or the store has lost it.
     pub(super) fn forget(&mut self, part: ObjectRef) {
         self.stored_bytes -= self.sizes.remove(&part).unwrap_or(0);
+        self.refusals.remove(&part);
+    }
+
+    /// The store refuses to read this part, so all others go first.
+    pub(super) fn note_refused(&mut self, part: ObjectRef) {
+        *self.refusals.entry(part).or_default() += 1;
+    }
+
+    fn refusal_count(&self, part: ObjectRef) -> u64 {
+        self.refusals.get(&part).copied().unwrap_or(0)
     }
 
     /// Begins the listing at the first call. Returns whether a purge has become due.
@@ -88,20 +114,43 @@ impl Garbage {
         if matches!(self.listing, Listing::NotBegun) {
             self.list(store, None);
         }
-        let interval = wall_ms.unsigned_abs() / self.settings.garbage_ms.div_ceil(PURGES_PER_PERIOD);
-        let is_due = self.interval.replace(interval).is_some_and(|before| before != interval);
-        self.is_purge_due |= is_due;
-        is_due
+
+        let now_ms = wall_ms.unsigned_abs();
+        let interval_ms = self.settings.garbage_ms.div_ceil(PURGES_PER_PERIOD);
+        let start_ms = now_ms - now_ms % interval_ms;
+        let end_ms = start_ms + interval_ms;
+        let pause_ms = self.pause_ms.get_or_insert(start_ms..end_ms.min(now_ms + FIRST_PURGE_DELAY_MS));
+        if pause_ms.contains(&now_ms) {
+            return false;
+        }
+        *pause_ms = start_ms..end_ms;
+        self.next_purge = NextPurge::Due;
+        true
     }
 
-    pub(super) fn note_checkpoint_begun(&mut self) {
-        if self.is_listed() {
-            self.is_purge_beginning |= std::mem::take(&mut self.is_purge_due);
+    /// A checkpoint begins that has no time for garbage.
+    pub(super) fn skip_checkpoint(&mut self) {
+        self.copy_budget_bytes = None;
+    }
+
+    /// A checkpoint begins that uploads `new_bytes`, and collects garbage.
+    pub(super) fn join_checkpoint(&mut self, new_bytes: u64) {
+        // A usual checkpoint and its copies fit the memory from which the owner repairs a store that went
+        // back in time. A larger checkpoint copies more, to keep up with the producers.
+        let usual_bytes = (self.settings.recent_bytes_max / RECENT_PARTS) as u64;
+        self.copy_budget_bytes = Some(usual_bytes.max(new_bytes / 2));
+        if self.is_listed() && self.next_purge == NextPurge::Due {
+            self.next_purge = NextPurge::Beginning;
         }
     }
 
+    /// Whether the running checkpoint chooses among all parts.
+    pub(super) fn is_collecting(&self) -> bool {
+        self.is_listed() && self.copy_budget_bytes.is_some()
+    }
+
     /// Whether the sizes of all parts are known.
-    pub(super) fn is_listed(&self) -> bool {
+    fn is_listed(&self) -> bool {
         matches!(self.listing, Listing::Done)
     }
 
@@ -140,7 +189,9 @@ impl Garbage {
     /// Whether a checkpoint has something to collect. The manifest still has files of `removed_bytes` that are gone.
     pub(super) fn wants_checkpoint(&self, files: &StoredFiles, removed_bytes: u64) -> bool {
         let live_bytes = files.totals().bytes.saturating_sub(removed_bytes);
-        self.is_purge_due || !self.purging.is_empty() || self.stored_bytes > self.stored_bytes_max(live_bytes)
+        self.next_purge != NextPurge::NotDue
+            || !self.purging.is_empty()
+            || self.stored_bytes > self.stored_bytes_max(live_bytes)
     }
 
     fn stored_bytes_max(&self, live_bytes: u64) -> u64 {
@@ -149,19 +200,36 @@ impl Garbage {
 
     /// The parts that the running checkpoint rewrites.
     pub(super) fn choose(&mut self, files: &StoredFiles) -> Vec<ObjectRef> {
-        if std::mem::take(&mut self.is_purge_beginning) {
+        let Some(budget_bytes) = self.copy_budget_bytes else { return Vec::new() };
+        if self.next_purge == NextPurge::Beginning {
+            self.next_purge = NextPurge::NotDue;
             self.plan_purge(files);
         }
         self.drop_purged(files);
 
-        let mut chosen = self.choose_for_space(files);
-        let mut rest_bytes = self.settings.part_bytes as u64 * PURGED_PARTS_PER_CHECKPOINT;
-        for part in &self.purging {
-            if rest_bytes == 0 || chosen.len() >= PARTS_PER_CHECKPOINT {
+        let mut wanted = self.choose_for_space(files);
+        wanted.extend(&self.purging);
+        // A refused part ends its erasure, so it must not share one with parts that can be read.
+        let fewest_refusals = wanted.iter().map(|part| self.refusal_count(*part)).min().unwrap_or(0);
+        wanted.retain(|part| self.refusal_count(*part) == fewest_refusals);
+
+        let mut chosen = Vec::new();
+        let mut copied_bytes = 0;
+        let mut read_bytes = 0;
+        for part in wanted {
+            if chosen.contains(&part) {
+                continue;
+            }
+            copied_bytes += files.live_bytes(part);
+            read_bytes += self.sizes[&part];
+            let fits = copied_bytes <= budget_bytes
+                && read_bytes <= budget_bytes * READ_FACTOR
+                && chosen.len() < PARTS_PER_CHECKPOINT;
+            // An owner with more memory may have written a part that is larger than the whole budget.
+            if !fits && !chosen.is_empty() {
                 break;
             }
-            rest_bytes = rest_bytes.saturating_sub(files.live_bytes(*part));
-            chosen.push(*part);
+            chosen.push(part);
         }
         chosen
     }
@@ -179,10 +247,13 @@ impl Garbage {
             return chosen;
         }
 
-        let candidates = self.emptiest_first(files);
+        let mut candidates = self.oldest_first(files);
         let mut garbage_bytes: u64 = candidates.iter().map(|candidate| candidate.garbage_bytes).sum();
+        candidates.retain(|candidate| candidate.garbage_bytes > candidate.live_bytes);
+        sort_emptiest_first(&mut candidates);
+        candidates.sort_by_key(|candidate| self.refusal_count(candidate.part));
         for candidate in candidates.iter().take(PARTS_PER_CHECKPOINT) {
-            if garbage_bytes <= live_bytes / 2 || candidate.garbage_bytes <= candidate.live_bytes {
+            if garbage_bytes <= live_bytes / 2 {
                 break;
             }
             garbage_bytes -= candidate.garbage_bytes;
@@ -193,10 +264,22 @@ impl Garbage {
 
     fn plan_purge(&mut self, files: &StoredFiles) {
         let budget_bytes = (files.totals().bytes / PURGE_DIVISOR).max(self.settings.purge_bytes_min);
+
+        // Half of the budget goes to the oldest parts, so that a part with little garbage gets its turn.
+        let mut candidates = self.oldest_first(files);
+        let mut oldest_bytes = 0;
+        for (index, candidate) in candidates.iter().enumerate() {
+            oldest_bytes += candidate.live_bytes;
+            if oldest_bytes > budget_bytes / 2 {
+                sort_emptiest_first(&mut candidates[index..]);
+                break;
+            }
+        }
+
         let mut planned_bytes = 0;
         let mut kept_bytes = 0;
         self.purging.clear();
-        for candidate in self.emptiest_first(files) {
+        for candidate in candidates {
             if planned_bytes + candidate.live_bytes <= budget_bytes {
                 planned_bytes += candidate.live_bytes;
                 self.purging.push_back(candidate.part);
@@ -213,7 +296,7 @@ impl Garbage {
         }
     }
 
-    fn emptiest_first(&self, files: &StoredFiles) -> Vec<Candidate> {
+    fn oldest_first(&self, files: &StoredFiles) -> Vec<Candidate> {
         let mut candidates = Vec::new();
         for (part, size_bytes) in &self.sizes {
             let live_bytes = files.live_bytes(*part);
@@ -225,8 +308,6 @@ impl Garbage {
                 });
             }
         }
-        let cost = |candidate: &Candidate| candidate.live_bytes as f64 / candidate.garbage_bytes as f64;
-        candidates.sort_by(|left, right| cost(left).total_cmp(&cost(right)));
         candidates
     }
 
@@ -249,4 +330,9 @@ impl Garbage {
         }
         self.record.report(Task::GarbageCollection, backlog)
     }
+}
+
+fn sort_emptiest_first(candidates: &mut [Candidate]) {
+    let cost = |candidate: &Candidate| candidate.live_bytes as f64 / candidate.garbage_bytes as f64;
+    candidates.sort_by(|left, right| cost(left).total_cmp(&cost(right)));
 }

@@ -23,7 +23,7 @@ use super::upload::{Removed, Upload};
 use crate::codec::Version;
 use crate::journal::JournalCore;
 use crate::keys::{self, ObjectRef};
-use crate::requests::REMEDY;
+use crate::requests::log_lost_part;
 use crate::{VolumeSettings, locked};
 
 mod checkpoints;
@@ -177,7 +177,7 @@ impl State {
     /// Takes the answers of the store.
     fn receive(&mut self) {
         for ended in self.store.take_ended() {
-            if self.deletions.answered(&mut *self.store, &ended)
+            if self.deletions.answered(&ended)
                 || self.downloads.answered(&ended, self.manifest.files())
                 || self.garbage.answered(&mut *self.store, &ended, self.manifest.files())
             {
@@ -196,6 +196,14 @@ impl State {
                 self.upload_replies.push(ended);
             }
         }
+        self.send_deletions();
+    }
+
+    /// A store that has gone back in time may have an earlier manifest, which still needs the objects.
+    fn send_deletions(&mut self) {
+        if locked(&self.core).trusts_store() {
+            self.deletions.send(&mut *self.store);
+        }
     }
 
     fn delete(&mut self, keys: Vec<Key>) {
@@ -207,7 +215,8 @@ impl State {
             }
         }
         drop(core);
-        self.deletions.add(&mut *self.store, keys);
+        self.deletions.add(keys);
+        self.send_deletions();
     }
 }
 
@@ -289,11 +298,7 @@ impl SegmentStore for StoreSegments {
         let state = self.state.get_mut();
         state.fill_cache();
         if let Some(part) = state.downloads.take_missed() {
-            let key = keys::part(part);
-            let store = state.store.place();
-            tracing::error!(
-                "the store {store} lacks {key}, so its records cannot be read; unless another server has taken over, {REMEDY}"
-            );
+            log_lost_part(&*state.store, part);
         }
         if state.added_bytes > self.settings.cache_bytes_max / MEASUREMENTS_PER_CACHE {
             state.evict(self.settings.cache_bytes_max);

@@ -16,6 +16,7 @@ use super::root::{Draft, Encoded, Root, TooLarge, piece_of};
 use super::stored::Extent;
 use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
+use crate::requests::log_lost_part;
 use crate::{CollectorBug, VolumeSettings};
 
 /// How many bytes one step reads from the cache, so that it takes no longer than a few milliseconds.
@@ -293,13 +294,21 @@ impl Upload {
             Erasing::Searching => Next::Worked(STEP_BYTES),
             Erasing::Waiting => Next::Wait,
             Erasing::Copy { part, start, content, extents } => {
-                for placed in extents {
-                    let at = (placed.extent.at - start) as usize;
-                    match content.get(at..at + placed.extent.length as usize) {
-                        Some(bytes) => self.copy(means, placed, bytes),
-                        // What the store has lost stays where it was, so that a takeover notices. Another attempt would not free the part.
-                        None => means.garbage.forget(part),
-                    }
+                let end = start + content.len() as u64;
+                let (found, lost): (Vec<_>, Vec<_>) =
+                    extents.into_iter().partition(|placed| placed.extent.at + placed.extent.length <= end);
+                // What the store has lost stays where it was, so that a takeover notices. Another attempt
+                // would not free the part.
+                if !lost.is_empty() {
+                    erasure.has_skipped = true;
+                    log_lost_part(means.store, part);
+                    means.record(self.cause).note_failure(format!("the store lacks {}", keys::part(part)));
+                    means.garbage.forget(part);
+                }
+                for placed in found {
+                    let bytes =
+                        &content[(placed.extent.at - start) as usize..][..placed.extent.length as usize];
+                    self.copy(means, placed, bytes);
                 }
                 if self.has_collector_bug(CollectorBug::PartDeletedEarly) {
                     means.store.begin(Request::Delete { key: keys::part(part) });
@@ -309,7 +318,7 @@ impl Upload {
             }
             Erasing::Done if self.finish_parts(means) => {
                 // The collector has also done its work if all garbage was in parts that need no copy.
-                let has_collected = self.cause == Cause::Garbage && means.garbage.is_listed();
+                let has_collected = self.cause == Cause::Garbage && means.garbage.is_collecting();
                 if !has_skipped && (has_collected || !self.erased.is_empty()) {
                     means.record(self.cause).note_success();
                 }
@@ -416,8 +425,12 @@ impl Upload {
 
     /// Handles an answer that may be to the read of an erasure.
     pub(super) fn answered(&mut self, ended: Ended, means: &mut Means<'_>) {
-        if let Stage::Erasing(erasure) = &mut self.stage {
-            erasure.answered(ended, means.record(self.cause));
+        let Stage::Erasing(erasure) = &mut self.stage else { return };
+        let Some(refused) = erasure.answered(ended, means.record(self.cause)) else { return };
+        // Garbage can wait, and each further part might cost the checkpoint a timeout.
+        if self.cause == Cause::Garbage {
+            erasure.end_early();
+            means.garbage.note_refused(refused);
         }
     }
 

@@ -16,6 +16,9 @@ use crate::object::{Body, ENTRY_BYTES, Object, ROUND_HEADER_BYTES_MAX, VERSION_1
 use crate::takeover::{ClosedVolume, JournalEnd, Taken, opening_of};
 use crate::{Contender, ROUNDS_IN_FLIGHT_MAX, VolumeSettings};
 
+#[cfg(test)]
+mod bugs;
+
 /// No further round begins above this size, which three full rounds reach. On a slow store, more of them would all miss their time limit.
 const IN_FLIGHT_BYTES_MAX: usize = 10 << 20;
 
@@ -90,6 +93,8 @@ pub(crate) struct JournalCore {
     trim_wanted: RoundNumber,
     /// The rounds below this one have data of deleted partitions.
     to_erase_below: Option<RoundNumber>,
+    /// The newest round that may have entries, unless its erasure has begun.
+    unerased_round: Option<RoundNumber>,
     trimming: Trimming,
     sweep: Sweep,
     /// The sizes of the rounds since the last trim.
@@ -150,6 +155,7 @@ impl JournalCore {
             manifest: taken.checkpoint,
             trim_wanted: taken.trimmed_below,
             to_erase_below: None,
+            unerased_round: Some(settled.durable),
             sweep: Sweep::new(trimming.position()),
             trimming,
             sizes: VecDeque::new(),
@@ -228,7 +234,17 @@ impl JournalCore {
 
     /// The durable rounds have data that must leave the store. They are deleted as soon as a checkpoint covers them.
     pub(crate) fn erase_rounds(&mut self) {
-        self.to_erase_below = Some(self.verification.confirmed().durable.next());
+        let durable = self.verification.confirmed().durable;
+        // Each erasure leaves a seal and an opening for ever, so an idle owner does without.
+        if self.unerased_round.is_some() {
+            self.to_erase_below = Some(durable.next());
+        }
+        self.unerased_round.take_if(|round| *round <= durable);
+    }
+
+    /// Whether nothing suggests that the store has gone back in time.
+    pub(crate) fn trusts_store(&self) -> bool {
+        self.verification.trusts(&*self.store)
     }
 
     /// Whether [`JournalCore::erase_rounds`] waits for a checkpoint.
@@ -307,6 +323,9 @@ impl JournalCore {
     pub(crate) fn write_round(&mut self, entries: Vec<Entry>) -> RoundNumber {
         let round = self.next_round;
         self.next_round = round.next();
+        if !entries.is_empty() {
+            self.unerased_round = Some(round);
+        }
         self.note_size(round, size_bytes(&entries));
         if self.is_volume_full() {
             self.queued.push_back((round, entries));
@@ -435,22 +454,6 @@ impl JournalCore {
                 self.loss = Some(loss);
                 self.to_close = self.volume;
             }
-        }
-    }
-
-    #[cfg(test)]
-    fn trim_wrongly(&mut self) {
-        let opening = keys::object(self.volume.saturating_sub(1), 0);
-        let open_rounds = self.settled.trimmed_below.0.saturating_sub(self.settled.first_round.0);
-        let wrong = if self.settings.has_bug(crate::Bug::OpeningsTrimmed) {
-            vec![opening]
-        } else if self.settings.has_bug(crate::Bug::OpenVolumeTrimmed) {
-            (1..=open_rounds).rev().take(3).map(|number| keys::object(self.volume, number)).collect()
-        } else {
-            Vec::new()
-        };
-        for key in wrong {
-            self.store.begin(Request::Delete { key });
         }
     }
 

@@ -167,6 +167,11 @@ impl Verification {
         self.suspicion.as_deref()
     }
 
+    /// Whether all connections are verified, and nothing is missing.
+    pub(super) fn trusts(&self, store: &dyn Store) -> bool {
+        store.connections_opened() == self.connections && self.suspicion.is_none()
+    }
+
     /// Begins to look for the new objects, at once or after the running verification.
     pub(super) fn request(&mut self, store: &mut dyn Store, written: Settled, trimming: &Trimming) {
         self.is_due = true;
@@ -251,7 +256,7 @@ impl Verification {
             self.suspicion = None;
         }
         let is_verified = store.connections_opened() == self.connections;
-        if is_verified && self.suspicion.is_none() {
+        if self.trusts(store) {
             self.confirmed = written;
         }
         if std::mem::replace(&mut self.reduced_at, written.trimmed_below) != written.trimmed_below {

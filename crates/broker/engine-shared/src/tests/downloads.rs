@@ -17,7 +17,17 @@ struct Cold {
 
 impl Cold {
     fn new(partitions: usize, extents: usize, extent_bytes: usize, cache_bytes_max: u64) -> Self {
-        let settings = VolumeSettings { merged_bytes_max: 0, cache_bytes_max, ..VolumeSettings::default() };
+        Self::with_parts(
+            partitions,
+            extents,
+            extent_bytes,
+            VolumeSettings { cache_bytes_max, ..VolumeSettings::default() },
+        )
+    }
+
+    /// Only the first owner uses the size of parts in these settings.
+    fn with_parts(partitions: usize, extents: usize, extent_bytes: usize, settings: VolumeSettings) -> Self {
+        let settings = VolumeSettings { merged_bytes_max: 0, ..settings };
         let store = SimulatedStore::with_capacity(1, StoreFaults::default(), Slots::DATABASE);
         let mut storage = Clocked { store, ..Clocked::new(StoreFaults::default(), settings) };
         let names =
@@ -35,6 +45,7 @@ impl Cold {
             checkpoint(&mut storage, &mut first, &files);
         }
 
+        storage.settings.part_bytes = VolumeSettings::default().part_bytes;
         let mut owner = storage.open().unwrap();
         let file_bytes = extents * extent_bytes;
         let partitions = names
@@ -97,4 +108,20 @@ fn a_reader_does_not_wait_for_the_queue_of_another() {
 #[test]
 fn a_reader_gets_all_partitions_although_the_cache_cannot_hold_their_indexes() {
     Cold::new(200, 1, 10_000, 100_000).read_all((0..200).collect());
+}
+
+#[test]
+fn a_reader_does_not_wait_for_thousands_of_extents_of_another() {
+    // The download of the partition 50 runs already, and that of the partition 99 waits.
+    for (reader, partition) in [(Reader::Client(2), 50), (Reader::Client(2), 99), (Reader::Server, 99)] {
+        let mut cold =
+            Cold::with_parts(100, 50, 10, VolumeSettings { part_bytes: 10, ..VolumeSettings::default() });
+        cold.owner.segments.set_reader(Reader::Client(1));
+        assert!((0..100).all(|partition| !cold.read(partition)));
+        cold.owner.segments.take_downloaded();
+        cold.owner.segments.set_reader(reader);
+        // Its 100 extents get two of the four slots.
+        let took = cold.read_all(vec![partition]);
+        assert!(took <= 60 * cold.storage.faults.request_time, "{took:?}");
+    }
 }

@@ -2,10 +2,11 @@
 
 use milepost_engine::conformance::{entry, name};
 use milepost_engine::{FileName, Task};
-use milepost_shared_store::Request;
+use milepost_shared_store::{Lane, Request};
 
 use super::losses::take_over_with;
 use super::moving::{Watched, exported};
+use super::refusing::Refusals;
 use super::standbys::{checkpoint, fresh, read, warm_up, write_rounds};
 use super::*;
 
@@ -95,6 +96,12 @@ impl Mixed {
         objects.values().filter(|bytes| bytes.windows(EXPIRED.len()).any(|window| window == EXPIRED)).count()
     }
 
+    /// Writes a checkpoint, and returns how many bytes the owner has copied so far.
+    fn collect_once(&mut self) -> u64 {
+        checkpoint(&mut self.storage, &mut self.owner, &[]);
+        self.owner.segments.report().usage.unwrap().copied_bytes
+    }
+
     fn assert_whole(&mut self, mut engine: Engine) {
         assert!(read(&mut self.storage, &mut engine, &quiet_name(), self.quiet.len()) == self.quiet);
     }
@@ -182,6 +189,146 @@ fn a_lost_part_does_not_stop_the_collector_and_stays_noticed() {
     mixed.storage.store.lose(&lost);
     mixed.collect(HALF_A_DAY_MS);
     let tasks = mixed.owner.segments.report().tasks;
-    assert_eq!(tasks.iter().find(|report| report.task == Task::GarbageCollection).unwrap().backlog, 0);
+    let report = tasks.iter().find(|report| report.task == Task::GarbageCollection).unwrap();
+    assert_eq!((report.backlog, report.record.failures), (0, 1));
+    assert_eq!(report.record.last_error, Some(format!("the store lacks {lost}").into()));
     assert!(mixed.storage.open().is_err_and(|error| error.to_string().contains(lost.as_str())));
+}
+
+#[test]
+fn a_store_that_fails_over_to_before_a_collection_keeps_its_parts_until_it_is_repaired() {
+    for is_repaired in [false, true] {
+        let mut mixed = Mixed::bloated();
+        let earlier = mixed.storage.store.objects();
+        assert!(mixed.collect_once() > 0);
+        mixed.storage.store.break_connections();
+        mixed.storage.store.go_back_to(earlier);
+        for _ in 0..100 {
+            mixed.owner.segments.take_downloaded();
+            mixed.storage.pass_time();
+        }
+        if is_repaired {
+            mixed.idle(0);
+            mixed.collect(0);
+            assert!(mixed.stored_bytes() <= 20_000);
+        }
+        let successor = mixed.storage.open().unwrap();
+        mixed.assert_whole(successor);
+    }
+}
+
+#[test]
+fn deletions_of_parts_leave_room_in_their_lane() {
+    let mut mixed = Mixed::new(VolumeSettings { part_bytes: 10, ..VolumeSettings::default() });
+    mixed.produce(1, 1_000);
+    mixed.collect_once();
+    let mut other = mixed.storage.store.connect();
+    other.begin_in(Lane::Cleanup, Request::List { prefix: keys::parts(), after: None });
+    other.wait(3 * mixed.storage.faults.request_time);
+    assert_eq!(other.take_ended().len(), 1);
+}
+
+#[test]
+fn a_download_follows_the_extents_that_the_collector_moves() {
+    let mut mixed = Mixed::new(VolumeSettings::default());
+    let cold_name = name("cold-0", "0.log");
+    let file = mixed.owner.segments.create(&cold_name).unwrap();
+    let busy_name = name("busy-0", "0.log");
+    for step in 0..30 {
+        let busy = mixed.owner.segments.create(&busy_name).unwrap();
+        mixed.owner.segments.write(busy, 0, EXPIRED).unwrap();
+        mixed.owner.segments.write(file, step.into(), &[step]).unwrap();
+        checkpoint(&mut mixed.storage, &mut mixed.owner, &[file, busy]);
+    }
+    mixed.storage.settings.spare_garbage_bytes = 0;
+    mixed.owner = mixed.storage.open().unwrap();
+    mixed.idle(0);
+
+    let file = mixed.owner.segments.open(&cold_name, 30).unwrap();
+    let mut found = [0; 30];
+    assert!(mixed.owner.segments.read(file, 0, &mut found).is_err());
+    assert!(mixed.collect_once() > 20);
+    for _ in 0..100 {
+        mixed.owner.segments.poll_checkpoint();
+        mixed.storage.pass_time();
+    }
+    mixed.idle(0);
+    mixed.owner.segments.read(file, 0, &mut found).unwrap();
+    assert!(found.into_iter().eq(0..30));
+}
+
+#[test]
+fn a_checkpoint_copies_and_reads_within_its_budget() {
+    for (busy_records, copied_bytes) in [(20, 2_000), (500, 300)] {
+        let mut mixed = Mixed::new(VolumeSettings { recent_bytes_max: 16_000, ..VolumeSettings::default() });
+        mixed.produce(40, busy_records);
+        mixed.idle(0);
+        mixed.idle(HALF_A_DAY_MS);
+        assert_eq!(mixed.collect_once(), copied_bytes);
+    }
+}
+
+#[test]
+fn a_checkpoint_of_a_long_journal_collects_nothing() {
+    let mut mixed = Mixed::bloated();
+    let large = entry(1, 1, &vec![0; 4 << 20]);
+    for _ in 0..32 {
+        mixed.owner.journal.submit(vec![large.clone()]);
+        mixed.idle(0);
+    }
+    assert_eq!(mixed.collect_once(), 0);
+    assert!(mixed.collect_once() > 0);
+}
+
+#[test]
+fn a_refused_part_ends_one_collection_and_then_comes_last() {
+    let mut mixed = Mixed::bloated();
+    let refusals = Refusals::new(|_| false);
+    let (_, _, standby) = fresh(mixed.storage.settings);
+    let contender = Contender { node: "refused".to_owned(), about: Bytes::new(), attempt: 99 };
+    mixed.owner = standby.take_over(&|| refusals.connect(&mixed.storage.store), &contender, None).unwrap().0;
+    mixed.storage.now = mixed.storage.store.now();
+    mixed.idle(0);
+    refusals.set(|request| {
+        let first = keys::part(keys::ObjectRef { volume: 1, count: 1 });
+        matches!(request, Request::Get { key, .. } if *key == first)
+    });
+    assert_eq!(mixed.collect_once(), 0);
+    assert_eq!(mixed.collect_once(), 3_200);
+}
+
+#[test]
+fn a_new_owner_makes_up_for_a_missed_purge() {
+    let mut mixed = Mixed::new(VolumeSettings::default());
+    mixed.produce(3, 1);
+    mixed.collect_once();
+    mixed.owner = mixed.storage.open().unwrap();
+    for (owned_ms, kept) in [(0, 3), (299_999, 3), (300_000, 0)] {
+        mixed.collect(HALF_A_DAY_MS + owned_ms);
+        assert_eq!(mixed.objects_with_expired_records(), kept);
+    }
+}
+
+#[test]
+fn a_purge_takes_the_oldest_part_although_others_are_emptier() {
+    let mut mixed = Mixed::new(VolumeSettings { purge_bytes_min: 200, ..VolumeSettings::default() });
+    mixed.produce(1, 1);
+    mixed.produce(5, 10);
+    mixed.collect(0);
+    mixed.collect(HALF_A_DAY_MS);
+    assert_eq!(mixed.stored_bytes(), 600 + 4 * 80);
+}
+
+#[test]
+fn the_purges_of_an_idle_owner_open_no_volumes() {
+    let mut mixed = Mixed::new(VolumeSettings::default());
+    for purges in 0..5 {
+        mixed.collect(purges * HALF_A_DAY_MS);
+    }
+    assert!(!mixed.storage.store.objects().contains_key(&keys::object(3, 0)));
+
+    mixed.owner.journal.submit(vec![entry(1, 1, EXPIRED)]);
+    write_rounds(&mut mixed.storage, &mut mixed.owner, 1);
+    mixed.collect(5 * HALF_A_DAY_MS);
+    assert_eq!(mixed.objects_with_expired_records(), 0);
 }

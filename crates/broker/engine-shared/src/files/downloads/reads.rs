@@ -1,6 +1,6 @@
 //! Merges the reads of neighbouring extents. A part has bytes of many files, so a consumer of many partitions needs few requests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_engine::DownloadId;
@@ -17,8 +17,6 @@ pub(super) struct Read {
     pub(super) part: ObjectRef,
     pub(super) start: u64,
     pub(super) end: u64,
-    /// The number of the download among those that have begun.
-    pub(super) turn: u64,
     pub(super) download: DownloadId,
     /// Where the bytes belong in the buffer of the download.
     pub(super) in_buffer: usize,
@@ -50,7 +48,8 @@ impl MergedRead {
 #[derive(Default)]
 pub(super) struct UnsentReads {
     by_place: BTreeSet<Read>,
-    by_turn: BTreeSet<(u64, Read)>,
+    /// By download, and by position in its buffer.
+    by_download: BTreeMap<(DownloadId, usize), Read>,
 }
 
 impl UnsentReads {
@@ -60,20 +59,19 @@ impl UnsentReads {
 
     pub(super) fn add(&mut self, read: Read) {
         self.by_place.insert(read);
-        self.by_turn.insert((read.turn, read));
+        self.by_download.insert((read.download, read.in_buffer), read);
     }
 
-    /// Takes the oldest read, with its neighbours.
-    pub(super) fn take_next(&mut self) -> Option<MergedRead> {
-        let (_, oldest) = *self.by_turn.first()?;
-        let mut merged =
-            MergedRead { part: oldest.part, range: oldest.start..oldest.end, reads: vec![oldest] };
-        for later in self.by_place.range(oldest..).skip(1) {
+    /// Takes the first read of a download, with its neighbours.
+    pub(super) fn take_next(&mut self, download: DownloadId) -> Option<MergedRead> {
+        let (_, &first) = self.by_download.range((download, 0)..=(download, usize::MAX)).next()?;
+        let mut merged = MergedRead { part: first.part, range: first.start..first.end, reads: vec![first] };
+        for later in self.by_place.range(first..).skip(1) {
             if !merged.try_add(*later) {
                 break;
             }
         }
-        for earlier in self.by_place.range(..oldest).rev() {
+        for earlier in self.by_place.range(..first).rev() {
             if !merged.try_add(*earlier) {
                 break;
             }
@@ -81,7 +79,7 @@ impl UnsentReads {
 
         for read in &merged.reads {
             self.by_place.remove(read);
-            self.by_turn.remove(&(read.turn, *read));
+            self.by_download.remove(&(read.download, read.in_buffer));
         }
         Some(merged)
     }

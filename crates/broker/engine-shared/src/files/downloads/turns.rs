@@ -1,4 +1,5 @@
-//! The order in which waiting downloads begin: one of each reader, in a circle.
+//! The order of downloads: one of each client, in a circle. The server gets every second turn, because
+//! commits wait while it loads groups.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -9,7 +10,7 @@ use milepost_engine::{DownloadId, Reader};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Urgency {
     Usual,
-    /// The reader has another file of the same segment already, and a small cache would evict that during a long wait.
+    /// The reader has some of the segment already, which takes room or is evicted during a long wait.
     CompletesSegment,
 }
 
@@ -18,6 +19,7 @@ pub(super) struct Turns {
     /// No queue is empty.
     queues: BTreeMap<Reader, VecDeque<DownloadId>>,
     last_reader: Reader,
+    last_client: Reader,
     count: usize,
 }
 
@@ -35,15 +37,26 @@ impl Turns {
         self.count += 1;
     }
 
-    pub(super) fn take_next(&mut self) -> Option<DownloadId> {
-        let later = self.queues.range((Bound::Excluded(self.last_reader), Bound::Unbounded));
-        let (reader, _) = later.chain(&self.queues).next()?;
-        self.last_reader = *reader;
+    /// The reader whose turn it is, among the eligible ones.
+    pub(super) fn next_reader(&self, is_eligible: impl Fn(&Reader) -> bool) -> Option<Reader> {
+        let server = self.queues.range(..=Reader::Server).map(|(reader, _)| *reader).find(&is_eligible);
+        let after = |reader| self.queues.range((Bound::Excluded(reader), Bound::Unbounded));
+        let clients = after(self.last_client).chain(after(Reader::Server));
+        let client = clients.map(|(reader, _)| *reader).find(&is_eligible);
+        if self.last_reader == Reader::Server { client.or(server) } else { server.or(client) }
+    }
 
-        let queue = self.queues.get_mut(&self.last_reader)?;
+    /// Uses the turn of this reader.
+    pub(super) fn take(&mut self, reader: Reader) -> Option<DownloadId> {
+        self.last_reader = reader;
+        if reader != Reader::Server {
+            self.last_client = reader;
+        }
+
+        let queue = self.queues.get_mut(&reader)?;
         let download = queue.pop_front()?;
         if queue.is_empty() {
-            self.queues.remove(&self.last_reader);
+            self.queues.remove(&reader);
         }
         self.count -= 1;
         Some(download)

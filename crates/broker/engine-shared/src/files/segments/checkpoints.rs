@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use milepost_engine::{CheckpointState, FileName, StoreError};
+use milepost_engine::{CheckpointState, FileName, Space, StoreError};
 
 use super::{State, StoreSegments};
 use crate::codec::Version;
 use crate::files::upload::{Changed, Means, Next, STEP_BYTES, Upload, work_bytes};
 use crate::keys::ObjectRef;
 use crate::locked;
+
+/// Half of the size of the journal at which producers usually slow down.
+const URGENT_JOURNAL_BYTES: u64 = 128 << 20;
 
 /// How far a step has come.
 enum Stepped {
@@ -45,7 +48,12 @@ impl StoreSegments {
         }
         // Readers want the indexes of many partitions first, and then their records. As neighbours, they share requests.
         changed.make_contiguous().sort_by(|left, right| extension(&left.name).cmp(extension(&right.name)));
-        state.garbage.note_checkpoint_begun();
+        let new_bytes = changed.iter().map(|file| file.length.saturating_sub(file.kept_bytes)).sum();
+        if state.is_checkpoint_urgent() {
+            state.garbage.skip_checkpoint();
+        } else {
+            state.garbage.join_checkpoint(new_bytes);
+        }
         self.upload = Some(Upload::new(changed, std::mem::take(&mut self.removed), document, self.settings));
         // The first step comes with the next poll.
         self.wake();
@@ -120,6 +128,12 @@ impl State {
     /// The version of the next manifest. A new owner learns the format level later than its first checkpoint may end.
     pub(super) fn version(&self) -> Version {
         locked(&self.core).version().max(self.manifest.version())
+    }
+
+    /// Whether producers wait for the next checkpoint, or soon will.
+    fn is_checkpoint_urgent(&self) -> bool {
+        let core = locked(&self.core);
+        core.space == Space::Full || core.untrimmed_bytes() > URGENT_JOURNAL_BYTES
     }
 
     fn means(&mut self, version: Version) -> Means<'_> {
