@@ -93,8 +93,10 @@ pub fn look_up(
     let mut count = SEARCHES_PER_TIMEOUT;
     while unasked.len() > 0 {
         let results = look_up_at_once(cluster, &unasked.by_ref().take(count).collect())?;
-        // A broker that does not answer must not cost a timeout for each further portion.
-        if results.values().any(|result| result.as_ref().is_err_and(ClientError::is_transient)) {
+        // A broker that does not answer must not cost a timeout for each further portion. The wait for an
+        // offline partition is short.
+        let mut errors = results.values().filter_map(|result| result.as_ref().err());
+        if errors.any(|error| error.is_transient() && !error.is_offline()) {
             count = usize::MAX;
         }
         found.extend(results);
