@@ -33,7 +33,7 @@ def new_subject(pytestconfig):
 
 @pytest.mark.parametrize("store", ["postgres", "s3"])
 def test_consumers_of_many_partitions_get_every_record_through_a_rolling_restart(new_subject, store):
-    restarts.run(new_subject(restarts.SETTINGS, 3, store), partitions=1000, megabytes=28)
+    restarts.restart_all(new_subject(restarts.SETTINGS, 3, store), partitions=1000, megabytes=28)
 
 
 def test_a_move_by_time_over_many_cold_partitions_succeeds_on_a_slow_store(new_subject):

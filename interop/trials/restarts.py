@@ -17,6 +17,7 @@ TOPIC = "old"
 OPEN_FILES = 1024
 RECORD_BYTES = 4_000
 COMMIT_PAUSE_SECONDS = 0.005
+P99_RATIO_MAX = 3
 SETTINGS = {"milepost.checkpoint.journal.bytes": 1 << 20}
 
 
@@ -66,7 +67,15 @@ def takeovers(subject: Subject) -> int:
 
 
 def run(subject: Subject, partitions: int, megabytes: float, old_binary: str | None = None) -> None:
-    """With `old_binary`, the servers begin with that program, and each restart updates one of them."""
+    ratios = restart_all(subject, partitions, megabytes, old_binary)
+    assert max(ratios) <= P99_RATIO_MAX, f"a cold reading raises the p99 of commits by the factors {ratios}"
+
+
+def restart_all(subject: Subject, partitions: int, megabytes: float, old_binary: str | None = None) -> list[float]:
+    """Returns the p99 of commits beside a cold reading, divided by that beside a warm one, for each takeover by the tried program.
+
+    With `old_binary`, the servers begin with that program, and each restart updates one of them.
+    """
     binary = subject.servers[0].launch[0]
     for server in subject.servers:
         server.wrapper += ["prlimit", f"--nofile={OPEN_FILES}"]
@@ -77,6 +86,8 @@ def run(subject: Subject, partitions: int, megabytes: float, old_binary: str | N
     commit(subject.client(), "measured", 0)
     wait_until(lambda: scrape(subject.owner())['milepost_task_backlog{task="checkpoint"}'] == 0, "the checkpoint did not end")
     takeovers_before = takeovers(subject)
+    restarted: set[int] = set()
+    ratios: list[float] = []
 
     # One consumer lives through all restarts. The measured ones run in another process, so that they cannot delay the commits here.
     lagging = Reader(subject.bootstrap, partitions)
@@ -94,12 +105,18 @@ def run(subject: Subject, partitions: int, megabytes: float, old_binary: str | N
                     process.submit(read_all, subject.bootstrap, partitions, records).result()
                 figures[f"{cache}_seconds"] = time.monotonic() - began
                 figures |= {f"{cache}_{name}": value for name, value in commits.figures().items()}
-            show({**figures, "p99_ratio": figures["cold_commit_p99_ms"] / figures["warm_commit_p99_ms"]})
+            ratio = figures["cold_commit_p99_ms"] / figures["warm_commit_p99_ms"]
+            show({**figures, "p99_ratio": ratio})
+            if subject.owner().launch[0] == binary:
+                ratios.append(ratio)
 
             lagging_read.result()
             owner.launch[0] = binary
             owner.join()
+            restarted.add(subject.servers.index(owner))
             assert all(server.running() for server in subject.servers), "a server has exited"
             assert takeovers(subject) == takeovers_before + restarts, "a server has handed over by itself"
     lagging.read_until(partitions * records)
     lagging.consumer.close()
+    assert len(restarted) == len(subject.servers), f"only the servers {sorted(restarted)} were replaced"
+    return ratios
