@@ -5,7 +5,7 @@ import fcntl
 import os
 import pty
 import re
-import select
+import selectors
 import signal
 import struct
 import subprocess
@@ -102,7 +102,10 @@ class Screen:
         os.close(self.slave)
 
     def read(self, seconds):
-        ready, _, _ = select.select([self.master], [], [], seconds)
+        # `select` refuses the high descriptors of a story with many clients.
+        with selectors.DefaultSelector() as selector:
+            selector.register(self.master, selectors.EVENT_READ)
+            ready = selector.select(seconds)
         if not ready:
             return False
         text = self.rest + self.decoder.decode(os.read(self.master, 65536))
@@ -146,6 +149,8 @@ class Screen:
             self.at = (max(row, 1) - 1, max(column, 1) - 1)
         elif letter == "J":
             self.cells = {}
+        elif letter == "K" and given == [2]:
+            self.cells = {place: character for place, character in self.cells.items() if place[0] != self.at[0]}
         elif letter != "m":
             raise AssertionError(f"this terminal does not know {private}{numbers}{letter}")
 
