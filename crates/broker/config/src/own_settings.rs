@@ -57,7 +57,7 @@ pub(super) const OWN_SETTINGS: &[Setting] = &[
         "milepost.store.garbage.ms",
         Kind::Long { min: 60_000, max: i64::MAX },
         "86400000",
-        "Time within which a cluster removes from its store the records that retention or compaction has deleted. A shorter time copies more data. This setting does not exist in Kafka.",
+        "Time within which a cluster removes from its store the records that retention or compaction has deleted, as far as its budget for copies allows. A shorter time copies more data. This setting does not exist in Kafka.",
     ),
     setting(
         "milepost.store.write.interval.ms",
