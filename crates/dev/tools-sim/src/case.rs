@@ -6,14 +6,14 @@ use std::task::Poll;
 
 use fastrand::Rng;
 
-use crate::application::{Application, Topic};
+use crate::application::{Application, Protocol, Topic};
 use crate::cluster::Connection;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, ENDING_MS, Harm, LIMIT_ANNOUNCEMENT_MS};
 use crate::oracle::change::{Change, Move, Origin};
 use crate::oracle::evidence::Evidence;
 use crate::oracle::{Failure, Symptom, records};
-use crate::setup::{LAG_LIMIT_MS, LIMITED_SUFFIX, pick, random_stream};
+use crate::setup::{CHECK_INTERVAL_MS, LAG_LIMIT_MS, LIMITED_SUFFIX, pick, random_stream};
 use crate::time::{MINUTE, SECOND, minutes_and_seconds};
 use crate::world::World;
 
@@ -22,6 +22,8 @@ const LOOK_INTERVAL_MS: i64 = 15 * SECOND;
 /// Every consumer that is not blocked catches up within this time.
 const CATCH_UP_MS: i64 = 30 * MINUTE;
 const LINE_CHARS_MAX: usize = 260;
+/// Marks the failures of consumers without membership, so that a known fault can be limited to them.
+pub(crate) const WITH_ASSIGN: &str = "with assign(): ";
 
 pub(crate) fn offset_text(offset: Option<i64>) -> String {
     offset.map_or("none".to_owned(), |offset| offset.to_string())
@@ -48,7 +50,8 @@ impl Report {
             events.push((*time_ms, format!("webhook: {rule} {status}{cost}")));
         }
         let setup = &world.setup;
-        for (what, outage) in [("the broker", &setup.broker_outage), ("the watcher", &setup.watcher_outage)] {
+        let watcher = if setup.is_watcher_killed { "the killed watcher" } else { "the watcher" };
+        for (what, outage) in [("the broker", &setup.broker_outage), (watcher, &setup.watcher_outage)] {
             if let Some(outage) = outage.as_ref().filter(|outage| outage.start < world.now_ms()) {
                 events.push((
                     outage.start,
@@ -96,6 +99,11 @@ pub(crate) struct Case {
     pub(crate) needs_acknowledgement: bool,
     /// Since when the story may have taken offsets or unread records from the group.
     pub(crate) loss_since_ms: Option<i64>,
+    /// The harm of which the webhook has just told, and which `doctor` must find too.
+    pub(crate) announced: Option<Harm>,
+    /// The application is deployed before its trouble, and again while its records wait.
+    pub(crate) has_deployments: bool,
+    acknowledged_ms: Option<i64>,
     /// Any warning before this time is a false alarm.
     trouble_since_ms: Option<i64>,
     events: Vec<(i64, String)>,
@@ -122,6 +130,9 @@ impl Case {
             started_ms: 0,
             needs_acknowledgement: false,
             loss_since_ms: None,
+            announced: None,
+            has_deployments: false,
+            acknowledged_ms: None,
             trouble_since_ms: None,
             events: Vec::new(),
         }
@@ -173,7 +184,17 @@ impl Case {
         self.note(format!("{:?}", self.app.shape));
         self.note(format!("{:?}", self.app.behaviour));
         self.start();
-        self.wait_minutes(minutes).await;
+
+        let duration_ms = self.rng.i64(minutes.start() * 60..=minutes.end() * 60) * SECOND;
+        let end_ms = self.now_ms() + duration_ms;
+        // A deployment needs a commit before it, and time to catch up after it.
+        if self.has_deployments && duration_ms >= 4 * MINUTE {
+            self.wait(duration_ms / 2).await;
+            self.stop();
+            self.wait(duration_ms / 8).await;
+            self.start();
+        }
+        self.wait(end_ms - self.now_ms()).await;
     }
 
     pub(crate) fn start(&mut self) {
@@ -239,7 +260,9 @@ impl Case {
     }
 
     pub(crate) fn is_announced(&self, harm: Harm) -> bool {
-        alerts::open(&self.alerts()).iter().any(|alert| harm.is_announced_by(&alert.rule))
+        alerts::open(&self.alerts())
+            .iter()
+            .any(|alert| alert.severity != "notice" && harm.is_announced_by(&alert.rule))
     }
 
     /// Waits for the alert about a harm that has just begun, and returns whether it has come in time.
@@ -263,15 +286,16 @@ impl Case {
     /// Returns whether an alert about this harm is open. Otherwise its check must be hidden, and said to be.
     pub(crate) async fn require_alert(&mut self, harm: Harm) -> bool {
         if self.is_announced(harm) {
+            self.announced = Some(harm);
             return true;
         }
-        let Some(names) = harm.hidden_check(self.world.setup.cluster) else {
+        let Some(rule) = harm.hidden_check(self.world.setup.cluster) else {
             self.fail(Symptom::Unannounced, harm.name(), "no alert has come in time");
             return false;
         };
-        if !alerts::admits_hidden_check(&self.doctor_of_cluster().await, names) {
-            let details = format!("no alert has come, and the JSON of doctor names none of {names:?}");
-            self.fail(Symptom::Unannounced, &format!("{} is off", names[0]), details);
+        if !alerts::checks_off(&self.doctor_of_cluster().await).contains(&rule) {
+            let details = "no alert has come, and doctor does not list the rule in checks_off";
+            self.fail(Symptom::Unannounced, &format!("{rule} is off"), details);
         }
         false
     }
@@ -335,23 +359,29 @@ impl Case {
         let until_ms = self.now_ms();
         if self.catch_up().await {
             self.count_records(until_ms);
-            if !self.is_healthy() {
-                self.expect_end_of_alerts().await;
-            }
+            self.expect_end_of_alerts().await;
         } else {
             self.fail(Symptom::StillBlocked, "consumer", "it does not catch up");
         }
 
         let alerts = self.alerts();
+        self.world.alerts.borrow_mut().retain(|alert| alert.reader != self.app.group);
         let evidence = Evidence {
             ledgers: self.app.listeners.iter().map(|listener| &listener.topic.ledger).collect(),
             changes: &self.changes,
             trouble_since_ms: self.trouble_since_ms,
             loss_since_ms: self.loss_since_ms,
+            acknowledged_ms: self.acknowledged_ms,
         };
         self.failures.extend(evidence.false_alarms(&alerts));
+        self.failures.extend(evidence.false_skips(&alerts));
         self.failures.extend(evidence.early_ends(&alerts));
         self.failures.extend(alerts::second_beginnings(&alerts));
+        if self.app.behaviour.protocol == Protocol::Assign {
+            for failure in &mut self.failures {
+                failure.details.insert_str(0, WITH_ASSIGN);
+            }
+        }
 
         // The offsets go with their topics, so the watcher spends no more time on this group.
         self.app.stop();
@@ -384,11 +414,15 @@ impl Case {
     }
 
     async fn expect_end_of_alerts(&mut self) {
+        // The watcher's next check sees how the story has ended.
+        self.wait(CHECK_INTERVAL_MS).await;
+        let mut limit_ms = ENDING_MS - CHECK_INTERVAL_MS;
         if self.needs_acknowledgement {
-            self.wait(2 * MINUTE).await;
-            self.recipe("group acknowledge GROUP --reason accepted", Risk::MayRefuse).await;
+            self.acknowledged_ms = Some(self.now_ms());
+            self.recipe("group acknowledge GROUP --reason accepted", Risk::MayWarn).await;
+            limit_ms = ENDING_MS;
         }
-        self.wait_until(ENDING_MS, |case| alerts::open(&case.alerts()).is_empty()).await;
+        self.wait_until(limit_ms, |case| alerts::open(&case.alerts()).is_empty()).await;
         for alert in alerts::open(&self.alerts()) {
             self.fail(Symptom::NeverEnded, &alert.rule, alert.cost);
         }

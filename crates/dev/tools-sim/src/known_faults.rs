@@ -1,16 +1,19 @@
 //! The failures that the product still has. Any other failure fails the test.
 
+use crate::case::WITH_ASSIGN;
 use crate::oracle::Symptom::{
-    Accused, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords, FixSpoiledRecords, Missed,
-    NeverEnded, RecipeFailed, Repeated, Unannounced,
+    Accused, FalselyVerified, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords,
+    FixSpoiledRecords, Missed, NeverEnded, RecipeFailed, Repeated, Unannounced,
 };
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
-use Area::{Advice, Rights};
+use Area::{Advice, Rights, Waiting};
 
 /// The part of the product that must be repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Area {
+    /// Alerts that are missing or untrue.
+    Waiting,
     /// Plans and printed fixes.
     Advice,
     /// Working with a consumer's rights, and on hosted Kafka. These faults are known only on such clusters.
@@ -18,10 +21,11 @@ pub(crate) enum Area {
 }
 
 impl Area {
-    pub(crate) const ALL: &[Self] = &[Self::Advice, Self::Rights];
+    pub(crate) const ALL: &[Self] = &[Self::Waiting, Self::Advice, Self::Rights];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
+            Self::Waiting => "waiting",
             Self::Advice => "advice",
             Self::Rights => "rights",
         }
@@ -88,6 +92,7 @@ const LOST_PLACES: &[&str] = &[
     "listener_expiry",
     "live_reset_and_undo",
     "renew_and_run",
+    "replay_skipped",
     "reset_and_undo",
     "restore_backup",
 ];
@@ -97,6 +102,19 @@ const MISPLACED: &[Symptom] = &[Missed, Repeated];
 const MISPLACED_BY_FIX: &[Symptom] = &[FixLostRecords, FixRepeatedRecords];
 
 pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
+    // Without members, a partition that stands goes unnoticed while the others work off a backlog.
+    fault(Waiting, &[Unannounced], "waiting", &["bad_record_in_backlog"]).saying(WITH_ASSIGN),
+    // Nobody hears that a group with waiting records was deleted, until its consumer is back.
+    fault(Waiting, &[Unannounced], "lost place", &["foreign_deletion"]),
+    // Nobody hears that a consumer has lost its offsets and reads everything again.
+    fault(Waiting, &[Unannounced], "needless replay", &["return_after_expiry", "return_after_deletion"]),
+    // Records count as skipped although the consumer has processed them before its first commit.
+    fault(Waiting, &[Accused], "skipped offsets", &["staggered_expiry"])
+        .saying("with the deletion or expiry")
+        .rare(),
+    fault(Waiting, &[Accused], "skipped offsets", LOSSES).saying("the loss to retention"),
+    // The undo takes back the last commit of a consumer without membership, and not the reset before it.
+    fault(Advice, &[Missed], "undo", &["foreign_reset", "quick_foreign_reset"]).saying(WITH_ASSIGN),
     // A skip into an open transaction has no warning.
     fault(Advice, &[Missed], "skip", &["open_transaction"]),
     // The resend after a skip hashes the keys again, and puts old values over new ones.
@@ -108,9 +126,11 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),
     fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]).rare(),
     fault(Advice, MISPLACED_BY_FIX, "near-expiry: reset", &["staggered_expiry"]).rare(),
+    fault(Advice, &[FalselyVerified], "undo", &["staggered_expiry", "listener_expiry"]),
+    fault(Advice, &[FalselyVerified], "reset", &["staggered_expiry"]).rare(),
     // Plans ignore partitions without an offset, and records that expire before the kept offsets.
     fault(Advice, &[Missed], "retention", &["keep_partly_committed", "keep_beyond_records"]),
-    fault(Advice, &[Missed], "copy", &["rename_partly_committed"]),
+    fault(Advice, &[Missed, FalselyVerified], "copy", &["rename_partly_committed"]),
     // The clean-up deletes a kept group, and a snapshot lacks its retention.
     fault(Advice, MISPLACED, "delete", &["keep_and_clean_up"]),
     fault(Advice, MISPLACED, "snapshot", &["keep_delete_and_restore"]),
@@ -139,6 +159,12 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     // The undo does not know milepost's own operations.
     fault(Rights, &[RecipeFailed], "undo", &["reset_and_undo", "live_reset_and_undo", "delete_and_undo"])
         .saying("history"),
+    // Polls miss a repair, so the records that the consumer processes next count as skipped.
+    fault(Rights, &[Accused], "skipped offsets", UNDOS).saying("with the deletion or expiry"),
+    fault(Rights, &[Accused], "skipped offsets", LOST_PLACES).saying("with the deletion or expiry"),
+    fault(Rights, &[Accused], "skipped offsets", LOSSES).saying("with the first commit after the loss"),
+    // A replay refuses a polled history, and asks for the recorder that already runs.
+    fault(Rights, &[RecipeFailed], "replay", &["replay_skipped"]).saying("needs a current history"),
     // Nothing says which checks are off, and a missing right is a warning.
     fault(Rights, &[Unannounced], "near-expiry is off", &["near_expiry"]),
     fault(Rights, &[Unannounced], "near-loss is off", LOSSES),
@@ -151,6 +177,7 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Rights, &[NeverEnded], "skipped-records", LOSSES),
     // Polls take the commits of a crash loop for a reset, whose undo repeats records.
     fault(Rights, &[Accused, NeverEnded], "skipped-records", &["crash_loop"]).saying("with the reset").rare(),
+    fault(Rights, &[Accused], "skipped offsets", &["crash_loop"]).saying("with the reset").rare(),
     fault(Rights, &[FixRepeatedRecords, FixMovedTwice], "skipped-records: undo", &["crash_loop"]).rare(),
     fault(Rights, &[FixFailed], "skipped-records: undo", &["crash_loop"]).saying("NON_EMPTY_GROUP").rare(),
 ];

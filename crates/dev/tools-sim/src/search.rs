@@ -10,7 +10,7 @@ use crate::case::Report;
 use crate::known_faults::{Area, KNOWN_FAULTS, KnownFault};
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
-use crate::stories::{SEEDS_PER_ROUND, STORIES, Story};
+use crate::stories::{GATE_SEED_COUNT, STORIES, Story};
 use crate::world;
 
 /// A run of fresh seeds plays at least this many, however long that takes.
@@ -18,7 +18,7 @@ const FRESH_SEEDS_MIN: usize = 200;
 const FRESH_SEEDS_TIME: Duration = Duration::from_secs(30 * 60);
 /// A seed during which the machine has stalled is played again, at most this many times.
 const REPLAYS_MAX: usize = 2;
-const GATE_SEEDS: Range<u64> = 0..SEEDS_PER_ROUND;
+const GATE_SEEDS: Range<u64> = 0..GATE_SEED_COUNT;
 const STACK_BYTES: usize = 16 << 20;
 
 /// Which seeds and stories to play. An empty filter selects everything.

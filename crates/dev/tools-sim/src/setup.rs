@@ -15,6 +15,8 @@ pub(crate) const LAG_LIMIT_MS: i64 = 8 * MINUTE;
 pub(crate) const LIMITED_SUFFIX: &str = ".limited";
 /// The watcher keeps the offsets of the groups whose names end in this.
 pub(crate) const KEPT_SUFFIX: &str = ".kept";
+/// A group whose name ends in this has no consumer, and its story deletes it.
+pub(crate) const NEIGHBOUR_SUFFIX: &str = ".neighbour";
 /// All topics of applications begin with this, so that one ACL covers them.
 pub(crate) const TOPIC_PREFIX: &str = "in.";
 
@@ -58,6 +60,8 @@ pub(crate) struct Setup {
     pub(crate) cluster: ClusterKind,
     pub(crate) broker_outage: Option<Range<i64>>,
     pub(crate) watcher_outage: Option<Range<i64>>,
+    /// The watcher's outage begins without a chance to save anything.
+    pub(crate) is_watcher_killed: bool,
 }
 
 impl Setup {
@@ -70,7 +74,8 @@ impl Setup {
             let end_ms = begin_ms + rng.i64(1..=8) * 15 * SECOND;
             if rng.bool() { Some(begin_ms..end_ms) } else { None }
         });
-        Self { seed, cluster: ClusterKind::for_seed(seed), broker_outage, watcher_outage }
+        let is_watcher_killed = rng.u8(..4) > 0;
+        Self { seed, cluster: ClusterKind::for_seed(seed), broker_outage, watcher_outage, is_watcher_killed }
     }
 
     /// For how much of this period the broker or the watcher is down.

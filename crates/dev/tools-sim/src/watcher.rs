@@ -44,6 +44,7 @@ pub(crate) fn spawn(world: &World, webhook: SocketAddr) -> JoinHandle<()> {
     let scheduler = Arc::clone(&world.scheduler);
     let time = world.broker.time.clone();
     let mut outage = world.setup.watcher_outage.clone();
+    let is_killed = world.setup.is_watcher_killed;
     // A recorder that follows the log misses nothing between its turns. One that polls chooses its own times.
     let turn_interval_ms = if world.setup.cluster.is_restricted() { SECOND } else { POLL_INTERVAL_MS };
 
@@ -55,7 +56,11 @@ pub(crate) fn spawn(world: &World, webhook: SocketAddr) -> JoinHandle<()> {
         loop {
             scheduler.sleep_until(next_multiple(time.now_ms(), turn_interval_ms) + PHASE_MS);
             if let Some(outage) = outage.take_if(|outage| time.now_ms() >= outage.start) {
-                ui.finish();
+                if is_killed {
+                    drop(ui);
+                } else {
+                    ui.finish();
+                }
                 scheduler.sleep_until(outage.end + PHASE_MS);
                 ui = start();
                 next_check_ms = 0;

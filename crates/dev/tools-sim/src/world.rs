@@ -42,7 +42,7 @@ pub(crate) struct World {
     pub(crate) broker: Rc<Broker>,
     pub(crate) address: SocketAddr,
     pub(crate) scheduler: Arc<Scheduler>,
-    /// All that the webhook has received.
+    /// What the webhook has received. A story removes the alerts that it has judged.
     pub(crate) alerts: RefCell<Vec<Alert>>,
     folder: TempDir,
 }
@@ -57,7 +57,7 @@ impl World {
         self.folder.path().join(name).display().to_string()
     }
 
-    /// The alerts about a group, or for an empty name those about the cluster.
+    /// The alerts about a group.
     pub(crate) fn alerts_about(&self, group: &str) -> Vec<Alert> {
         self.alerts.borrow().iter().filter(|alert| alert.reader == group).cloned().collect()
     }
@@ -119,9 +119,9 @@ pub(crate) fn play(seed: u64, stories: &[&'static Story]) -> Play {
     drop(port);
     world.scheduler.end_threads();
     watcher.join().expect_err("the watcher ends only by unwinding");
-    let about_cluster = world.alerts_about("");
-    let failures = alerts::false_cluster_alarms(&about_cluster, &world.setup);
-    reports.push(Report::new(&world, "cluster", Vec::new(), &about_cluster, failures));
+    let unclaimed = world.alerts.take();
+    let failures = alerts::judge_unclaimed(&unclaimed, &world.setup, world.now_ms());
+    reports.push(Report::new(&world, "cluster", Vec::new(), &unclaimed, failures));
     Play { reports, has_stalled }
 }
 

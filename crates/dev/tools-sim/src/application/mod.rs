@@ -81,6 +81,8 @@ pub(crate) struct Shape {
     pub(crate) is_compacted: bool,
     /// Compaction does not get to the records within a seed.
     pub(crate) is_cleaner_late: bool,
+    /// Some of the regular writes are short transactions, which may abort.
+    pub(crate) is_transactional: bool,
     /// The mean time between two records of a partition.
     pub(crate) record_gap_ms: i64,
 }
@@ -100,6 +102,13 @@ impl Behaviour {
             unassigned: None,
         }
     }
+
+    /// Rules `assign()` out, for a story that needs members.
+    pub(crate) fn subscribe(&mut self) {
+        if self.protocol == Protocol::Assign {
+            self.protocol = Protocol::Classic;
+        }
+    }
 }
 
 impl Shape {
@@ -112,6 +121,7 @@ impl Shape {
             retention_ms: 365 * DAY,
             is_compacted: false,
             is_cleaner_late: false,
+            is_transactional: false,
             record_gap_ms: pick(rng, &[15, 30, 30]) * SECOND,
         }
     }
@@ -174,6 +184,17 @@ impl Application {
     pub(crate) fn stop(&mut self) {
         for index in 0..self.listeners.len() {
             self.stop_listener(index);
+        }
+    }
+
+    /// Replaces each running member with a new one.
+    pub(crate) fn redeploy(&mut self, now_ms: i64) {
+        for listener in &mut self.listeners {
+            for member in &mut listener.members {
+                member.close(&self.behaviour, &mut listener.topic);
+                self.started_members += 1;
+                *member = Member::new(&self.broker, &self.group, self.started_members, now_ms + RESTART_MS);
+            }
         }
     }
 

@@ -23,6 +23,8 @@ use crate::oracle::ledger::{Ledger, Record};
 use crate::time::{DAY, SECOND};
 
 const KEYS_PER_PARTITION: usize = 5;
+/// This many of the keys are new each time.
+const UNIQUE_KEYS: usize = 2;
 const BATCH_RECORDS_MAX: usize = 20;
 const TRANSACTION_TIMEOUT_MS: i32 = 7_200_000;
 /// The consumers have their partitions by then, so that `latest` makes them miss nothing.
@@ -39,6 +41,7 @@ pub(crate) struct Topic {
     /// How old the timestamps of new records are.
     pub(crate) backdating_ms: i64,
     record_gap_ms: i64,
+    is_transactional: bool,
     next_write_ms: i64,
     /// The producer of the open transaction.
     transaction: Option<ProducerIdentity>,
@@ -77,6 +80,7 @@ impl Topic {
             records_per_write: 1,
             backdating_ms: 0,
             record_gap_ms: shape.record_gap_ms,
+            is_transactional: shape.is_transactional,
             next_write_ms: broker.time.now_ms() + FIRST_RECORD_AFTER_MS,
             transaction: None,
             connection,
@@ -109,8 +113,16 @@ impl Topic {
     }
 
     pub(super) fn step(&mut self, now_ms: i64) {
-        if now_ms >= self.next_write_ms {
-            self.next_write_ms = now_ms + self.rng.i64(self.record_gap_ms / 2..=self.record_gap_ms * 3 / 2);
+        if now_ms < self.next_write_ms {
+            return;
+        }
+        self.next_write_ms = now_ms + self.rng.i64(self.record_gap_ms / 2..=self.record_gap_ms * 3 / 2);
+
+        if self.is_transactional && self.transaction.is_none() && self.rng.u8(..3) == 0 {
+            let commits = self.rng.u8(..4) > 0;
+            self.begin_transaction();
+            self.end_transaction(commits);
+        } else {
             self.write_burst(self.records_per_write);
         }
     }
@@ -209,9 +221,13 @@ impl Topic {
 
         for &is_bad in are_bad {
             let index = self.ledger.records.len();
-            // A bad record has a key of its own, so that compaction does not end the incident.
-            let key =
-                if is_bad { "bad".to_owned() } else { format!("{partition}-{}", index % KEYS_PER_PARTITION) };
+            // Some keys never come again, so that compaction neither ends an incident nor hides a loss.
+            let slot = index % KEYS_PER_PARTITION;
+            let key = if is_bad || slot < UNIQUE_KEYS {
+                format!("once-{index}")
+            } else {
+                format!("{partition}-{slot}")
+            };
             let value = value(index, is_bad);
             builder
                 .append(timestamp, Some(key.as_bytes()), Some(value.as_bytes()), &[])

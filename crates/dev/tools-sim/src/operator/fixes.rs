@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::lag_limit_flag;
 use super::shell::COMMAND_MS_MAX;
+use super::{Machine, lag_limit_flag};
 use crate::case::Case;
 use crate::oracle::change::{Origin, planned_moves, written_moves};
 use crate::oracle::{Symptom, alerts, list, text};
@@ -43,6 +43,15 @@ impl Case {
         if !ran.document["findings"].is_array() {
             self.fail(Symptom::RecipeFailed, "doctor", ran.last_error());
         }
+        for rule in alerts::checks_off(&ran.document) {
+            if alerts::must_be_on(rule, self.world.setup.cluster) {
+                self.fail(
+                    Symptom::Unannounced,
+                    &format!("{rule} must be on"),
+                    "doctor lists it in checks_off",
+                );
+            }
+        }
         ran.document
     }
 
@@ -51,6 +60,19 @@ impl Case {
         let group = self.app.group.clone();
         let may_be_gone = !self.app.is_running() && self.committed_offsets().iter().all(Option::is_none);
         let document = self.doctor(if may_be_gone { "" } else { &group }).await;
+
+        // Another machine lacks what the watcher has learned about the reader.
+        let is_warning = |finding: &Value| finding["group"] == group && finding["severity"] != "notice";
+        if let Some(harm) = self.announced.take()
+            && self.machine == Machine::Team
+            && !list(&document["findings"]).iter().any(is_warning)
+        {
+            self.fail(
+                Symptom::Unannounced,
+                &format!("doctor: {}", harm.name()),
+                "only the webhook has warned",
+            );
+        }
 
         let mut fixes = Vec::new();
         for finding in list(&document["findings"]).iter().filter(|finding| finding["group"] == group) {
@@ -110,7 +132,8 @@ impl Case {
         let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
         let subject = format!("{}: {}", fix.source, ran.name());
         self.note_change(&ran, None, Origin::Fix, &subject, fix.must_stay);
-        let is_right_refusal = ran.exit_code == 1 && fix.is_outdated && ran.errors.contains("--live");
+        let is_right_refusal =
+            ran.is_refusal(plan.as_ref()) && fix.is_outdated && ran.errors.contains("--live");
         if ran.exit_code != 0 && !is_right_refusal && !ran.lacks_right(self.world.setup.cluster) {
             self.fail(Symptom::FixFailed, &subject, ran.last_error());
         }
@@ -144,7 +167,7 @@ impl Case {
             // A refusal does nothing too. Only an undo that was already done must also succeed.
             if moves.iter().any(|row| row.old != row.new) {
                 self.fail(Symptom::FixMovedTwice, &subject, &fix.line);
-            } else if ran.exit_code != 0 && ran.name() == "undo" {
+            } else if ran.exit_code > 1 || (ran.exit_code == 1 && ran.name() == "undo") {
                 self.fail(Symptom::FixFailed, &format!("{subject} again"), ran.last_error());
             }
         }

@@ -52,7 +52,7 @@ impl Case {
         if ran.exit_code == 0 || (has_objected && has_written) {
             return Some(ran.document);
         }
-        let is_refusal = ran.exit_code == 1 && risk == Risk::MayRefuse;
+        let is_refusal = ran.is_refusal(plan.as_ref()) && risk == Risk::MayRefuse;
         if !is_refusal && !ran.lacks_right(self.world.setup.cluster) {
             self.fail(Symptom::RecipeFailed, &name, ran.last_error());
         }
@@ -81,6 +81,7 @@ impl Case {
 
     /// Runs a command that moves the group, with `--live` if the consumers run.
     pub(crate) async fn move_group(&mut self, command: &str, risk: Risk) -> Option<Value> {
+        self.stop_consumers_without_membership();
         if !self.app.is_running() {
             return self.recipe(command, risk).await;
         }

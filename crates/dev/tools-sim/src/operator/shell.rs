@@ -7,8 +7,11 @@ use std::sync::{Arc, Mutex};
 use milepost_cli::hosted::{self, Host};
 use serde_json::Value;
 
+use crate::application::Protocol;
 use crate::case::{Case, offset_text};
-use crate::oracle::change::{Change, Origin, is_about_loss, planned_moves, written_moves};
+use crate::oracle::change::{
+    Change, Origin, is_about_loss, names, planned_moves, verified_moves, written_moves,
+};
 use crate::oracle::{Symptom, list, text};
 use crate::setup::ClusterKind;
 use crate::time::{MINUTE, SECOND};
@@ -74,6 +77,17 @@ impl Ran {
         format!("exit code {}: {}", self.exit_code, self.errors.lines().last().unwrap_or_default())
     }
 
+    /// Whether the command has declined on purpose, and has not merely failed.
+    pub(super) fn is_refusal(&self, plan: Option<&Self>) -> bool {
+        let has_reason = match self.name() {
+            // These two refusals come before any plan, so they have no JSON.
+            "produce" => self.errors.contains("compact"),
+            "undo" if self.errors.contains("--event ") => true,
+            _ => plan.into_iter().chain([self]).any(|ran| !list(&ran.document["refusals"]).is_empty()),
+        };
+        self.exit_code == 1 && has_reason
+    }
+
     /// Whether the command needs more than a consumer's rights by its nature, and has said so.
     pub(super) fn lacks_right(&self, cluster: ClusterKind) -> bool {
         let needs_more = matches!(self.name(), "delete" | "delete-offsets" | "topic" | "produce" | "cluster");
@@ -128,7 +142,15 @@ impl Case {
         if line.contains(" --dry-run") || !self.asks_for_confirmation(line) {
             return None;
         }
+        self.stop_consumers_without_membership();
         Some(self.run(&format!("{} --dry-run --format json", line.replace(" --yes", ""))).await)
+    }
+
+    /// No command can pause a consumer that uses `assign()`, so the manual says to stop it before a change.
+    pub(super) fn stop_consumers_without_membership(&mut self) {
+        if self.app.behaviour.protocol == Protocol::Assign && self.app.is_running() {
+            self.stop();
+        }
     }
 
     /// Runs a line, and confirms its plan if it has one. The command may write only what the plan has shown.
@@ -140,7 +162,27 @@ impl Case {
         if !self.app.is_running() {
             self.compare_with_cluster(&ran, &offsets_before);
         }
+        self.check_verified(&ran);
         ran
+    }
+
+    /// "Verified" claims that the group has its place in each partition of the topic that no warning names.
+    fn check_verified(&mut self, ran: &Ran) {
+        let topic = self.topic().name().to_owned();
+        let rows = verified_moves(&ran.document, &self.app.group);
+        if !rows.iter().any(|row| row.topic == topic && row.new.is_some()) {
+            return;
+        }
+        let warnings = list(&ran.document["warnings"]);
+        for (partition, offset) in (0..).zip(self.committed_offsets()) {
+            let is_warned =
+                warnings.iter().any(|warning| is_about_loss(warning) && names(warning, &topic, partition));
+            if offset.is_none() && !is_warned && self.topic().ledger.first_waiting_offset(partition).is_some()
+            {
+                let details = format!("records wait in {topic}:{partition}, which has no offset");
+                self.fail(Symptom::FalselyVerified, ran.name(), details);
+            }
+        }
     }
 
     fn compare_with_plan(&mut self, ran: &Ran, plan: &Ran) {
@@ -197,6 +239,7 @@ impl Case {
             warnings.retain(|warning| !is_about_loss(warning));
         }
 
+        self.announced = None;
         // Polls can miss an undo, and the watcher cannot read the operations of another machine.
         self.needs_acknowledgement |=
             self.machine == Machine::Laptop && self.world.setup.cluster.is_restricted();

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Failure, Symptom};
-use crate::setup::{ClusterKind, Setup};
+use super::{Failure, Symptom, list, text};
+use crate::setup::{ClusterKind, NEIGHBOUR_SUFFIX, Setup};
 use crate::time::MINUTE;
 
 /// An incident must be announced within this time, not counting outages.
@@ -22,6 +22,7 @@ pub(crate) struct Alert {
     pub(crate) reader: String,
     pub(crate) rule: String,
     pub(crate) status: String,
+    pub(crate) severity: String,
     pub(crate) cost: String,
     pub(crate) fix: String,
     pub(crate) read: String,
@@ -60,13 +61,11 @@ impl Harm {
         }
     }
 
-    /// If the cluster's answers cannot reveal this harm: the rule that is off, and the setting that it lacks.
-    pub(crate) fn hidden_check(self, cluster: ClusterKind) -> Option<[&'static str; 2]> {
+    /// The rule that may be off, if the cluster's answers cannot reveal this harm.
+    pub(crate) fn hidden_check(self, cluster: ClusterKind) -> Option<&'static str> {
         match self {
-            Self::ComingExpiry if cluster.is_restricted() => {
-                Some(["near-expiry", "offsets.retention.minutes"])
-            }
-            Self::ComingLoss if cluster == ClusterKind::Consumer => Some(["near-loss", "retention.ms"]),
+            Self::ComingExpiry if cluster.is_restricted() => Some("near-expiry"),
+            Self::ComingLoss if cluster == ClusterKind::Consumer => Some("near-loss"),
             _ => None,
         }
     }
@@ -77,10 +76,19 @@ pub(super) fn claims_loss(rule: &str) -> bool {
     Harm::Loss.is_announced_by(rule) || Harm::LostPlace.is_announced_by(rule)
 }
 
-/// Whether the JSON of `doctor` names the rule or the setting of a check, outside its findings.
-pub(crate) fn admits_hidden_check(doctor: &Value, names: [&str; 2]) -> bool {
-    let mut fields = doctor.as_object().into_iter().flatten().filter(|(field, _)| *field != "findings");
-    fields.any(|(_, value)| names.iter().any(|name| value.to_string().contains(name)))
+/// The rules that the JSON of `doctor` declares to be off.
+pub(crate) fn checks_off(doctor: &Value) -> Vec<&str> {
+    list(&doctor["checks_off"]).iter().map(|check| text(&check["rule"])).collect()
+}
+
+/// Whether the cluster's answers suffice for this rule.
+pub(crate) fn must_be_on(rule: &str, cluster: ClusterKind) -> bool {
+    match rule {
+        "stuck" | "stopped" | "too-slow" => true,
+        "near-loss" => Harm::ComingLoss.hidden_check(cluster).is_none(),
+        "near-expiry" => Harm::ComingExpiry.hidden_check(cluster).is_none(),
+        _ => claims_loss(rule),
+    }
 }
 
 /// The last message of each alert that has not ended. The alerts are about one reader.
@@ -105,8 +113,9 @@ pub(crate) fn second_beginnings(alerts: &[Alert]) -> Vec<Failure> {
     failures
 }
 
+/// Judges the alerts about the cluster, about groups without a story, and about groups whose story has ended.
 /// The cluster has one broker, so milepost may report an outage. Nothing else is ever wrong with it.
-pub(crate) fn false_cluster_alarms(alerts: &[Alert], setup: &Setup) -> Vec<Failure> {
+pub(crate) fn judge_unclaimed(alerts: &[Alert], setup: &Setup, end_ms: i64) -> Vec<Failure> {
     let is_true = |alert: &Alert| match alert.rule.as_str() {
         "poll-failed" | "poll-incomplete" | "check-failed" | "recorder-behind" | "renewal-failed" => {
             let outage = setup.broker_outage.as_ref();
@@ -114,8 +123,20 @@ pub(crate) fn false_cluster_alarms(alerts: &[Alert], setup: &Setup) -> Vec<Failu
         }
         // Only a recorder that polls misses what happens during an outage.
         "blind-history" => setup.cluster.is_restricted() && setup.blind_ms(0..alert.time_ms) > 0,
+        "lost-offsets" => alert.reader.ends_with(NEIGHBOUR_SUFFIX),
         _ => false,
     };
-    let untrue = beginnings(alerts).filter(|alert| !is_true(alert));
-    untrue.map(|alert| Failure::new(Symptom::Accused, &alert.rule, &alert.cost)).collect()
+    let mut failures = Vec::new();
+    for alert in beginnings(alerts).filter(|alert| !is_true(alert)) {
+        let details = format!("{} {}", alert.reader, alert.cost);
+        failures.push(Failure::new(Symptom::Accused, &alert.rule, details.trim_start()));
+    }
+
+    let has_recovered = setup.blind_ms(end_ms - ENDING_MS..end_ms) == 0;
+    for alert in open(alerts) {
+        if has_recovered && alert.reader.is_empty() && is_true(&alert) {
+            failures.push(Failure::new(Symptom::NeverEnded, &alert.rule, alert.cost));
+        }
+    }
+    failures
 }

@@ -49,6 +49,21 @@ pub(crate) fn written_moves(document: &Value, group: &str) -> Vec<Move> {
     moves(document, group, |row| row["result"] == "ok")
 }
 
+/// The rows that the text of a result calls "verified": they were read back, and the JSON has no reservation.
+pub(crate) fn verified_moves(document: &Value, group: &str) -> Vec<Move> {
+    let has_reservation = |plan: &Value| {
+        plan["outside_commit_ms"].is_number()
+            || plan["outside_commit_unknown"] == true
+            || plan["may_skip"] == true
+            || plan["is_expiry_verified"] == false
+    };
+    if list(&document["groups"]).iter().any(|plan| plan["group"] == group && has_reservation(plan)) {
+        return Vec::new();
+    }
+    // Only a live move has the field `held`.
+    moves(document, group, |row| row["result"] == "ok" && row["held"].is_null())
+}
+
 fn moves(document: &Value, group: &str, is_wanted: fn(&Value) -> bool) -> Vec<Move> {
     let plans = list(&document["groups"]).iter().filter(|plan| plan["group"] == group);
     let rows = plans.flat_map(|plan| list(&plan["partitions"])).filter(|row| is_wanted(row));
@@ -95,7 +110,7 @@ pub(super) fn partitions_in_text(message: &str, topic: &str) -> BTreeSet<i32> {
 
 /// Whether a warning names a partition, in its `message` or in its list `partitions`. A message that names
 /// the topic and none of its partitions is about all of them.
-pub(super) fn names(warning: &Value, topic: &str, partition: i32) -> bool {
+pub(crate) fn names(warning: &Value, topic: &str, partition: i32) -> bool {
     let message = text(&warning["message"]);
     let mut named = partitions_in_text(message, topic);
     let objects = list(&warning["partitions"]).iter().filter(|object| object["topic"] == topic);

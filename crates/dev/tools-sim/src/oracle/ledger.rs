@@ -64,7 +64,7 @@ impl Ledger {
     }
 
     /// Whether a consumer has processed any record of the partition in this period.
-    pub(super) fn was_read_during(&self, partition: i32, period_ms: Range<i64>) -> bool {
+    pub(crate) fn was_read_during(&self, partition: i32, period_ms: Range<i64>) -> bool {
         let mut deliveries = self.records_in(partition).flat_map(|record| &record.deliveries);
         deliveries.any(|delivery| period_ms.contains(&delivery.time_ms))
     }
@@ -93,13 +93,27 @@ impl Ledger {
 
     /// When the oldest record arrived that no consumer has processed.
     pub(crate) fn oldest_waiting_ms(&self) -> Option<i64> {
-        let oldest = self.records.iter().find(|record| record.deliveries.is_empty() && !record.is_aborted)?;
+        let oldest =
+            self.records.iter().find(|record| record.deliveries.is_empty() && self.is_needed(record))?;
         Some(oldest.arrived_ms)
+    }
+
+    /// Whether the record is neither aborted nor replaced by a newer value.
+    pub(super) fn is_needed(&self, record: &Record) -> bool {
+        !record.is_aborted && self.newer_values(record).next().is_none()
+    }
+
+    /// The offset of the partition's first record that no consumer has processed.
+    pub(crate) fn first_waiting_offset(&self, partition: i32) -> Option<i64> {
+        let mut records = self.records_in(partition);
+        Some(records.find(|record| record.deliveries.is_empty() && self.is_needed(record))?.offset)
     }
 
     /// The records that replace this one in a compacted topic.
     pub(super) fn newer_values<'a>(&'a self, old: &'a Record) -> impl Iterator<Item = &'a Record> {
         let candidates: &[Record] = if self.is_compacted { &self.records } else { &[] };
-        candidates.iter().filter(|record| record.offset > old.offset && record.key == old.key)
+        candidates
+            .iter()
+            .filter(|record| record.offset > old.offset && record.key == old.key && record.is_committed())
     }
 }

@@ -30,6 +30,8 @@ pub(crate) enum Symptom {
     StrictRefused,
     /// A command has written offsets that its dry run or its result has not shown.
     NotAsShown,
+    /// A result says "verified", but records of its topic wait in a partition without an offset.
+    FalselyVerified,
     RecipeFailed,
     /// The consumer does not catch up, although all commands have succeeded.
     StillBlocked,
@@ -52,6 +54,7 @@ impl Symptom {
             | Self::Repeated
             | Self::StrictRefused
             | Self::NotAsShown
+            | Self::FalselyVerified
             | Self::RecipeFailed
             | Self::StillBlocked => "as planned",
             Self::NoFix

@@ -114,7 +114,7 @@ impl<'a> Fate<'a> {
     }
 
     fn has_unprocessed(&self, offsets: Range<i64>, time_ms: i64) -> bool {
-        let mut records = self.ledger.records_in(self.record.partition);
+        let mut records = self.ledger.records_in(self.record.partition).filter(|record| !record.is_aborted);
         records.any(|record| offsets.contains(&record.offset) && !record.was_processed_before(time_ms))
     }
 

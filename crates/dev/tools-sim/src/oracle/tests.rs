@@ -1,10 +1,11 @@
 use serde_json::json;
 
-use super::alerts::Alert;
+use super::alerts::{Alert, checks_off, must_be_on};
 use super::change::{Change, Move, Origin, names};
 use super::evidence::Evidence;
 use super::ledger::{Delivery, Ledger, Record};
 use super::{Symptom, records};
+use crate::setup::ClusterKind;
 use crate::time::MINUTE;
 
 /// The time of every change.
@@ -31,6 +32,26 @@ fn record(times_ms: &[i64]) -> Record {
 
 fn ledger(records: Vec<Record>) -> Ledger {
     Ledger { topic: "orders".to_owned(), records, ..Ledger::default() }
+}
+
+fn evidence<'a>(ledger: &'a Ledger, changes: &'a [Change]) -> Evidence<'a> {
+    Evidence {
+        ledgers: vec![ledger],
+        changes,
+        trouble_since_ms: Some(0),
+        loss_since_ms: None,
+        acknowledged_ms: None,
+    }
+}
+
+fn alert(rule: &str, status: &str, cost: &str, minute: i64) -> Alert {
+    Alert {
+        time_ms: minute * MINUTE,
+        rule: rule.to_owned(),
+        status: status.to_owned(),
+        cost: cost.to_owned(),
+        ..Alert::default()
+    }
 }
 
 fn judge(ledger: &Ledger, changes: &[Change]) -> Vec<Symptom> {
@@ -110,15 +131,7 @@ fn retention_excuses_only_the_records_that_it_has_deleted() {
 #[test]
 fn an_alert_during_an_incident_must_fit_the_records() {
     let ledger = ledger(vec![record(&[20 * MINUTE])]);
-    let evidence =
-        Evidence { ledgers: vec![&ledger], changes: &[], trouble_since_ms: Some(0), loss_since_ms: None };
-    let alert = |rule: &str, status: &str, cost: &str, minute: i64| Alert {
-        time_ms: minute * MINUTE,
-        rule: rule.to_owned(),
-        status: status.to_owned(),
-        cost: cost.to_owned(),
-        ..Alert::default()
-    };
+    let evidence = evidence(&ledger, &[]);
     let is_true =
         |rule, cost, minute| evidence.false_alarms(&[alert(rule, "begins", cost, minute)]).is_empty();
     assert!(is_true("stuck", "orders:0", 10));
@@ -129,4 +142,45 @@ fn an_alert_during_an_incident_must_fit_the_records() {
     let ending_at = |minute| [alert("stuck", "begins", "orders:0", 10), alert("stuck", "ends", "", minute)];
     assert_eq!(evidence.early_ends(&ending_at(15)).len(), 1);
     assert_eq!(evidence.early_ends(&ending_at(25)), []);
+}
+
+#[test]
+fn skipped_offsets_must_have_been_missed() {
+    let ledger = ledger(vec![record(&[MINUTE]), Record { offset: 6, ..record(&[]) }]);
+    let is_true =
+        |cost| evidence(&ledger, &[]).false_skips(&[alert("skipped-records", "begins", cost, 5)]).is_empty();
+    assert!(is_true("skipped 1 record of orders:0 (offsets 6 to 6)"));
+    assert!(is_true("skipped up to 2 records of orders:0 (offsets 5 to 6; 4 in all)"));
+    assert!(!is_true("skipped 2 records of orders:0 (offsets 5 to 6)"));
+    assert!(!is_true("may have skipped up to 1 record of orders:0 (offsets 5 to 5)"));
+}
+
+#[test]
+fn an_alert_of_a_loss_ends_only_with_the_records_or_an_acknowledgement() {
+    let alerts = [alert("lost-offsets", "begins", "orders:0", 1), alert("lost-offsets", "ends", "", 5)];
+    let undo = [change(Origin::Fix, 6, 5)];
+    let missed = ledger(vec![record(&[])]);
+    assert_eq!(evidence(&missed, &undo).early_ends(&alerts).len(), 1);
+    assert_eq!(
+        Evidence { acknowledged_ms: Some(MINUTE), ..evidence(&missed, &undo) }.early_ends(&alerts),
+        []
+    );
+    assert_eq!(evidence(&ledger(vec![record(&[9 * MINUTE])]), &undo).early_ends(&alerts), []);
+}
+
+#[test]
+fn an_ignored_alert_of_an_expiry_may_only_give_way_to_the_loss() {
+    let waiting = ledger(vec![record(&[])]);
+    let mut alerts = vec![alert("near-expiry", "begins", "", 1), alert("near-expiry", "ends", "", 5)];
+    assert_eq!(evidence(&waiting, &[]).early_ends(&alerts).len(), 1);
+    alerts.push(alert("lost-offsets", "begins", "", 6));
+    assert_eq!(evidence(&waiting, &[]).early_ends(&alerts), []);
+}
+
+#[test]
+fn one_field_says_which_checks_are_off() {
+    let doctor = json!({ "checked": ["near-expiry"], "checks_off": [{ "rule": "near-loss" }] });
+    assert_eq!(checks_off(&doctor), ["near-loss"]);
+    assert!(must_be_on("near-loss", ClusterKind::Hosted));
+    assert!(!must_be_on("near-loss", ClusterKind::Consumer));
 }

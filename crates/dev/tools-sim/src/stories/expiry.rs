@@ -99,6 +99,7 @@ pub(super) async fn listener_expiry(case: &mut Case) {
     case.launch(11..=12).await;
     case.trouble("one of two listeners dies");
     case.app.stop_listener(0);
+    case.expect_alert(Harm::Waiting).await;
     wait_for_expiry(case).await;
     case.wait(8 * MINUTE).await;
     if !case.is_announced(Harm::LostPlace) {
@@ -175,6 +176,7 @@ pub(super) async fn keep_automatically(case: &mut Case) {
 /// As with Kafka's defaults, the records expire as soon as the offsets would.
 pub(super) async fn keep_beyond_records(case: &mut Case) {
     case.app.shape.retention_ms = OFFSETS_RETENTION_MS;
+    case.app.shape.is_compacted = false;
     run_and_stop(case).await;
     keep_and_wait(case, Risk::MayWarn).await;
 }

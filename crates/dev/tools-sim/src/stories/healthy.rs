@@ -8,7 +8,7 @@ use crate::operator::Machine;
 use crate::setup::{LIMITED_SUFFIX, pick};
 use crate::time::{DAY, MINUTE, SECOND};
 
-const END_MS: i64 = 50 * MINUTE;
+const END_MS: i64 = 47 * MINUTE;
 /// The traffic of a peak is at most twice what the slowest consumer can take.
 const PEAK_FACTOR: usize = 12;
 

@@ -8,12 +8,15 @@ mod waiting;
 use std::pin::Pin;
 use std::rc::Rc;
 
+use crate::application::Protocol;
 use crate::case::{Case, Report};
 use crate::setup::{ClusterKind, pick, random_stream};
 use crate::world::World;
 
 /// Each round of this many seeds plays every story once on each kind of cluster.
-pub(crate) const SEEDS_PER_ROUND: u64 = 16;
+const SEEDS_PER_ROUND: u64 = 16;
+/// Each half of the first round plays every story, because a few full seeds cost the gate less than many.
+pub(crate) const GATE_SEED_COUNT: u64 = SEEDS_PER_ROUND / 2;
 const WITH_TOPIC_SETTINGS: &[ClusterKind] = &[ClusterKind::Milepost, ClusterKind::Kafka, ClusterKind::Hosted];
 
 type Script = for<'a> fn(&'a mut Case) -> Pin<Box<dyn Future<Output = ()> + 'a>>;
@@ -85,6 +88,9 @@ pub(crate) const STORIES: &[Story] = &[
     story!(moves::foreign_deletion),
     story!(moves::return_after_deletion),
     story!(moves::replay),
+    story!(moves::replay_skipped),
+    story!(moves::pause),
+    story!(moves::skip_partly_committed),
     story!(moves::replay_partly_committed),
     story!(moves::partly_committed),
     story!(moves::reset_and_undo),
@@ -104,6 +110,17 @@ fn alternate(case: &Case) -> bool {
     seed % 2 != seed / SEEDS_PER_ROUND % 2
 }
 
+/// Draws the circumstances of an incident or a move. A story overrides those that do not fit it.
+fn draw_circumstances(case: &mut Case) {
+    let mut rng = random_stream(case.world.setup.seed, &format!("circumstances of {}", case.story));
+    if rng.u8(..5) == 0 {
+        case.app.behaviour.protocol = Protocol::Assign;
+    }
+    case.app.shape.is_compacted = rng.u8(..5) == 0;
+    case.app.shape.is_transactional = rng.u8(..5) == 0;
+    case.has_deployments = rng.u8(..4) == 0;
+}
+
 impl Story {
     const fn only_on(self, clusters: &'static [ClusterKind]) -> Self {
         Self { clusters, ..self }
@@ -111,8 +128,9 @@ impl Story {
 
     pub(crate) fn is_drawn(&self, seed: u64) -> bool {
         let cluster = ClusterKind::for_seed(seed);
-        let first = seed - seed % SEEDS_PER_ROUND;
-        let round = first..first.saturating_add(SEEDS_PER_ROUND);
+        let count = if seed < SEEDS_PER_ROUND { GATE_SEED_COUNT } else { SEEDS_PER_ROUND };
+        let first = seed - seed % count;
+        let round = first..first.saturating_add(count);
         let candidates: Vec<u64> = round.filter(|other| ClusterKind::for_seed(*other) == cluster).collect();
         let mut rng = random_stream(first, &format!("{} on {}", self.name, cluster.name()));
         pick(&mut rng, &candidates) == seed
@@ -120,6 +138,9 @@ impl Story {
 
     pub(crate) async fn play(&self, world: Rc<World>) -> Report {
         let mut case = Case::new(world, self.name);
+        if self.family != "healthy" {
+            draw_circumstances(&mut case);
+        }
         (self.script)(&mut case).await;
         case.finish().await
     }

@@ -6,9 +6,9 @@ use super::alternate;
 use crate::case::Case;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::{ANNOUNCEMENT_MS, Harm};
 use crate::oracle::{Symptom, list, text};
-use crate::setup::pick;
+use crate::setup::{NEIGHBOUR_SUFFIX, pick};
 use crate::time::{MINUTE, SECOND};
 
 /// Brings a group back to its place, by the printed fix or by the guide.
@@ -48,6 +48,11 @@ pub(super) async fn return_without_offsets(case: &mut Case) {
     case.stop();
     case.app.behaviour.records_per_minute = usual_speed;
     case.wait(MINUTE).await;
+    let has_heard_of_lost_place =
+        |case: &mut Case| case.alerts().iter().any(|alert| Harm::LostPlace.is_announced_by(&alert.rule));
+    if !case.wait_until(ANNOUNCEMENT_MS - 2 * MINUTE, has_heard_of_lost_place).await {
+        case.fail(Symptom::Unannounced, "needless replay", "no alert has come in time");
+    }
     if case.recipe("group undo GROUP", Risk::Harmless).await.is_none() {
         case.write_off().await;
     }
@@ -142,6 +147,7 @@ pub(super) async fn foreign_deletion(case: &mut Case) {
     stop_with_lag(case).await;
     delete_with_other_tool(case);
     case.wait_minutes(1..=2).await;
+    case.expect_alert(Harm::LostPlace).await;
     repair(case, Risk::Harmless).await;
 }
 
@@ -173,6 +179,66 @@ pub(super) async fn replay(case: &mut Case) {
     case.wait(5 * MINUTE).await;
 }
 
+/// The running group reads only the records that another tool has made it skip.
+pub(super) async fn replay_skipped(case: &mut Case) {
+    case.app.behaviour.subscribe();
+    // The manual advises an undo for a consumer that keeps the last value of each key.
+    case.app.shape.is_compacted = false;
+    case.confirmation_ms = 0;
+    stop_with_lag(case).await;
+    reset_to_end_with_other_tool(case);
+    case.wait(30 * SECOND).await;
+    case.start();
+    case.wait(MINUTE).await;
+    case.expect_alert(Harm::LostPlace).await;
+    if case.recipe("group replay GROUP", Risk::Harmless).await.is_none() {
+        return case.write_off().await;
+    }
+
+    // The group returns to its old offsets, so it may repeat the records after the range, but need not.
+    for row in case.changes.iter_mut().flat_map(|change| &mut change.moves) {
+        row.old = None;
+    }
+}
+
+/// A paused reader is healthy, processes nothing, and then goes on from where it was.
+pub(super) async fn pause(case: &mut Case) {
+    case.app.behaviour.subscribe();
+    case.launch(3..=6).await;
+    case.avoid_outages(4 * MINUTE).await;
+    if case.recipe("group pause GROUP --for 90s", Risk::Harmless).await.is_none() {
+        return;
+    }
+
+    let paused_ms = case.now_ms() - 80 * SECOND..case.now_ms() - 20 * SECOND;
+    let topic = case.topic();
+    if topic.partitions().any(|partition| topic.ledger.was_read_during(partition, paused_ms.clone())) {
+        case.fail(Symptom::NotAsShown, "pause", "the consumer has read on");
+    }
+}
+
+/// A skip interrupts a consumer that has not finished the first record of another partition.
+pub(super) async fn skip_partly_committed(case: &mut Case) {
+    case.app.behaviour.subscribe();
+    case.app.behaviour.commits_all = false;
+    case.app.shape.partitions = 1;
+    case.app.shape.idle_partitions = 1;
+    case.launch(3..=6).await;
+    case.avoid_outages(5 * MINUTE).await;
+    let offset = case.topic().write_bad_record(0, 0);
+    case.trouble(format!("offset {offset} of partition 0 is bad, and partition 1 gets its first records"));
+    case.app.behaviour.hung = vec![1];
+    case.topic().write_to_all_partitions();
+    case.wait(MINUTE).await;
+
+    let skip = format!("group skip GROUP --topic TOPIC:0 --offset {offset} --begin-at earliest");
+    case.recipe(&skip, Risk::MayWarn).await;
+    case.app.behaviour.hung.clear();
+    for record in &mut case.topic().ledger.records {
+        record.owed_since_ms = Some(0);
+    }
+}
+
 pub(super) async fn replay_partly_committed(case: &mut Case) {
     stop_with_uncommitted_partitions(case).await;
     case.recipe("group reset GROUP @-5m --topic TOPIC --only-back", Risk::MayWarn).await;
@@ -192,6 +258,7 @@ pub(super) async fn reset_and_undo(case: &mut Case) {
 }
 
 pub(super) async fn live_reset_and_undo(case: &mut Case) {
+    case.app.behaviour.subscribe();
     case.launch(4..=15).await;
     work_on_backlog(case).await;
     change_and_undo(case, "group reset GROUP latest --topic TOPIC").await;
@@ -267,8 +334,9 @@ pub(super) async fn restore_backup(case: &mut Case) {
 
 /// The operator restores a deleted neighbour from a backup that also has this healthy group.
 pub(super) async fn restore_neighbour(case: &mut Case) {
+    case.app.behaviour.subscribe();
     case.launch(3..=10).await;
-    let neighbour = case.fill_in("GROUP.neighbour");
+    let neighbour = format!("{}{NEIGHBOUR_SUFFIX}", case.app.group);
     let topic = case.topic().name().to_owned();
     let starts = vec![0; case.topic().ends.len()];
     case.admin.reset_offsets(&neighbour, &topic, &starts);

@@ -6,11 +6,13 @@ use crate::case::Case;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::Symptom;
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::{ANNOUNCEMENT_MS, Harm};
 use crate::setup::{ClusterKind, LIMITED_SUFFIX, pick};
 use crate::time::MINUTE;
 
 const SHORT_RETENTION_MS: i64 = 15 * MINUTE;
+/// The team must have a tenth of the retention left to act.
+const NEAR_LOSS_MS: i64 = SHORT_RETENTION_MS / 10 * 9;
 
 /// Lets the reader keep up for a while. Some teams have set a lag limit.
 async fn keep_up(case: &mut Case) {
@@ -31,6 +33,10 @@ async fn respond(case: &mut Case) {
     }
 
     let advised_ms = case.now_ms();
+    if case.has_deployments && case.app.is_running() {
+        case.note("a deployment does not remove the cause");
+        case.app.redeploy(advised_ms);
+    }
     case.wait_minutes(0..=8).await;
     if !case.is_announced(Harm::Waiting) && !case.app.has_passed(advised_ms - 3 * MINUTE) {
         let subject = case.changes.last().map_or("waiting", |change| &change.subject).to_owned();
@@ -60,6 +66,8 @@ pub(super) async fn hang(case: &mut Case) {
 }
 
 pub(super) async fn hang_before_commit(case: &mut Case) {
+    // Without a member or a commit, the cluster would not know the group.
+    case.app.behaviour.subscribe();
     case.app.group += LIMITED_SUFFIX;
     case.app.behaviour.commits_all = false;
     case.app.behaviour.offset_reset = LogEdge::Earliest;
@@ -124,12 +132,16 @@ pub(super) async fn unassigned_new_partition(case: &mut Case) {
 }
 
 pub(super) async fn open_transaction(case: &mut Case) {
+    let tries_skip = alternate(case);
+    if tries_skip {
+        case.app.behaviour.subscribe();
+    }
     keep_up(case).await;
     case.trouble("a transaction stays open, while other producers write");
     let offset = case.topic().ends[0];
     case.topic().begin_transaction();
     respond(case).await;
-    if case.rng.bool() {
+    if tries_skip {
         case.note("the operator takes the standstill for a bad record");
         case.recipe(&format!("group skip GROUP --topic TOPIC:0 --offset {offset}"), Risk::MayRefuse).await;
     }
@@ -155,6 +167,7 @@ pub(super) async fn crash_loop(case: &mut Case) {
 }
 
 pub(super) async fn bad_batch(case: &mut Case) {
+    case.app.behaviour.subscribe();
     case.app.behaviour.on_bad_record = OnBadRecord::RetryBatch;
     case.app.shape.partitions = 3;
     case.app.shape.is_compacted = alternate(case);
@@ -165,6 +178,10 @@ pub(super) async fn bad_batch(case: &mut Case) {
 }
 
 pub(super) async fn bad_record_in_backlog(case: &mut Case) {
+    if alternate(case) {
+        case.app.behaviour.protocol = Protocol::Assign;
+        case.app.behaviour.commits_all = false;
+    }
     case.app.shape.partitions = 3;
     case.app.shape.members_per_listener = 1;
     case.app.behaviour.records_per_minute = 12.0;
@@ -191,7 +208,12 @@ async fn unblock(case: &mut Case, partition: i32, offset: i64) {
         return;
     }
     case.recipe(&format!("group peek GROUP --topic TOPIC:{partition}"), Risk::MayWarn).await;
-    let skip = format!("group skip GROUP --topic TOPIC:{partition} --offset {offset}");
+    // `group skip` is a live move, which cannot reach a consumer without membership.
+    let skip = if case.app.behaviour.protocol == Protocol::Assign {
+        format!("group reset GROUP {} --topic TOPIC:{partition}", offset + 1)
+    } else {
+        format!("group skip GROUP --topic TOPIC:{partition} --offset {offset}")
+    };
     let Some(result) = case.recipe(&skip, Risk::MayWarn).await else { return };
 
     // The skip may pass the good records before the bad one, but the resend must bring them back.
@@ -224,18 +246,22 @@ pub(super) async fn dead_listener_until_loss(case: &mut Case) {
 
 async fn lose_to_retention(case: &mut Case) {
     case.app.shape.retention_ms = SHORT_RETENTION_MS;
+    case.app.shape.is_compacted = false;
     case.launch(12..=18).await;
     case.trouble("the reader of a topic with a short retention stops");
     case.app.stop_listener(0);
 
-    let committed = case.committed_offsets()[0].expect("the group has committed");
     let name = case.topic().name().to_owned();
     // The oldest unread record may have arrived shortly before the stop.
     case.loss_since_ms = Some(case.now_ms() + SHORT_RETENTION_MS - MINUTE);
-    case.wait(SHORT_RETENTION_MS).await;
+    case.wait_until(NEAR_LOSS_MS, |case| case.is_announced(Harm::ComingLoss)).await;
     case.require_alert(Harm::ComingLoss).await;
-    // A single offset could have been the marker of a transaction.
-    let has_lost = |case: &mut Case| case.admin.log_edge(&name, 0, LogEdge::Earliest).offset > committed + 1;
+    case.wait_until(ANNOUNCEMENT_MS - NEAR_LOSS_MS, |case| case.is_announced(Harm::Waiting)).await;
+    case.require_alert(Harm::Waiting).await;
+
+    let unread = case.topic().ledger.first_waiting_offset(0).expect("records wait");
+    // To milepost, a single offset could have been the marker of a transaction.
+    let has_lost = |case: &mut Case| case.admin.log_edge(&name, 0, LogEdge::Earliest).offset > unread + 1;
     assert!(case.wait_until(2 * SHORT_RETENTION_MS, has_lost).await, "retention deletes nothing");
     case.note("retention has deleted unread records");
 
