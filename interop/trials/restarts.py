@@ -50,7 +50,7 @@ def read_all(bootstrap: str, partitions: int, records: int) -> None:
 
 
 def fill(client: Client, partitions: int, records: int) -> int:
-    """Gives each partition so many records, one second apart. Returns the time of the first one, in seconds."""
+    """Writes records to each partition, one second apart. Returns the time of the first one, in seconds."""
     pairs.create_topic(client, TOPIC, partitions)
     producer = pairs.new_producer(client)
     first_second = int(time.time()) - records

@@ -76,7 +76,7 @@ impl SimulatedStore {
         Self::with_capacity(seed, faults, Slots::OBJECT_STORAGE)
     }
 
-    /// An empty store that serves so many requests of all its users at once. The others wait in a [`crate::Scheduler`].
+    /// An empty store that serves a limited number of requests at once. The others wait in a [`crate::Scheduler`].
     #[must_use]
     pub fn with_capacity(seed: u64, faults: StoreFaults, slots: Slots) -> Self {
         Self(Arc::new(Mutex::new(State::new(seed, faults, slots))))

@@ -150,7 +150,7 @@ impl Downloads {
         let covers = |download: &&Download| {
             download.generation == file.generation && download.blocks.contains(&blocks.start)
         };
-        let known = self.of_file(name).find(covers).map(|download| download.id);
+        let known = self.for_file(name).find(covers).map(|download| download.id);
         if self.turns.count() >= WAITING_MAX
             && reader != Reader::Server
             && let Some(oldest) = self.all.keys().next()
@@ -348,7 +348,7 @@ impl Downloads {
     }
 
     pub(super) fn is_running(&self, file: &FileName) -> bool {
-        self.of_file(file).any(Download::is_running)
+        self.for_file(file).any(Download::is_running)
     }
 
     /// The blocks of a file that must stay in the cache, because the reads of the newest downloads need them.
@@ -356,11 +356,11 @@ impl Downloads {
         let ended =
             self.newest.iter().filter(move |(name, _)| name == file).map(|(_, blocks)| blocks.clone());
         let running =
-            self.of_file(file).filter(|download| download.is_running()).map(Download::wanted_blocks);
+            self.for_file(file).filter(|download| download.is_running()).map(Download::wanted_blocks);
         ended.chain(running).flatten()
     }
 
-    fn of_file(&self, file: &FileName) -> impl Iterator<Item = &Download> {
+    fn for_file(&self, file: &FileName) -> impl Iterator<Item = &Download> {
         let ids = self.by_file.range((file.clone(), DownloadId(0))..=(file.clone(), DownloadId(u64::MAX)));
         ids.map(|(_, id)| &self.all[id])
     }

@@ -8,7 +8,7 @@ use milepost_shared_store::{Failure, Key, Lane};
 use crate::keys;
 use crate::takeover::ClosedVolume;
 
-/// The keys of rounds are made on demand, so many at a time.
+/// The most deletions of rounds that are in flight at once.
 const DELETIONS_IN_FLIGHT: usize = 8;
 /// With more rounds to delete than this, the journal is written faster than it is deleted.
 const BACKLOG_ROUNDS_MAX: u64 = 50_000;

@@ -18,7 +18,7 @@ use milepost_systems::{Opened, System};
 use super::Pipeline;
 use crate::Error;
 
-/// After so many failed polls in a row, the cause may be a certificate, so the adapter is opened again.
+/// The poller reopens an adapter after this many failed polls in a row, because a certificate may be new.
 const FAILURES_BEFORE_REOPENING: u32 = 4;
 /// How many addresses are read at the same time.
 const THREADS_MAX: usize = 16;
