@@ -1,5 +1,6 @@
 //! The one way in which commands that run for long connect to their Kafka cluster again.
 
+use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Login, Options};
@@ -125,6 +126,12 @@ pub(crate) fn reconnect(session: &Session, cluster: &mut Cluster) -> Result<(), 
         Err(unread) => {
             return cluster.reconnect(old_options).map_err(|error| match error {
                 ClientError::Authentication { .. } => ClusterError::Settings(unread),
+                // TLS reports a refused certificate as invalid data.
+                ClientError::Connect { source, .. } | ClientError::Broken { source, .. }
+                    if source.kind() == ErrorKind::InvalidData =>
+                {
+                    ClusterError::Settings(unread)
+                }
                 error => ClusterError::Client(error),
             });
         }
