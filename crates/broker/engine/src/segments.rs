@@ -208,6 +208,11 @@ pub trait SegmentStore: Send {
         false
     }
 
+    /// Whether that data would stay too long with the usual pause between checkpoints.
+    fn is_behind_schedule(&self) -> bool {
+        false
+    }
+
     /// Returns the progress of the checkpoint.
     fn poll_checkpoint(&mut self) -> CheckpointState;
 

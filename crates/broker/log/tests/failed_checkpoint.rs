@@ -53,3 +53,17 @@ fn a_failed_checkpoint_is_repeated_although_no_client_writes() {
     watch.checkpoints_fail.store(false, Ordering::Relaxed);
     assert_eq!(checkpoints_after_five_minutes(), 1);
 }
+
+#[test]
+fn a_store_that_is_behind_its_schedule_gets_its_checkpoint_sooner() {
+    for (is_behind, delay_ms) in [(false, 10_000), (true, 50)] {
+        let (mut set, watch) = open_watched(&MemoryDisk::new(), LogSettings::default());
+        watch.wants_checkpoint.store(true, Ordering::Relaxed);
+        watch.is_behind_schedule.store(is_behind, Ordering::Relaxed);
+        for (time_ms, checkpoints) in [(0, 0), (delay_ms - 1, 0), (delay_ms, 1)] {
+            set.poll(now(time_ms));
+            set.poll(now(time_ms));
+            assert_eq!(watch.checkpoints.load(Ordering::Relaxed), checkpoints);
+        }
+    }
+}

@@ -65,6 +65,13 @@ pub(super) struct Garbage {
     refusals: BTreeMap<ObjectRef, u64>,
     /// The parts that the running purge has yet to rewrite.
     purging: VecDeque<ObjectRef>,
+    /// How many parts the running purge began with.
+    planned_parts: usize,
+    /// When the last purge became due, by the wall clock.
+    due_ms: u64,
+    now_ms: u64,
+    /// The value of `copied_bytes` when the last checkpoint began.
+    copied_before_bytes: u64,
     pub(super) copied_bytes: u64,
     pub(super) record: TaskRecord,
 }
@@ -81,6 +88,10 @@ impl Garbage {
             copy_budget_bytes: None,
             refusals: BTreeMap::new(),
             purging: VecDeque::new(),
+            planned_parts: 0,
+            due_ms: 0,
+            now_ms: 0,
+            copied_before_bytes: 0,
             copied_bytes: 0,
             record: TaskRecord::default(),
         }
@@ -116,25 +127,65 @@ impl Garbage {
         }
 
         let now_ms = wall_ms.unsigned_abs();
-        let interval_ms = self.settings.garbage_ms.div_ceil(PURGES_PER_PERIOD);
+        self.now_ms = now_ms;
+        let interval_ms = self.interval_ms();
         let start_ms = now_ms - now_ms % interval_ms;
         let end_ms = start_ms + interval_ms;
         let pause_ms = self.pause_ms.get_or_insert(start_ms..end_ms.min(now_ms + FIRST_PURGE_DELAY_MS));
         if pause_ms.contains(&now_ms) {
             return false;
         }
+        let due_ms = pause_ms.end.clamp(start_ms, now_ms);
         *pause_ms = start_ms..end_ms;
+
+        self.report_late_purge();
+        self.due_ms = due_ms;
         self.next_purge = NextPurge::Due;
         true
     }
 
+    /// The time between two purges.
+    fn interval_ms(&self) -> u64 {
+        self.settings.garbage_ms.div_ceil(PURGES_PER_PERIOD)
+    }
+
+    fn purge_age_ms(&self) -> u64 {
+        self.now_ms.saturating_sub(self.due_ms)
+    }
+
+    fn has_unfinished_purge(&self) -> bool {
+        self.next_purge != NextPurge::NotDue || !self.purging.is_empty()
+    }
+
+    fn report_late_purge(&mut self) {
+        if !self.has_unfinished_purge() || self.purge_age_ms() < self.interval_ms() {
+            return;
+        }
+        let reason = "garbage may outlast milepost.store.garbage.ms, because its removal did not end in time";
+        tracing::warn!("{reason}; check the store's speed and errors, or raise the setting");
+        self.record.note_failure(reason);
+    }
+
+    /// A purge spreads its parts evenly over half of its interval. The other half is a reserve.
+    pub(super) fn is_behind_schedule(&self) -> bool {
+        // If the store refuses the parts or the disk is full, more checkpoints would copy nothing either.
+        if self.purging.is_empty() || self.copied_bytes == self.copied_before_bytes {
+            return false;
+        }
+        let done_share = 1.0 - self.purging.len() as f64 / self.planned_parts as f64;
+        let due_share = 2.0 * self.purge_age_ms() as f64 / self.interval_ms() as f64;
+        done_share < due_share
+    }
+
     /// A checkpoint begins that has no time for garbage.
     pub(super) fn skip_checkpoint(&mut self) {
+        self.copied_before_bytes = self.copied_bytes;
         self.copy_budget_bytes = None;
     }
 
     /// A checkpoint begins that uploads `new_bytes`, and collects garbage.
     pub(super) fn join_checkpoint(&mut self, new_bytes: u64) {
+        self.copied_before_bytes = self.copied_bytes;
         // A usual checkpoint and its copies fit the memory from which the owner repairs a store that went
         // back in time. A larger checkpoint copies more, to keep up with the producers.
         let usual_bytes = (self.settings.recent_bytes_max / RECENT_PARTS) as u64;
@@ -189,9 +240,7 @@ impl Garbage {
     /// Whether a checkpoint has something to collect. The manifest still has files of `removed_bytes` that are gone.
     pub(super) fn wants_checkpoint(&self, files: &StoredFiles, removed_bytes: u64) -> bool {
         let live_bytes = files.totals().bytes.saturating_sub(removed_bytes);
-        self.next_purge != NextPurge::NotDue
-            || !self.purging.is_empty()
-            || self.stored_bytes > self.stored_bytes_max(live_bytes)
+        self.has_unfinished_purge() || self.stored_bytes > self.stored_bytes_max(live_bytes)
     }
 
     fn stored_bytes_max(&self, live_bytes: u64) -> u64 {
@@ -287,8 +336,9 @@ impl Garbage {
                 kept_bytes += candidate.garbage_bytes;
             }
         }
+        self.planned_parts = self.purging.len();
         if kept_bytes > 0 {
-            tracing::info!(
+            tracing::warn!(
                 budget_bytes,
                 kept_bytes,
                 "some garbage stays in the store, because removing it would copy too much"

@@ -366,6 +366,10 @@ impl SegmentStore for StoreSegments {
             || locked(&self.core).wants_checkpoint()
     }
 
+    fn is_behind_schedule(&self) -> bool {
+        self.state.borrow().garbage.is_behind_schedule()
+    }
+
     fn list(&self) -> Result<Vec<FileName>, StoreError> {
         Ok(self.state.borrow().files.keys().cloned().collect())
     }

@@ -47,6 +47,19 @@ impl Mixed {
         mixed
     }
 
+    /// An owner with a purge that is due at 30 s, must end by 60 s, and needs 20 checkpoints.
+    fn with_long_purge() -> Self {
+        let mut mixed = Self::new(VolumeSettings {
+            garbage_ms: 60_000,
+            recent_bytes_max: 1_600,
+            ..VolumeSettings::default()
+        });
+        mixed.produce(40, 1);
+        mixed.idle(0);
+        mixed.idle(30_000);
+        mixed
+    }
+
     fn produce(&mut self, checkpoints: u8, busy_records: usize) {
         for step in 0..checkpoints {
             let at = self.quiet.len() as u64;
@@ -100,6 +113,11 @@ impl Mixed {
     fn collect_once(&mut self) -> u64 {
         checkpoint(&mut self.storage, &mut self.owner, &[]);
         self.owner.segments.report().usage.unwrap().copied_bytes
+    }
+
+    fn collector_failures(&self) -> u64 {
+        let tasks = self.owner.segments.report().tasks;
+        tasks.iter().find(|report| report.task == Task::GarbageCollection).unwrap().record.failures
     }
 
     fn assert_whole(&mut self, mut engine: Engine) {
@@ -179,6 +197,35 @@ fn a_purge_keeps_its_budget_and_the_next_one_goes_on() {
     for (purges, kept) in [(0, 40), (1, 25), (2, 10), (3, 0)] {
         mixed.collect(purges * HALF_A_DAY_MS);
         assert_eq!(mixed.objects_with_expired_records(), kept);
+    }
+}
+
+#[test]
+fn an_idle_owner_ends_a_long_purge_in_time() {
+    let mut mixed = Mixed::with_long_purge();
+    mixed.collect_once();
+    assert!(!mixed.owner.segments.is_behind_schedule());
+
+    let mut wall_ms = 30_000;
+    while mixed.objects_with_expired_records() > 0 {
+        wall_ms += if mixed.owner.segments.is_behind_schedule() { 200 } else { 10_000 };
+        assert!(wall_ms < 60_000);
+        mixed.collect_once();
+        mixed.idle(wall_ms);
+    }
+    mixed.idle(60_000);
+    assert_eq!(mixed.collector_failures(), 0);
+    let successor = mixed.storage.open().unwrap();
+    mixed.assert_whole(successor);
+}
+
+#[test]
+fn a_late_purge_is_reported_once() {
+    let mut mixed = Mixed::with_long_purge();
+    mixed.collect_once();
+    for (wall_ms, failures) in [(59_999, 0), (60_000, 1), (89_999, 1)] {
+        mixed.idle(wall_ms);
+        assert_eq!(mixed.collector_failures(), failures);
     }
 }
 
@@ -293,8 +340,11 @@ fn a_refused_part_ends_one_collection_and_then_comes_last() {
         let first = keys::part(keys::ObjectRef { volume: 1, count: 1 });
         matches!(request, Request::Get { key, .. } if *key == first)
     });
+    mixed.idle(HALF_A_DAY_MS - 1);
     assert_eq!(mixed.collect_once(), 0);
+    assert!(!mixed.owner.segments.is_behind_schedule());
     assert_eq!(mixed.collect_once(), 3_200);
+    assert!(mixed.owner.segments.is_behind_schedule());
 }
 
 #[test]

@@ -15,6 +15,8 @@ use crate::settings::{CHECKPOINT_RETRY_MS, MAX_OPEN_SEALED_SEGMENTS, MAX_UNSYNCE
 
 /// How long a checkpoint that the store wants waits, so that many deletions share it and ordinary rounds have the store in between.
 const FOR_STORE_DELAY_MS: u64 = 10_000;
+/// The wait while the store is behind its schedule. Work that cannot run beside a checkpoint needs the gap.
+const CATCH_UP_DELAY_MS: u64 = 50;
 /// The longest time between a failed checkpoint and the next one, each of which describes all state.
 const RETRY_MAX_MS: u64 = 16_000;
 
@@ -165,10 +167,7 @@ impl LogSet {
         if self.upkeep.checkpointing.retry_at.is_some_and(|at| now.monotonic < at) {
             return;
         }
-        let for_store_at = &mut self.upkeep.checkpointing.for_store_at;
-        if for_store_at.is_none() && self.store.wants_checkpoint() {
-            *for_store_at = Some(now.monotonic.plus_ms(FOR_STORE_DELAY_MS));
-        }
+        self.schedule_checkpoint_for_store(now.monotonic);
         let checkpointing = &self.upkeep.checkpointing;
         let due = checkpointing.wanted
             || checkpointing.journal_bytes >= self.interval_bytes()
@@ -186,6 +185,16 @@ impl LogSet {
         {
             self.begin_checkpoint();
         }
+    }
+
+    fn schedule_checkpoint_for_store(&mut self, now: Instant) {
+        let checkpointing = &mut self.upkeep.checkpointing;
+        if checkpointing.for_store_at.is_some() || !self.store.wants_checkpoint() {
+            return;
+        }
+        let must_catch_up = self.store.is_behind_schedule() && !checkpointing.stopping;
+        let delay_ms = if must_catch_up { CATCH_UP_DELAY_MS } else { FOR_STORE_DELAY_MS };
+        checkpointing.for_store_at = Some(now.plus_ms(delay_ms));
     }
 
     /// Begins a checkpoint of the last durable round. [`LogSet::collect_content`] collects its content.

@@ -17,6 +17,7 @@ pub(crate) struct Watch {
     pub(crate) checkpoints_fail: AtomicBool,
     /// The store asks for a checkpoint, until one begins.
     pub(crate) wants_checkpoint: AtomicBool,
+    pub(crate) is_behind_schedule: AtomicBool,
     /// Files in the folder `topic1-0` cannot be removed.
     pub(crate) removals_fail: AtomicBool,
     /// The checkpoints that were begun, and the size of their documents.
@@ -86,6 +87,10 @@ impl SegmentStore for Watched {
 
     fn wants_checkpoint(&self) -> bool {
         self.watch.wants_checkpoint.load(Ordering::Relaxed)
+    }
+
+    fn is_behind_schedule(&self) -> bool {
+        self.watch.is_behind_schedule.load(Ordering::Relaxed)
     }
 
     fn poll_checkpoint(&mut self) -> CheckpointState {
