@@ -25,6 +25,8 @@ const PURGE_DIVISOR: u64 = 20;
 const READ_FACTOR: u64 = 8;
 /// A new owner cannot know whether the last purge took place. It purges when its cache has had time to fill.
 const FIRST_PURGE_DELAY_MS: u64 = 300_000;
+/// A late purge takes the usual pause after this many checkpoints, so that a slow backup can read one whole.
+const HURRIED_CHECKPOINTS_MAX: u64 = 16;
 
 /// How near the next purge is.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,6 +69,8 @@ pub(super) struct Garbage {
     purging: VecDeque<ObjectRef>,
     /// How many parts the running purge began with.
     planned_parts: usize,
+    /// How many checkpoints the running purge has used.
+    purge_checkpoints: u64,
     /// When the last purge became due, by the wall clock.
     due_ms: u64,
     now_ms: u64,
@@ -89,6 +93,7 @@ impl Garbage {
             refusals: BTreeMap::new(),
             purging: VecDeque::new(),
             planned_parts: 0,
+            purge_checkpoints: 0,
             due_ms: 0,
             now_ms: 0,
             copied_before_bytes: 0,
@@ -172,6 +177,9 @@ impl Garbage {
         if self.purging.is_empty() || self.copied_bytes == self.copied_before_bytes {
             return false;
         }
+        if self.purge_checkpoints.is_multiple_of(HURRIED_CHECKPOINTS_MAX) {
+            return false;
+        }
         let done_share = 1.0 - self.purging.len() as f64 / self.planned_parts as f64;
         let due_share = 2.0 * self.purge_age_ms() as f64 / self.interval_ms() as f64;
         done_share < due_share
@@ -185,6 +193,7 @@ impl Garbage {
 
     /// A checkpoint begins that uploads `new_bytes`, and collects garbage.
     pub(super) fn join_checkpoint(&mut self, new_bytes: u64) {
+        self.purge_checkpoints += 1;
         self.copied_before_bytes = self.copied_bytes;
         // A usual checkpoint and its copies fit the memory from which the owner repairs a store that went
         // back in time. A larger checkpoint copies more, to keep up with the producers.
@@ -337,6 +346,7 @@ impl Garbage {
             }
         }
         self.planned_parts = self.purging.len();
+        self.purge_checkpoints = 1;
         if kept_bytes > 0 {
             tracing::warn!(
                 budget_bytes,

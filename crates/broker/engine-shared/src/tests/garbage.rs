@@ -220,6 +220,16 @@ fn an_idle_owner_ends_a_long_purge_in_time() {
 }
 
 #[test]
+fn a_late_purge_leaves_pauses_for_backups() {
+    let mut mixed = Mixed::with_long_purge();
+    mixed.idle(59_000);
+    for checkpoint in 1..=17 {
+        mixed.collect_once();
+        assert_eq!(mixed.owner.segments.is_behind_schedule(), checkpoint != 16, "{checkpoint}");
+    }
+}
+
+#[test]
 fn a_late_purge_is_reported_once() {
     let mut mixed = Mixed::with_long_purge();
     mixed.collect_once();
