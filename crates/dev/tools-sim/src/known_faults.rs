@@ -102,8 +102,6 @@ const MISPLACED: &[Symptom] = &[Missed, Repeated];
 const MISPLACED_BY_FIX: &[Symptom] = &[FixLostRecords, FixRepeatedRecords];
 
 pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
-    // Without members, a partition that stands goes unnoticed while the others work off a backlog.
-    fault(Waiting, &[Unannounced], "waiting", &["bad_record_in_backlog"]).saying(WITH_ASSIGN),
     // Nobody hears that a group with waiting records was deleted, until its consumer is back.
     fault(Waiting, &[Unannounced], "lost place", &["foreign_deletion"]),
     // Nobody hears that a consumer has lost its offsets and reads everything again.
@@ -143,8 +141,6 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Advice, &[FixRepeatedRecords], "refusal: import", &["restore_neighbour"]),
     // These fixes lack `--live` for a running group.
     fault(Advice, &[FixFailed], "skipped-records: undo", UNDOS).saying("NON_EMPTY_GROUP"),
-    fault(Advice, &[FixFailed], "below-log-start: reset", &["dead_listener_until_loss"])
-        .saying("NON_EMPTY_GROUP"),
     // These fixes rewind the group when somebody runs them again.
     fault(Advice, &[FixMovedTwice], "skipped-records: undo", UNDOS),
     fault(Advice, &[FixMovedTwice], "lost-offsets: undo", UNDOS),

@@ -6,7 +6,8 @@ use crate::finding::Severity;
 use crate::info::{Need, RuleInfo};
 
 /// The rules of this module.
-pub const ALL: [RuleInfo; 6] = [STUCK, STOPPED, TOO_SLOW, HELD_BACK, NEAR_LOSS, BEHIND_LIMIT];
+pub const ALL: [RuleInfo; 7] =
+    [STUCK, STOPPED, TOO_SLOW, HELD_BACK, NEAR_LOSS, BEHIND_LIMIT, UNCERTAIN_START];
 
 /// A running reader does not get past a record.
 pub const STUCK: RuleInfo = RuleInfo {
@@ -27,7 +28,7 @@ pub const STOPPED: RuleInfo = RuleInfo {
     needs: Some(Need::Observations),
     finds: "records wait, and the reader has been [stopped](../findings.md#stopped) for 15 minutes, or for far longer than it usually is",
     why: "nobody processes these records, and retention goes on",
-    fix: "start the reader; if it stops on purpose, give it a lag limit, and if it is retired, delete it",
+    fix: "start the reader; if it stops on purpose, give it a lag limit",
 };
 
 /// The reader moves, but falls behind.
@@ -47,7 +48,7 @@ pub const HELD_BACK: RuleInfo = RuleInfo {
     severity: Severity::Warning,
     exceptions: &[],
     needs: Some(Need::Observations),
-    finds: "a Kafka group has waited for 15 minutes before [an open transaction](../findings.md#held-back)",
+    finds: "a Kafka group has waited far longer than is usual before [an open transaction](../findings.md#held-back)",
     why: "consumers with read_committed get no later record of the partition until the transaction ends",
     fix: "let the producer end its transaction, or restart it; `milepost cluster abort-hanging` finds a transaction that no coordinator will end",
 };
@@ -72,6 +73,17 @@ pub const BEHIND_LIMIT: RuleInfo = RuleInfo {
     finds: "a record has waited for longer than [the lag limit](../findings.md#set-your-own-limit) that you have set for the reader",
     why: "the reader is further behind than you allow",
     fix: "find out why the reader is slow, or raise its lag limit",
+};
+
+/// A first commit has passed records that the reader may not have got.
+pub const UNCERTAIN_START: RuleInfo = RuleInfo {
+    id: "uncertain-start",
+    severity: Severity::Notice,
+    exceptions: &[(Severity::Warning, "for five minutes, if the records had a warning")],
+    needs: Some(Need::Observations),
+    finds: "a Kafka group's [first commit](../findings.md#partitions-without-a-commit) has passed records that waited when its member began",
+    why: "with auto.offset.reset=latest, the default, the member has skipped these records",
+    fix: "check the consumer's auto.offset.reset; unless it is earliest, find out whether these records were processed",
 };
 
 /// Returns a finding in a few words, such as "stuck for 10m". `lasted_ms` is for how long it has held.

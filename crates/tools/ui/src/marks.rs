@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use milepost_ops::pattern;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Acknowledged, Finding, WatchedCluster};
+use crate::model::{Acknowledged, Finding, Severity, WatchedCluster};
 
 /// The findings of one rule about one reader, or about a place, that a person has accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub(crate) struct Acknowledgement {
     pub(crate) address: String,
     pub(crate) reader: Option<String>,
     pub(crate) rule: String,
-    /// See [`Finding::identity`].
+    /// See [`Finding::identity`] and [`Finding::dropped_topic`].
     pub(crate) findings: BTreeSet<u64>,
     #[serde(flatten)]
     pub(crate) acknowledged: Acknowledged,
@@ -46,6 +46,11 @@ pub struct Marks {
 impl Acknowledgement {
     pub(crate) fn covers(&self, finding: &Finding) -> bool {
         finding.rule == self.rule && self.findings.contains(&finding.identity)
+    }
+
+    /// Whether the person has accepted that the group runs without the topic of this finding.
+    pub(crate) fn retires_topic_of(&self, finding: &Finding) -> bool {
+        finding.dropped_topic.is_some_and(|topic| self.findings.contains(&topic))
     }
 }
 
@@ -104,8 +109,15 @@ impl Marks {
             if acknowledgement.reader.as_deref() != reader || acknowledgement.address != place.address {
                 continue;
             }
-            for finding in findings.iter_mut().filter(|finding| acknowledgement.covers(finding)) {
-                finding.acknowledged = Some(Box::new(acknowledgement.acknowledged.clone()));
+            for finding in findings.iter_mut() {
+                let is_retired = acknowledgement.retires_topic_of(finding);
+                if is_retired {
+                    finding.severity = Severity::Notice;
+                }
+                // The findings of the acknowledged rule have the button that withdraws it.
+                if acknowledgement.covers(finding) || (is_retired && finding.rule == acknowledgement.rule) {
+                    finding.acknowledged = Some(Box::new(acknowledgement.acknowledged.clone()));
+                }
             }
         }
 

@@ -228,6 +228,9 @@ pub struct Finding {
     /// A hash that tells this finding from the others of its rule and reader.
     #[serde(skip)]
     pub identity: u64,
+    /// If it is about a topic that the group runs without: a hash that all such findings of the topic share.
+    #[serde(skip)]
+    pub dropped_topic: Option<u64>,
     /// Who has accepted or silenced it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Box<Acknowledged>>,

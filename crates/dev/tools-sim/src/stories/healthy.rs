@@ -111,6 +111,14 @@ pub(super) async fn transactional(case: &mut Case) {
         let commits = case.rng.u8(..5) > 0;
         case.topic().end_transaction(commits);
     }
+    if case.topic().records_per_write == 0 {
+        case.note("an added partition gets only aborted records");
+        case.topic().add_partition();
+        case.wait(MINUTE).await;
+        case.topic().write_to_all_partitions();
+        case.topic().begin_transaction();
+        case.topic().end_transaction(false);
+    }
     case.note("the transactional producer rests");
     case.wait_minutes(15..=20).await;
     ask_doctor(case).await;

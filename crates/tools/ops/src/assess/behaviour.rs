@@ -11,12 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::backlog::{self, Backlog, Sample};
 use super::lane::{LaneState, Movement, Turn, standstill_limit_ms};
-use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting, has_commits, short_id};
+use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting, short_id};
+use super::peaks::Peaks;
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
 use super::stops::{Interval, Stops, UNTOLD_STOP_MS};
-use super::turns;
 use super::wait::Wait;
-use super::{DAY_MS, MINUTE_MS, SECOND_LOOK_MS};
+use super::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_LOOK_MS};
+use super::{turns, uncommitted};
 
 /// After this time without a look, a finding needs a second look again, and recorded commits may tell more than the looks.
 const GAP_MS: i64 = 5 * MINUTE_MS;
@@ -45,6 +46,8 @@ pub struct Behaviour {
     pub(super) has_past: bool,
     pub(super) sources: BTreeMap<String, TopicBehaviour>,
     pub(super) stops: Stops,
+    /// The team's lag limit at the last look.
+    pub(crate) lag_limit_ms: Option<i64>,
     /// Since when the reader has been further behind than the team's lag limit.
     pub(super) over_limit_since_ms: Option<i64>,
     /// The findings of the last look, which stay while the reader cannot be read.
@@ -61,6 +64,8 @@ pub(super) struct TopicBehaviour {
     /// When a member last had a partition of the topic.
     pub(super) assigned_ms: Option<i64>,
     pub(super) backlog: Option<Box<Backlog>>,
+    #[serde(default)]
+    pub(super) peaks: Peaks,
     pub(super) lanes: BTreeMap<i32, LaneState>,
 }
 
@@ -69,6 +74,11 @@ impl TopicBehaviour {
     pub(super) fn is_abandoned(&self, now_ms: i64) -> bool {
         let mut reads_ms = self.lanes.values().filter_map(|lane| lane.advanced_ms).chain(self.assigned_ms);
         self.is_dropped && reads_ms.all(|read_ms| now_ms - read_ms >= ABANDONED_MS)
+    }
+
+    /// Whether the reader commits in this topic. Its offsets may be gone, as after the topic was created again.
+    pub(super) fn has_commits(&self, lanes: &[LaneObservation<'_>]) -> bool {
+        self.rhythm.has_advanced() || lanes.iter().any(|lane| !lane.is_uncommitted)
     }
 
     pub(super) fn slow_since_ms(&self) -> Option<i64> {
@@ -122,6 +132,8 @@ struct Change {
     /// The distance that all lanes together have advanced.
     passed: i64,
     turns: Vec<Turn>,
+    /// The number of lanes that have stood before a record.
+    standing_lanes: usize,
 }
 
 impl Behaviour {
@@ -170,13 +182,33 @@ impl Behaviour {
         self.sources.values().flat_map(|source| source.lanes.values()).filter_map(|lane| lane.wait.as_deref())
     }
 
+    fn lane(&self, topic: &str, index: i32) -> Option<&LaneState> {
+        self.sources.get(topic)?.lanes.get(&index)
+    }
+
+    /// Returns the position by which a partition without a commit is judged.
+    pub(crate) fn assumed_position(&self, topic: &str, index: i32) -> Option<u64> {
+        let lane = self.lane(topic, index)?;
+        lane.is_uncommitted.then_some(lane.mark)
+    }
+
+    /// Returns for how long an open transaction has held the reader back in a partition.
+    pub(crate) fn held_ms(&self, topic: &str, index: i32) -> Option<i64> {
+        Some(self.lane(topic, index)?.wait.as_ref()?.held_ms)
+    }
+
+    /// Whether any look has shown an advance. Otherwise a standstill may be much older than the first look.
+    pub(crate) const fn has_advanced(&self) -> bool {
+        self.advanced_ms.is_some()
+    }
+
     /// Returns for how long the reader has stood before a record, in one partition or in all its lanes.
     /// The seconds between two commits do not count.
     pub(crate) fn standstill_ms(&self, partition: Option<(&str, i32)>) -> Option<i64> {
         let stood_ms =
             |lane: &LaneState| if lane.is_uncommitted { None } else { Some(lane.wait.as_ref()?.waited_ms) };
         let longest_ms = match partition {
-            Some((topic, index)) => stood_ms(self.sources.get(topic)?.lanes.get(&index)?)?,
+            Some((topic, index)) => stood_ms(self.lane(topic, index)?)?,
             // A reader that works in one lane does not stand still as a whole.
             None => {
                 let lanes = self.sources.values().flat_map(|source| source.lanes.values());
@@ -215,6 +247,7 @@ impl Behaviour {
         for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
             self.note_positions(lanes, &mut change);
         }
+        change.standing_lanes = self.waits().count();
         let has_advanced = change.advance_gap_ms.is_some();
         if has_advanced {
             self.advanced_ms = Some(change.now_ms);
@@ -284,12 +317,14 @@ impl Behaviour {
             advance_gap_ms: None,
             passed: 0,
             turns: Vec::new(),
+            standing_lanes: 0,
         }
     }
 
     /// Forgets the lanes in which the reader no longer has a position.
     fn forget_absent_lanes(&mut self, observation: &Observation<'_>) {
-        if self.lane_count() <= observation.lanes.len() {
+        let has_empty_source = self.sources.values().any(|source| source.lanes.is_empty());
+        if self.lane_count() <= observation.lanes.len() && !has_empty_source {
             return;
         }
         let mut present: Vec<(&str, i32)> =
@@ -297,7 +332,13 @@ impl Behaviour {
         present.sort_unstable();
         self.sources.retain(|name, source| {
             source.lanes.retain(|index, _| present.binary_search(&(name.as_str(), *index)).is_ok());
-            !source.lanes.is_empty()
+            if !source.lanes.is_empty() {
+                return true;
+            }
+            // A deleted topic may be created again, and its reader then has the same rhythm.
+            source.backlog = None;
+            source.rhythm.has_advanced()
+                && source.assigned_ms.is_some_and(|assigned_ms| observation.time_ms - assigned_ms < HOUR_MS)
         });
     }
 
@@ -317,10 +358,7 @@ impl Behaviour {
         for lane in lanes {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
-            // Nobody knows where the reader began, so its first commit teaches nothing.
-            if state.is_uncommitted && !lane.is_uncommitted {
-                *state = LaneState::new(position);
-            }
+            uncommitted::follow_start(state, lane, position, now_ms);
             let Movement::Advanced(step) = state.move_to(position) else { continue };
 
             let advance = advance.get_or_insert_default();
@@ -356,7 +394,7 @@ impl Behaviour {
         let source = self.sources.get_mut(lanes[0].source)?;
         source.note_assignment(lanes, change.now_ms);
         let is_abandoned = source.is_abandoned(change.now_ms);
-        let has_commits = has_commits(lanes);
+        let has_commits = source.has_commits(lanes);
         let TopicBehaviour { rhythm, is_dropped, lanes: states, .. } = source;
         let total_lag: u64 = lanes.iter().filter_map(LaneObservation::distance).fold(0, u64::saturating_add);
         let mut has_waited = false;
@@ -381,15 +419,20 @@ impl Behaviour {
                 state.wait = Some(Box::new(Wait::new(change.now_ms, rhythm.is_known())));
                 continue;
             };
+            // A reader that fills one batch from all lanes commits them together. If it has passed this lane over, the total is no excuse.
+            let total_lag = if wait.is_overtaken { None } else { Some(total_lag) };
+            let is_filling = lane.distance().is_some_and(|lag| rhythm.is_filling(lag, total_lag));
+
+            // If the readable records end elsewhere, another transaction is open.
+            let is_same_end = state.end.is_some_and(|(_, since_ms)| since_ms < change.now_ms);
+            let is_held = lane.waiting == Waiting::HeldBack || (is_filling && lane.has_open_transaction());
+            wait.held_ms = if is_held && is_same_end { wait.held_ms + change.length_ms } else { 0 };
             if lane.waiting == Waiting::HeldBack {
                 wait.count_held_back(change.length_ms);
                 continue;
             }
-            has_waited |= lane.holder != Holder::Nobody;
 
-            // A reader that fills one batch from all lanes commits them together. If it has passed this lane over, the total is no excuse.
-            let total_lag = if wait.is_overtaken { None } else { Some(total_lag) };
-            let is_filling = lane.distance().is_some_and(|lag| rhythm.is_filling(lag, total_lag));
+            has_waited |= lane.holder != Holder::Nobody;
             let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS;
             run_clocks(wait, lane, change, Standstill { is_unassigned, is_filling, has_hung, limit_ms });
 
@@ -432,12 +475,6 @@ struct Standstill {
 /// Adds the time since the last look to the clock of `wait` that it belongs to: attended, filling or unattended.
 fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, standstill: Standstill) {
     wait.waited_ms += change.length_ms;
-    if standstill.is_filling && change.presence != Presence::Gone && lane.has_open_transaction() {
-        wait.blocked_since_ms.get_or_insert(change.now_ms);
-    } else {
-        wait.blocked_since_ms = None;
-    }
-
     if standstill.is_unassigned {
         wait.count_unattended(change.length_ms);
         return;
@@ -458,11 +495,16 @@ fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, stan
         wait.count_unattended(change.length_ms);
     }
 
-    // An advance in any lane shows that the reader is not stopped.
-    if change.advance_gap_ms.is_some() {
+    // An advance in any lane shows that the reader is not stopped. But a rebalance may leave this one out again.
+    let awaits_member = wait.is_stopped
+        && lane.partition.is_some()
+        && lane.owner().is_none()
+        && change.presence != Presence::Untold;
+    if change.advance_gap_ms.is_some() && !awaits_member {
         wait.end_stop();
     }
-    if turns::explain(&change.turns, lane, wait) {
+    let standing_without_members = (change.presence == Presence::Untold).then_some(change.standing_lanes);
+    if turns::explain(&change.turns, lane, wait, standing_without_members) {
         wait.yield_turn();
     }
 }

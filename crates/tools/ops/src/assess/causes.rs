@@ -10,11 +10,11 @@ use super::behaviour::{Behaviour, TopicBehaviour};
 use super::lane::{
     BEHIND_MIN_MS, LaneState, STANDSTILL_MS, UNKNOWN_STANDSTILL_MS, is_rhythm_of_lane, standstill_limit_ms,
 };
-use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting, has_commits};
+use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting};
 use super::rhythm::{Rhythm, STEADY_MEMBERS_MS};
 use super::stops::{STOPPED_MS, Stops};
 use super::wait::Wait;
-use super::{Assessment, MINUTE_MS, SECOND_MS, Undecided, wording};
+use super::{Assessment, DAY_MS, MINUTE_MS, SECOND_MS, Undecided, wording};
 
 /// A prompt reader that fails again and again is stuck after this time, so that the message arrives within three minutes.
 const FAILING_MS: i64 = 100 * SECOND_MS;
@@ -52,7 +52,7 @@ pub(super) fn judge_waits(
 
     for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
         let Some(source) = behaviour.sources.get_mut(lanes[0].source) else { continue };
-        let has_commits = has_commits(lanes);
+        let has_commits = source.has_commits(lanes);
         for lane in lanes.iter().filter(|lane| lane.position.is_some() && lane.waiting != Waiting::HeldBack) {
             let Some(state) = source.lanes.get_mut(&lane.index()) else { continue };
             let is_assigned = lane.holder != Holder::Nobody && !source.is_dropped;
@@ -60,7 +60,7 @@ pub(super) fn judge_waits(
                 judge.check_stuck(lane, state, &source.rhythm, has_commits);
             }
         }
-        judge.check_held_back(lanes, source);
+        judge.check_held_back(lanes, source, &behaviour.stops);
         judge.check_too_slow(lanes, source);
     }
     judge.widen_peeks(behaviour);
@@ -115,8 +115,10 @@ impl Judge<'_> {
             wait.is_stuck = false;
         }
         if !wait.is_stuck {
-            // Without a known rhythm, no wait is known to be normal, so any wait is suspect.
-            let suspect_ms = if is_rhythm_known { BEHIND_MIN_MS.max(rhythm.regular_limit_ms()) } else { 0 };
+            // Without a known rhythm, no wait is known to be normal, and a record without an age may be old.
+            let lacks_age = self.observation.system == System::Kafka && lane.age_ms.is_none();
+            let suspect_ms =
+                if is_rhythm_known && !lacks_age { BEHIND_MIN_MS.max(rhythm.regular_limit_ms()) } else { 0 };
             self.note_undecided(lane, wait, suspect_ms, limit_ms);
             return;
         }
@@ -167,26 +169,25 @@ impl Judge<'_> {
     }
 
     /// Adds one finding `held-back` for a topic in which an open transaction has blocked the reader for too long.
-    fn check_held_back(&mut self, lanes: &[LaneObservation<'_>], source: &TopicBehaviour) {
+    fn check_held_back(&mut self, lanes: &[LaneObservation<'_>], source: &mut TopicBehaviour, stops: &Stops) {
+        let Observation { time_ms, presence, .. } = *self.observation;
+        // By default, Kafka lets no transaction last longer than a stop may.
+        let mut limit_ms = if source.rhythm.is_known() { STOPPED_MS } else { UNKNOWN_STANDSTILL_MS };
+        if presence != Presence::Running {
+            // A job that rests would not have read the records anyway.
+            limit_ms = limit_ms.max(stops.limit_ms().unwrap_or(DAY_MS));
+        }
+
         let mut overdue = Vec::new();
         for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
-            let Some(LaneState { wait: Some(wait), end: Some((_, end_since_ms)), .. }) =
-                source.lanes.get(&lane.index())
-            else {
+            let Some(LaneState { wait: Some(wait), .. }) = source.lanes.get(&lane.index()) else { continue };
+            if wait.held_ms < STANDSTILL_MS {
                 continue;
-            };
-            // The wait may have begun before an earlier transaction, which was aborted.
-            let same_end_ms = self.observation.time_ms - end_since_ms;
-            let held_ms = if lane.waiting == Waiting::HeldBack {
-                wait.waited_ms.min(lane.age_ms.unwrap_or(same_end_ms))
-            } else if let Some(since_ms) = wait.blocked_since_ms {
-                same_end_ms.min(self.observation.time_ms - since_ms)
-            } else {
-                continue;
-            };
-            // By default, Kafka lets no transaction last longer than a stop may.
-            if self.is_overdue(held_ms, STOPPED_MS) {
-                overdue.push((lane, held_ms));
+            }
+            let began_ms = time_ms - wait.held_ms;
+            source.peaks.note(began_ms, wait.held_ms);
+            if self.is_overdue(wait.held_ms, limit_ms.max(source.peaks.limit_ms(began_ms))) {
+                overdue.push((lane, wait.held_ms));
             }
         }
 
@@ -201,19 +202,23 @@ impl Judge<'_> {
     }
 
     /// Adds the finding `too-slow` for a topic in which the reader moves, but is not gaining.
-    fn check_too_slow(&mut self, lanes: &[LaneObservation<'_>], source: &TopicBehaviour) {
+    fn check_too_slow(&mut self, lanes: &[LaneObservation<'_>], source: &mut TopicBehaviour) {
         let Some(since_ms) = source.slow_since_ms() else { return };
         let waits = lanes.iter().filter_map(|lane| {
             let state = source.lanes.get(&lane.index())?;
-            let has_finding = state.wait.as_deref().is_some_and(Wait::has_finding);
-            Some((lane, has_finding, state.time_lag_max_ms(lane, self.observation.time_ms)))
+            let waited_ms = state.time_lag_max_ms(lane, self.observation.time_ms);
+            let stands =
+                state.wait.as_ref().is_some_and(|wait| wait.has_finding() || wait.waited_ms >= STANDSTILL_MS);
+            Some((lane, stands, waited_ms))
         });
-        // A lane that is stuck or stopped has its own finding, so a lane that moves is named first.
-        let worst = waits.max_by_key(|(_, has_finding, waited_ms)| {
-            (!has_finding && *waited_ms > BEHIND_MIN_MS, *waited_ms)
-        });
+        // A lane that stands still has another cause, so a lane that moves is named first.
+        let worst =
+            waits.max_by_key(|(_, stands, waited_ms)| (!stands && *waited_ms > BEHIND_MIN_MS, *waited_ms));
         let Some((lane, _, waited_ms)) = worst else { return };
-        if !self.is_within_lag_limit(waited_ms) {
+        let longest_ms = source.peaks.note(since_ms, waited_ms);
+        if self.is_overdue(longest_ms, source.peaks.limit_ms(since_ms))
+            && !self.is_within_lag_limit(waited_ms)
+        {
             self.assessment.findings.push(wording::too_slow(self.observation, lane, waited_ms, since_ms));
         }
     }
@@ -230,7 +235,12 @@ impl Judge<'_> {
 
         let mut by_dropped_topic: BTreeMap<Option<&str>, Vec<(&LaneObservation<'_>, Wait)>> = BTreeMap::new();
         let topics = self.observation.lanes.chunk_by(|lane, next| lane.source == next.source);
-        for lane in topics.filter(|lanes| has_commits(lanes)).flatten() {
+        let with_commits: Vec<_> = topics
+            .filter(|lanes| {
+                behaviour.sources.get(lanes[0].source).is_some_and(|source| source.has_commits(lanes))
+            })
+            .collect();
+        for lane in with_commits.into_iter().flatten() {
             let Some(source) = behaviour.sources.get_mut(lane.source) else { continue };
             let Some(LaneState { wait: Some(wait), .. }) = source.lanes.get_mut(&lane.index()) else {
                 continue;
@@ -268,15 +278,11 @@ impl Judge<'_> {
             }
         }
 
-        for (dropped_topic, stopped) in by_dropped_topic {
+        for stopped in by_dropped_topic.into_values() {
             let worst = stopped.iter().max_by_key(|(_, wait)| (wait.is_stopped, wait.unattended_ms));
             let Some((lane, wait)) = worst else { continue };
             let mut finding =
                 wording::stopped(self.observation, lane, wait, stopped.len() - 1, stops.always_runs());
-            if let Some(topic) = dropped_topic {
-                finding.fix = wording::fix_for_dropped_topic(topic);
-                finding.extent.is_topic_dropped = true;
-            }
             if !wait.is_stopped {
                 finding.severity = Severity::Notice;
             }

@@ -10,6 +10,7 @@ use super::danger::{Arrival, Danger};
 use super::misplacement::Misplacement;
 use super::observation::{LaneObservation, LanePosition, Waiting, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
+use super::uncommitted::LateStart;
 use super::wait::Wait;
 use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
 
@@ -31,6 +32,7 @@ pub(super) struct LaneState {
     /// Whether `mark` is no commit, but the position that [`super::uncommitted`] has chosen.
     #[serde(default)]
     pub(super) is_uncommitted: bool,
+    pub(super) late_start: Option<Box<LateStart>>,
     /// When the position last advanced.
     pub(super) advanced_ms: Option<i64>,
     /// The distance of the last advance.
@@ -145,6 +147,7 @@ impl LaneState {
         // The later time wins, and any time wins over `None`.
         self.arrived_after_ms = self.arrived_after_ms.max(watched.arrived_after_ms);
         self.advanced_ms = self.advanced_ms.max(watched.advanced_ms);
+        self.late_start = watched.late_start;
         self.danger = watched.danger;
         self.misplacement = watched.misplacement;
         if watched.pace != Pace::Unknown {
@@ -156,6 +159,10 @@ impl LaneState {
             return;
         }
         let Some(mut wait) = watched.wait else { return };
+        // Recorded ends do not show where an open transaction begins.
+        if wait.held_ms > 0 {
+            self.end = watched.end;
+        }
         if let Some(replayed) = self.wait.take() {
             wait.extend_by(&replayed);
         }

@@ -12,7 +12,7 @@ use super::{MINUTE_MS, SECOND_LOOK_MS};
 
 /// A running reader jumps over a loss within seconds. The finding stays for this long, so that people see it, and so that the next loss
 /// belongs to the same finding.
-const LINGERS_MS: i64 = 5 * MINUTE_MS;
+pub(super) const LINGERS_MS: i64 = 5 * MINUTE_MS;
 
 /// What the looks have shown of a position that is outside its log, or was so a short time ago.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -43,6 +43,7 @@
 //! | `observation` | one look at a reader, in the same form for every system |
 //! | `behaviour`, `lane`, `wait` | what the looks so far have shown of a reader, of one lane, and of the record at its position |
 //! | `rhythm`, `stops` | how long records usually wait while the reader runs, and while it is stopped |
+//! | `peaks` | the long waits that keep a schedule |
 //! | `danger`, `misplacement` | a near loss, and a position outside its log |
 //! | `backlog`, `turns` | whether a reader gains on a backlog, and whether that explains a lane's wait |
 //! | `uncommitted` | the position in a partition without a commit |
@@ -58,6 +59,7 @@ mod limits;
 mod misplacement;
 mod observation;
 mod past;
+mod peaks;
 mod recent;
 mod rhythm;
 mod stops;
@@ -135,6 +137,7 @@ pub fn assess(
     let placed = uncommitted::place(observation, &vanished, behaviour);
     let observation = placed.as_ref().unwrap_or(observation);
 
+    behaviour.lag_limit_ms = lag_limit_ms;
     behaviour.note(observation);
     let mut assessment = verdict::judge(observation, behaviour, lag_limit_ms);
 

@@ -75,7 +75,7 @@ pub struct LaneObservation<'a> {
     pub waiting: Waiting,
     /// How much waits.
     pub lag: Option<Measure>,
-    /// The age of the next record, by its timestamp.
+    /// The age of the next record, by its timestamp. Without a commit, 0 says that no readable record waits.
     pub age_ms: Option<i64>,
     /// Who reads the lane.
     pub holder: Holder<'a>,
@@ -208,11 +208,6 @@ impl<'a> LaneObservation<'a> {
             Holder::Unnamed | Holder::Nobody => None,
         }
     }
-}
-
-/// Whether the reader has committed in any of these lanes.
-pub(super) fn has_commits(lanes: &[LaneObservation<'_>]) -> bool {
-    lanes.iter().any(|lane| !lane.is_uncommitted)
 }
 
 /// Returns a checksum that stands for a text in comparisons, and takes less memory.

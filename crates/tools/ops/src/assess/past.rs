@@ -36,6 +36,8 @@ pub struct LanePast {
     pub partition: PartitionIndex,
     /// Where the group was.
     pub positions: Vec<PastPosition>,
+    /// When the present offset was committed, if that is known.
+    pub reached_ms: Option<i64>,
     /// Samples of the end of the log, each as a time and an offset.
     pub ends: Vec<(i64, u64)>,
 }
@@ -111,6 +113,8 @@ impl Behaviour {
                 && let Some(state) = source.lanes.get_mut(&lane.partition.0)
             {
                 state.arrived_after_ms = lane.last_time_without_lag_ms();
+                // After compaction, a single commit is all that shows that the topic was read.
+                state.advanced_ms = state.advanced_ms.or(lane.reached_ms);
             }
         }
         replayed
@@ -127,12 +131,15 @@ impl TopicBehaviour {
         self.is_dropped = watched.is_dropped;
         self.assigned_ms = watched.assigned_ms;
         self.backlog = watched.backlog;
+        self.peaks = watched.peaks;
         for (index, watched_lane) in watched.lanes {
             let Some(lane) = self.lanes.get_mut(&index) else {
                 self.lanes.insert(index, watched_lane);
                 continue;
             };
-            if !watched_lane.is_uncommitted {
+            if watched_lane.is_uncommitted {
+                lane.late_start = watched_lane.late_start;
+            } else {
                 lane.add_watched(watched_lane);
             }
         }

@@ -18,7 +18,7 @@ use super::{MINUTE_MS, SECOND_MS};
 /// A reader keeps up within seconds if most of its waits are at most this long.
 pub(super) const PROMPT_MS: i64 = 30 * SECOND_MS;
 /// The rhythm is known after this many waits. With fewer, a sink on a quiet topic can look prompt by chance.
-const WAITS_KEPT: usize = 10;
+pub(super) const WAITS_KEPT: usize = 10;
 /// A wait is far longer than usual from this many times the usual one.
 pub(super) const FAR_LONGER: i64 = 3;
 /// The delay is the median of this many latencies, because a backlog makes a latency long too.
@@ -165,6 +165,11 @@ impl Rhythm {
     pub(super) fn settle_steps(&mut self, members_changed_ms: i64, now_ms: i64) {
         self.lane_steps.settle(members_changed_ms, now_ms);
         self.total_steps.settle(members_changed_ms, now_ms);
+    }
+
+    /// Whether any commit has been seen to advance.
+    pub(super) fn has_advanced(&self) -> bool {
+        !self.last_steps.is_empty()
     }
 
     /// Whether enough commits have been seen to tell what is usual.

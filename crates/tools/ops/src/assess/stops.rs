@@ -18,7 +18,7 @@ const RAN_MIN_MS: i64 = 10 * MINUTE_MS;
 const ADVANCES_MIN: u32 = 3;
 const RAN_PER_IDLE: i64 = 4;
 /// A reader no longer counts as always running after this many findings with only short runs in between.
-const FINDINGS_FOR_NEW_HABIT: u32 = 3;
+pub(super) const FINDINGS_FOR_NEW_HABIT: u32 = 3;
 /// Where nothing tells whether a reader runs, a wait of this length counts as a stop.
 pub(super) const UNTOLD_STOP_MS: i64 = 10 * MINUTE_MS;
 /// The stops of a reader that does not always run are known after this many, or after this much time in them.

@@ -7,8 +7,14 @@ use super::lane::{BEHIND_MIN_MS, STANDSTILL_MS, Turn};
 use super::observation::LaneObservation;
 use super::wait::Wait;
 
-/// Whether these turns of other lanes explain the wait in `lane`.
-pub(super) fn explain(turns: &[Turn], lane: &LaneObservation<'_>, wait: &Wait) -> bool {
+/// Whether these turns of other lanes explain the wait in `lane`. For a reader that shows no members,
+/// `standing_without_members` is the number of its lanes that stand still.
+pub(super) fn explain(
+    turns: &[Turn],
+    lane: &LaneObservation<'_>,
+    wait: &Wait,
+    standing_without_members: Option<usize>,
+) -> bool {
     let owner = lane.owner();
     let mut is_explained = false;
     let mut served_again = 0;
@@ -27,11 +33,12 @@ pub(super) fn explain(turns: &[Turn], lane: &LaneObservation<'_>, wait: &Wait) -
 
         is_explained = true;
         let was_served = turn.previous_ms.is_some_and(|previous_ms| previous_ms > wait.since_ms);
-        if was_served && owner.is_some() && turn.owner == owner {
+        if was_served && turn.owner == owner && (owner.is_some() || standing_without_members.is_some()) {
             served_again += 1;
         }
     }
 
-    // A member that keeps serving several lanes side by side takes no turns.
-    is_explained && served_again <= 1
+    // A member that keeps serving several lanes side by side takes no turns. Unseen programs that take turns
+    // each leave a lane standing for the one that they serve.
+    is_explained && served_again <= standing_without_members.unwrap_or(1)
 }

@@ -70,6 +70,9 @@ pub(super) fn judge(
         for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
             let Some(state) = source.lanes.get_mut(&lane.index()) else { continue };
             judge.check_position(lane, state, is_abandoned);
+            if let Some(start) = &state.late_start {
+                judge.assessment.findings.extend(wording::uncertain_start(observation, lane, start));
+            }
             if !is_abandoned {
                 judge.check_danger(lane, state, scope);
             }
@@ -94,14 +97,9 @@ pub(super) fn judge(
             behaviour.over_limit_since_ms = finding.extent.since.map(|since| since.0);
         }
 
-        for mut finding in near_loss.into_iter().chain(behind_limit) {
-            if let Some(topic) = dropped_topic {
-                finding.fix = wording::fix_for_dropped_topic(topic);
-                finding.extent.is_topic_dropped = true;
-            }
-            judge.assessment.findings.push(finding);
-        }
+        judge.assessment.findings.extend(near_loss.into_iter().chain(behind_limit));
     }
+    judge.mark_dropped_topics(behaviour);
     judge.guard_uncommitted_records();
     judge.keep_findings_of_unread_lanes(&behaviour.last_findings);
     // A stop with a finding must not be learned as a usual stop.
@@ -135,7 +133,11 @@ impl<'a> Judge<'a> {
             finding.severity = Severity::Notice;
             finding.message += "; the group runs without this topic";
         } else if lane.holder == Holder::Nobody {
-            finding.message += &format!("; no member reads {}, so it needs a consumer too", lane.name());
+            finding.message += &format!("; no member reads {}", lane.name());
+        }
+        // A reset would bring no member, and retention would soon pass the new offset too.
+        if lane.holder == Holder::Nobody && known.missed > 0 {
+            finding.fix = wording::fix_for_loss_without_member(lane.source);
         }
         self.assessment.findings.push(finding);
     }
@@ -236,15 +238,34 @@ impl<'a> Judge<'a> {
         Some(wording::behind_limit(self.observation, lane, time_lag_ms, limit_ms, since_ms))
     }
 
+    /// Marks the findings about topics that the group runs without, and advises to start their consumers.
+    fn mark_dropped_topics(&mut self, behaviour: &Behaviour) {
+        // Nobody has retired a listener that was evicted because it hangs.
+        for finding in
+            self.assessment.findings.iter_mut().filter(|finding| finding.rule != over_time::STUCK.id)
+        {
+            let Some(topic) = &finding.subject.topic else { continue };
+            if !behaviour.sources.get(topic).is_some_and(|source| source.is_dropped) {
+                continue;
+            }
+            finding.extent.is_topic_dropped = true;
+            if may_need_member(finding) {
+                finding.fix = wording::fix_for_dropped_topic(topic);
+            } else if finding.extent.missed_records.is_some() {
+                finding.fix = wording::fix_for_loss_without_member(topic);
+            }
+        }
+    }
+
     /// Puts a precaution before each fix that starts a member, if records wait in a partition without a commit.
     /// By default, the member that gets such a partition begins at its end.
     fn guard_uncommitted_records(&mut self) {
         let mut uncommitted = self.observation.lanes.iter().filter(|lane| lane.is_uncommitted);
         let Some(lane) = uncommitted.find(|lane| lane.waiting != Waiting::Nothing) else { return };
         for finding in &mut self.assessment.findings {
-            let may_start_member =
-                finding.rule != over_time::HELD_BACK.id && !milepost_doctor::is_about_position(finding.rule);
-            if may_start_member && let Fix::ByHand(fix) = &mut finding.fix {
+            if may_need_member(finding)
+                && let Fix::ByHand(fix) = &mut finding.fix
+            {
                 *fix = format!("{}; then: {fix}", wording::precaution_without_commit(lane));
             }
         }
@@ -271,4 +292,10 @@ impl<'a> Judge<'a> {
             }
         }
     }
+}
+
+/// Whether the start of a member may be all that a finding needs.
+fn may_need_member(finding: &Finding) -> bool {
+    let has_other_cause = [over_time::HELD_BACK.id, over_time::UNCERTAIN_START.id].contains(&finding.rule);
+    !has_other_cause && !milepost_doctor::is_about_position(finding.rule)
 }

@@ -26,8 +26,9 @@ pub(super) struct Wait {
     pub(super) attended_ms: i64,
     /// The part in which a batch may have been filling.
     pub(super) filling_ms: i64,
-    /// Since when an open transaction has kept that batch from filling.
-    pub(super) blocked_since_ms: Option<i64>,
+    /// The part in which the open transaction has blocked the record, or has kept its batch from filling.
+    #[serde(default)]
+    pub(super) held_ms: i64,
     /// The part in which nothing read the lane, since the reader was last at work.
     pub(super) unattended_ms: i64,
     /// For how long the reader has been at work since the lane was last unattended.
@@ -107,8 +108,11 @@ impl Wait {
 
     /// Counts time behind an open transaction. The reader could not have read, so nothing counts against it.
     pub(super) fn count_held_back(&mut self, span_ms: i64) {
-        *self =
-            Self { waited_ms: self.waited_ms + span_ms, ..Self::new(self.since_ms, self.began_with_rhythm) };
+        *self = Self {
+            waited_ms: self.waited_ms + span_ms,
+            held_ms: self.held_ms,
+            ..Self::new(self.since_ms, self.began_with_rhythm)
+        };
     }
 
     /// Ends the lane's stop and its finding `stopped`, because the reader is back.

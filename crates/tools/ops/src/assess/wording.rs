@@ -9,8 +9,9 @@ use milepost_positions::rules::shared::BELOW_LOG_START;
 
 use super::SECOND_MS;
 use super::danger::{Danger, Nearest};
-use super::misplacement::Misplacement;
+use super::misplacement::{LINGERS_MS, Misplacement};
 use super::observation::{Holder, LaneObservation, Observation, Presence, System};
+use super::uncommitted::LateStart;
 use super::wait::Wait;
 
 /// Makes a finding about one lane, which has held since `since_ms`.
@@ -66,8 +67,12 @@ pub(super) fn stuck(
     is_failing: bool,
     is_prompt: bool,
 ) -> Finding {
-    let mut message =
-        format!("{} has stood at {} for {}", lane.name(), position_in_words(lane), format_ms(wait.waited_ms));
+    let mut message = format!(
+        "{} has stood at {} for at least {}",
+        lane.name(),
+        position_in_words(lane),
+        format_ms(wait.waited_ms)
+    );
     if is_failing {
         // One more attempt was under way when the record came.
         message += &format!(", through at least {} attempts", wait.failures.retries() + 1);
@@ -122,7 +127,7 @@ pub(super) fn held_back(
     others: usize,
 ) -> Finding {
     let message = format!(
-        "an open transaction of {} has blocked {} at offset {} for {}{}{}",
+        "an open transaction of {} has blocked {} at offset {} for at least {}{}{}",
         lane.producer.unwrap_or("an unknown producer"),
         lane.name(),
         lane.end.unwrap_or_default(),
@@ -148,7 +153,41 @@ pub(super) fn loss_without_commit(
         lane.name()
     );
     let mut finding = lane_finding(&BELOW_LOG_START.info, observation, lane, message, observation.time_ms);
-    finding.fix = Fix::ByHand("let a member with auto.offset.reset=earliest read this partition".to_owned());
+    finding.fix = fix_for_loss_without_member(lane.source);
+    Some(finding)
+}
+
+pub(super) fn fix_for_loss_without_member(topic: &str) -> Fix {
+    Fix::ByHand(format!(
+        "start the consumer of {topic} with auto.offset.reset=earliest; with latest, it skips the remaining records too"
+    ))
+}
+
+/// Returns the finding `uncertain-start`, once the lane has its first commit.
+pub(super) fn uncertain_start(
+    observation: &Observation<'_>,
+    lane: &LaneObservation<'_>,
+    start: &LateStart,
+) -> Option<Finding> {
+    let committed_ms = start.committed_ms?;
+    let offsets = &start.offsets;
+    let message = format!(
+        "the first commit in {} may have jumped over the offsets {} to {}, which waited when its member began",
+        lane.name(),
+        offsets.start,
+        offsets.end.saturating_sub(1)
+    );
+    let mut finding = lane_finding(&over_time::UNCERTAIN_START, observation, lane, message, committed_ms);
+    if start.had_finding && observation.time_ms - committed_ms < LINGERS_MS {
+        finding.severity = Severity::Warning;
+    }
+
+    let first_kept = offsets.start.max(lane.start.unwrap_or(0));
+    if first_kept < offsets.end {
+        let consume = Command::new("consume", &[lane.source]).with("--partition", lane.index().to_string());
+        finding.read =
+            Some(consume.with("--from", first_kept.to_string()).with("--until", offsets.end.to_string()));
+    }
     Some(finding)
 }
 
@@ -164,7 +203,7 @@ pub(super) fn precaution_without_commit(lane: &LaneObservation<'_>) -> String {
 pub(super) fn fix_for_dropped_topic(topic: &str) -> Fix {
     Fix::ByHand(format!(
         "the group runs without {topic}, so start its consumer; \
-         if nobody needs these records, acknowledge this on the page, or remove the offsets"
+         if nobody needs these records, acknowledge this on the page"
     ))
 }
 
@@ -177,7 +216,7 @@ pub(super) fn stopped(
     always_runs: bool,
 ) -> Finding {
     let mut message = format!(
-        "nothing has read {} for {}, while records wait at {}",
+        "nothing has read {} for at least {}, while records wait at {}",
         lane.name(),
         format_ms(wait.unattended_ms),
         position_in_words(lane)
@@ -246,8 +285,9 @@ pub(super) fn behind_limit(
     since_ms: i64,
 ) -> Finding {
     let message = format!(
-        "{} is {} behind, and its limit is {}{}",
+        "{} is {}{} behind, and its limit is {}{}",
         lane.name(),
+        if lane.age_ms.is_some() { "" } else { "at least " },
         format_ms(time_lag_ms),
         format_ms(limit_ms),
         lag_clause(observation, lane)

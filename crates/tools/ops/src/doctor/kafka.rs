@@ -146,6 +146,9 @@ fn note_late_groups(
 ) -> Result<(), Error> {
     let listed = query.selection.filter.list(cluster);
     if let Ok(listed) = &listed {
+        for error in &listed.refused {
+            checkup.miss("some groups", error.into());
+        }
         let late: Vec<&str> = listed
             .groups
             .keys()

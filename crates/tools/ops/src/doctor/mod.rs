@@ -255,7 +255,7 @@ impl Examination {
         let (first, others) = readers.split_first()?;
         // The value of `--for` is in seconds, and has ten to spare.
         let mut sentence = format!(
-            "cannot tell yet whether {} is stuck: {} has stood still for {} while records wait; --for {} watches it until it counts as stuck",
+            "cannot tell yet whether {} is stuck: {} has stood still for at least {} while records wait; --for {} watches it until it counts as stuck",
             shown_name(&first.reader),
             first.lane,
             format_ms(first.stood_ms),

@@ -236,7 +236,8 @@ fn lane_past(
         ends.push((read_at.0, present_end.0.unsigned_abs()));
     }
 
-    LanePast { topic: partition.topic.clone(), partition: partition.partition, positions, ends }
+    let reached_ms = partition.commits.map(|commits| commits.reached.0);
+    LanePast { topic: partition.topic.clone(), partition: partition.partition, positions, reached_ms, ends }
 }
 
 /// Returns, for each log, the time from the first recorded position of any group until the first sample of the log's end.

@@ -90,7 +90,7 @@ pub fn describe<E: From<Error>>(
 
     let shows_status = query.is_for_people && matches!(query.by, By::Partition);
     let memory = if shows_status { Memory::load_for_cluster(session)? } else { Memory::default() };
-    let mut monitor = Monitor::new(&session.clock).assessing(memory);
+    let mut monitor = Monitor::new(&session.clock).assessing(memory.with_saved_limits());
 
     let mut absent_groups = BTreeSet::new();
     let mut used_topics = BTreeSet::new();

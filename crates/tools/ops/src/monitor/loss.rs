@@ -94,8 +94,8 @@ fn time_of_loss(
     }
     let Some(position) = facts.position.next() else {
         let may_delete = retention.deletion != Some(Deletion::default());
-        if facts.member.is_some() && facts.is_unbegun() && may_delete {
-            // A member has the partition but has committed nothing, so it may have read all records, or none.
+        if may_have_members && facts.is_unbegun() && may_delete {
+            // The group runs but has committed nothing here, so it may have read all records, or none.
             return When::Unknown(Why::NoPosition);
         }
         // Nothing says that the group wants these records, or they are never deleted.

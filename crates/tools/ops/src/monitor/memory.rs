@@ -56,6 +56,8 @@ impl Owner<'_> {
 #[derive(Default)]
 pub struct Memory {
     limits: LagLimits,
+    /// Whether a reader without one of `limits` keeps the limit with which it was saved.
+    uses_saved_limits: bool,
     readers: BTreeMap<String, Remembered>,
     /// The number of lanes in all of `readers`.
     lane_count: usize,
@@ -159,6 +161,17 @@ impl Memory {
         memory
     }
 
+    /// Judges by the lag limits of the process that has saved the readers, where this memory has none.
+    #[must_use]
+    pub fn with_saved_limits(self) -> Self {
+        Self { uses_saved_limits: true, ..self }
+    }
+
+    /// Returns what the observations have shown of a reader.
+    pub(super) fn behaviour(&self, reader: &str) -> Option<&Behaviour> {
+        self.readers.get(reader).map(|known| &known.behaviour)
+    }
+
     /// Adds behaviours that [`Memory::behaviours`] has returned earlier. For each reader, the behaviour that was observed last wins.
     pub fn add_saved(&mut self, saved: BTreeMap<String, Behaviour>) {
         for (name, behaviour) in saved {
@@ -192,7 +205,9 @@ impl Memory {
         let known = self.readers.get_mut(observation.reader).expect("it is there or was put there");
         let lanes_before = known.behaviour.lane_count();
 
-        known.last = assess(observation, &mut known.behaviour, self.limits.limit_ms_for(short_name));
+        let saved_limit_ms = if self.uses_saved_limits { known.behaviour.lag_limit_ms } else { None };
+        let limit_ms = self.limits.limit_ms_for(short_name).or(saved_limit_ms);
+        known.last = assess(observation, &mut known.behaviour, limit_ms);
         known.is_in_this_poll = true;
 
         // A full memory takes a new reader only if that reader has a finding, or may get one.
@@ -269,7 +284,8 @@ impl Memory {
 
         let stood_ms =
             behaviour.standstill_ms(partition.map(|wanted| (&*wanted.topic, wanted.partition.0)))?;
-        Some(Headline { rule: None, words: format!("still for {}", format_ms(stood_ms)) })
+        let bound = if behaviour.has_advanced() { "" } else { "≥" };
+        Some(Headline { rule: None, words: format!("still for {bound}{}", format_ms(stood_ms)) })
     }
 
     /// Returns the readers with a finding that waits for a second look.

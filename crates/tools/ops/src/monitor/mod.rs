@@ -34,6 +34,7 @@ use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, RecordTimes, TopicFilter};
+use milepost_model::{Offset, Timestamp};
 use milepost_positions::rules::Survey;
 use milepost_positions::{Address, keeper};
 
@@ -331,7 +332,7 @@ impl Monitor {
         let retentions_result = self.retentions.learn(cluster, &groups, now);
         // Only some next records are fetched, so the groups that are nearest to retention come first.
         groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
-        let times_result = self.times.add_to(cluster, &mut groups, now);
+        let times_result = self.add_next_records(cluster, &mut groups, now);
         for result in [retentions_result, times_result] {
             match result {
                 Ok(()) => {}
@@ -341,7 +342,7 @@ impl Monitor {
         }
 
         if self.is_assessing {
-            self.producers.learn(cluster, &groups)?;
+            self.producers.learn(cluster, &groups, &self.memory)?;
         }
 
         let mut statuses = Vec::with_capacity(groups.len());
@@ -376,6 +377,35 @@ impl Monitor {
         Ok(statuses)
     }
 
+    /// Looks up the next records, also at the positions that the assessment assumes where a commit is missing.
+    fn add_next_records(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &mut [GroupFacts],
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        self.times.add_to(cluster, groups, now)?;
+
+        let mut uncommitted = Vec::new();
+        let mut partitions = Vec::new();
+        for group in groups {
+            let Some(behaviour) = self.memory.behaviour(&group.group) else { continue };
+            for facts in group.partitions.iter_mut().filter(|facts| facts.is_unbegun()) {
+                let assumed = behaviour.assumed_position(&facts.partition.topic, facts.partition.partition.0);
+                let Some(offset) = assumed.and_then(|offset| i64::try_from(offset).ok()) else { continue };
+                partitions.push(PartitionFacts { position: position_at(Offset(offset)), ..facts.clone() });
+                uncommitted.push(facts);
+            }
+        }
+
+        let mut assumed = [GroupFacts { group: String::new(), description: None, unknown: None, partitions }];
+        self.times.add_to(cluster, &mut assumed, now)?;
+        for (facts, found) in uncommitted.into_iter().zip(&assumed[0].partitions) {
+            facts.next_record = found.next_record;
+        }
+        Ok(())
+    }
+
     /// Assesses a group that needs no status, because it has no lag or there is no room for its rates. Its rhythm is learned all the same.
     pub(crate) fn assess_without_status(&mut self, facts: &GroupFacts) {
         let hold = self.hold_of(&facts.group);
@@ -401,11 +431,7 @@ impl Monitor {
                     continue;
                 }
                 if let (Position::Never, Ok(log)) = (&facts.position, &facts.log) {
-                    facts.position = Position::Committed(Committed {
-                        offset: log.start.offset,
-                        leader_epoch: None,
-                        metadata: String::new(),
-                    });
+                    facts.position = position_at(log.start.offset);
                 }
             }
         }
@@ -538,4 +564,8 @@ fn kafka_groups_by_server(poll: &Poll) -> BTreeMap<String, AddressedGroups<'_>> 
         }
     }
     by_server
+}
+
+fn position_at(offset: Offset) -> Position {
+    Position::Committed(Committed { offset, leader_epoch: None, metadata: String::new() })
 }

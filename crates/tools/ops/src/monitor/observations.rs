@@ -110,6 +110,9 @@ fn observe_partition<'a>(
         if end < log.end.offset {
             lane.waiting = Waiting::HeldBack;
         }
+        if partition.next_record.is_some_and(|next| next.age_ms == 0 || next.is_unstable) {
+            lane.age_ms = Some(0);
+        }
         if let Some(limit) = retention.and_then(|retention| retention.deletion?.after_ms) {
             lane.margins.push(Margin {
                 left: limit,
@@ -125,7 +128,9 @@ fn observe_partition<'a>(
     lane.position = Some(LanePosition { number: number(offset), text: None });
     lane.end = number(readable_end(offset, log));
     lane.lag = partition.lag().behind().map(|lag| Measure::exact(lag.unsigned_abs(), Unit::Offsets));
-    lane.age_ms = partition.next_record.map(|next| next.age_ms);
+    // A timestamp in the future says nothing about the wait.
+    let dated = partition.next_record.filter(|next| next.timestamp.is_none_or(|time| time <= now));
+    lane.age_ms = dated.map(|next| next.age_ms);
     lane.waiting = waiting_in_log(partition, offset, log);
 
     let is_within_log = (log.start.offset..log.end.offset).contains(&offset);

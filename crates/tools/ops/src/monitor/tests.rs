@@ -118,3 +118,15 @@ fn a_log_without_timestamps_has_no_time() {
     }
     assert_eq!(timeline.time(Offset(3), 60_000, now), None);
 }
+
+#[test]
+fn records_without_a_commit_or_a_member_are_not_called_safe() {
+    let mut facts = facts(0, 0, 270);
+    facts.partitions[0].position = Position::Never;
+    let deletion = Some(Deletion { after_ms: Some(60_000), ..Deletion::default() });
+    let retention = Retention { deletion, bytes_per_offset: None, since: None, waited_ms: None };
+    let mut watched = Watched::default();
+    let group = watched.note(Duration::ZERO, facts.clone());
+    let status = groups::status(&|_| retention, None, &facts, group, Timestamp(BEGIN_MS));
+    assert_eq!(status.loss, When::Unknown(super::Why::NoPosition));
+}

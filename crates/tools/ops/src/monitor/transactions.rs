@@ -6,6 +6,8 @@ use milepost_client::{ClientError, Cluster, TopicPartition, transactions};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, shown_name};
 use milepost_model::Offset;
 
+use super::memory::Memory;
+
 /// A younger transaction is far from causing a finding, so nobody needs its name.
 const AGE_MIN_MS: i64 = 600_000;
 /// The most transactions that one poll asks about.
@@ -30,11 +32,20 @@ impl Producers {
     }
 
     /// Asks once about each old transaction that holds one of these groups back. It fails only after a stop.
-    pub(super) fn learn(&mut self, cluster: &mut Cluster, groups: &[GroupFacts]) -> Result<(), ClientError> {
-        for facts in groups.iter().flat_map(|group| &group.partitions) {
-            let Some(offset) = facts.blocking_transaction() else { continue };
+    pub(super) fn learn(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+        memory: &Memory,
+    ) -> Result<(), ClientError> {
+        let partitions =
+            groups.iter().flat_map(|group| group.partitions.iter().map(move |facts| (group, facts)));
+        for (group, facts) in partitions {
+            let Some(offset) = open_transaction(facts) else { continue };
             let key = (facts.partition.clone(), offset);
-            let is_old = facts.time_lag_ms().is_some_and(|age_ms| age_ms >= AGE_MIN_MS);
+            let Some(behaviour) = memory.behaviour(&group.group) else { continue };
+            let held_ms = behaviour.held_ms(&facts.partition.topic, facts.partition.partition.0);
+            let is_old = held_ms.is_some_and(|held_ms| held_ms >= AGE_MIN_MS);
             if !is_old || self.lookups == LOOKUPS_MAX || self.names.contains_key(&key) {
                 continue;
             }
@@ -54,9 +65,15 @@ impl Producers {
 
     /// Returns the producer whose transaction holds a group back in this partition.
     pub(super) fn blocking(&self, facts: &PartitionFacts) -> Option<&str> {
-        let offset = facts.blocking_transaction()?;
+        let offset = open_transaction(facts)?;
         self.names.get(&(facts.partition.clone(), offset)).map(String::as_str)
     }
+}
+
+/// Returns the first offset of the oldest open transaction.
+fn open_transaction(facts: &PartitionFacts) -> Option<Offset> {
+    let log = facts.log.as_ref().ok()?;
+    log.stable_end.filter(|stable_end| *stable_end < log.end.offset)
 }
 
 fn look_up(

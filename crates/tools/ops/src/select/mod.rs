@@ -154,7 +154,7 @@ impl Selection {
         // While coordinators move, Kafka leaves groups out of its answer without an error.
         if listed.refused.is_empty() {
             let mut again = self.filter.list(cluster)?;
-            if !again.groups.keys().eq(listed.groups.keys()) {
+            if !again.refused.is_empty() || !again.groups.keys().eq(listed.groups.keys()) {
                 session.note("the list of groups is changing, so it may be incomplete");
                 listed.groups.append(&mut again.groups);
             }
@@ -175,7 +175,7 @@ impl Selection {
         if !self.is_by_name() && !self.has_filters() {
             return Err(Error::Usage("no group given; name it, or use --all for all groups".to_owned()));
         }
-        if self.unused_for_ms.is_some() {
+        if !self.is_by_name() {
             let listed = self.list(session, cluster)?;
             return Ok((listed.groups.into_keys().collect(), listed.refused));
         }

@@ -37,6 +37,7 @@ impl Finding {
             lane,
             request: fix_as_request(found).map(Box::new),
             identity: identity(found),
+            dropped_topic: found.dropped_topic().map(|topic| stable_hash([topic])),
             acknowledged: None,
         }
     }

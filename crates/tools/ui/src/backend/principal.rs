@@ -504,7 +504,7 @@ fn are_findings_gone(
 
     let polled = reader.and_then(|reader| polled_findings.get(reader));
     let mut present = polled.into_iter().flatten().chain(checks.findings(reader));
-    !present.any(|finding| acknowledgement.covers(finding))
+    !present.any(|finding| acknowledgement.covers(finding) || acknowledgement.retires_topic_of(finding))
 }
 
 /// Returns the names of the groups with a finding about lost offsets.

@@ -63,7 +63,10 @@ impl StoredMarks {
             address: place.address.clone(),
             reader: reader.map(str::to_owned),
             rule: rule.to_owned(),
-            findings: findings.iter().map(|finding| finding.identity).collect(),
+            findings: findings
+                .iter()
+                .flat_map(|finding| finding.dropped_topic.into_iter().chain([finding.identity]))
+                .collect(),
             acknowledged,
         };
 
@@ -160,4 +163,35 @@ fn read_and_prune<T: DeserializeOwned>(
         }
     }
     current
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Severity;
+    use crate::tests::{finding, place};
+
+    #[test]
+    fn acknowledging_a_dropped_topic_makes_its_later_loss_a_notice() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = |extension| Ok(Files::at(folder.path().to_owned(), extension));
+        let stored = StoredMarks {
+            acknowledgements: files("acknowledged"),
+            silences: files("silence"),
+            loaded: Mutex::default(),
+            clock: Clock::default(),
+        };
+        let time_ms = stored.clock.now().0;
+        let by = Acknowledged { user: None, reason: "retired".to_owned(), time_ms, until_ms: None };
+        let stopped = Finding { dropped_topic: Some(1), ..finding("stopped", Severity::Warning) };
+        stored.acknowledge(&place(), Some("g"), &[&stopped], by).unwrap();
+
+        for (dropped_topic, severity) in
+            [(Some(1), Severity::Notice), (Some(2), Severity::Critical), (None, Severity::Critical)]
+        {
+            let mut losses = [Finding { dropped_topic, ..finding("below-log-start", Severity::Critical) }];
+            stored.get().apply(&place(), Some("g"), &mut losses, time_ms);
+            assert_eq!(losses[0].severity, severity);
+        }
+    }
 }

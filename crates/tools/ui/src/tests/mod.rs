@@ -78,6 +78,7 @@ pub(crate) fn finding(rule: &'static str, severity: Severity) -> Finding {
         lane: None,
         request: None,
         identity: 0,
+        dropped_topic: None,
         acknowledged: None,
     }
 }

@@ -29,3 +29,27 @@ impl Detail {
 pub(crate) fn stuck_lane(findings: &[Finding]) -> Option<&String> {
     findings.iter().find(|finding| finding.rule == STUCK.id)?.lane.as_ref()
 }
+
+/// Whether the reader is stuck in this lane and in no other. A member that fails at one record stands still in
+/// all its lanes, and the next records of the others are good.
+pub(super) fn is_only_stuck_lane(findings: &[Finding], lane: &str) -> bool {
+    let stuck = findings.iter().filter(|finding| finding.rule == STUCK.id);
+    stuck.map(|finding| finding.lane.as_deref()).eq([Some(lane)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Severity;
+    use crate::tests::finding;
+
+    #[test]
+    fn a_skip_is_offered_only_in_the_one_stuck_lane() {
+        let at =
+            |rule, lane: &str| Finding { lane: Some(lane.to_owned()), ..finding(rule, Severity::Warning) };
+        assert!(is_only_stuck_lane(&[at("stuck", "t:0")], "t:0"));
+        assert!(!is_only_stuck_lane(&[at("stuck", "t:1")], "t:0"));
+        assert!(!is_only_stuck_lane(&[at("stopped", "t:0")], "t:0"));
+        assert!(!is_only_stuck_lane(&[at("stuck", "t:0"), at("stuck", "t:1")], "t:0"));
+    }
+}

@@ -36,7 +36,8 @@ fn rule_box(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, findin
                 @if let Some(by) = &first.acknowledged {
                     (mark_details(by))
                 } @else {
-                    @if let Some(read) = &first.read { p.soft { "See the records:" } (command(read)) p.soft { "Fix:" } }
+                    @if let Some(read) = &first.read { p.soft { "See the records:" } (command(read)) }
+                    @if first.read.is_some() && first.is_command { p.soft { "Fix:" } }
                     (show_fix(first, fix))
                 }
                 div.actions {
@@ -171,6 +172,8 @@ pub(crate) fn acknowledge_form(
                 @if rule == SKIPPED && place.is_kafka() {
                     "The records stay unread. The history keeps your reason, for " code { "doctor" }
                     " and the metrics too. Another skip is reported again."
+                } @else if findings.iter().any(|finding| finding.dropped_topic.is_some()) {
+                    "This retires the topic that the group runs without: even the loss of its records will be only a notice."
                 } @else {
                     "For up to seven days, the finding colours no line and notifies nobody. It returns if it gets worse."
                 }

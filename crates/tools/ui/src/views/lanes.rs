@@ -141,6 +141,7 @@ impl Tables<'_> {
         }
         match lane.loss {
             When::At(ms) => words::deadline(ms - self.frame.now_ms, may_be_sooner, self.needs_action),
+            When::Never if lane.position.is_none() && lane.has_retention => words::dash(),
             loss => words::when(loss, self.frame.now_ms, "no"),
         }
     }

@@ -7,7 +7,7 @@ use milepost_ops::documents::content::Content;
 use milepost_ops::documents::group_peek::{self, Record};
 use milepost_ops::documents::record::Header;
 
-use super::detail::Detail;
+use super::detail::{Detail, is_only_stuck_lane};
 use super::{why_not_current, words};
 use crate::query::Query;
 
@@ -17,11 +17,12 @@ const JSON_CHARS_MAX: usize = 2000;
 /// The most headers of a record.
 const HEADERS_MAX: usize = 20;
 
-/// The card with the records, if the view has any. For a person who may move the group, its next record has a link that skips it.
+/// The card with the records, if the view has any. A record that may block the group has a link that skips it.
 pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
     let Some((peek, lane)) = &detail.records else { return html! {} };
     let skip_link = |record: &Record| {
-        if !may_move || record.place != group_peek::Place::Next {
+        if !may_move || !is_only_stuck_lane(&detail.findings, lane) || record.place != group_peek::Place::Next
+        {
             return None;
         }
         let skip = Some(record.offset.to_string());

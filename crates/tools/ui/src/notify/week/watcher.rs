@@ -259,7 +259,8 @@ fn lane_past(index: PartitionIndex, partition: &Partition, now_ms: i64) -> LaneP
         }
     }
     ends.sort_unstable();
-    LanePast { topic: TOPIC.to_owned(), partition: index, positions, ends }
+    let reached_ms = positions.last().map(|position| position.time_ms);
+    LanePast { topic: TOPIC.to_owned(), partition: index, positions, reached_ms, ends }
 }
 
 fn observation(reader: &Reader, now_ms: i64) -> Observation<'_> {

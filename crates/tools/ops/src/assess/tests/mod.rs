@@ -7,6 +7,9 @@ use milepost_positions::{Measure, Unit};
 
 use super::*;
 
+mod habits;
+mod without_commit;
+
 const STEP_MS: i64 = 10 * SECOND_MS;
 
 /// A group with one member, for which ten records are written in each step.
@@ -35,7 +38,9 @@ struct Group {
     offered_count: Option<i64>,
     /// What is left of a retention of seven days for the next record.
     left_ms: Option<i64>,
+    age_ms: Option<i64>,
     last: Vec<Finding>,
+    is_undecided: bool,
 }
 
 impl Group {
@@ -59,7 +64,9 @@ impl Group {
             member_id: "m-1".to_owned(),
             offered_count: None,
             left_ms: None,
+            age_ms: None,
             last: Vec::new(),
+            is_undecided: false,
         }
     }
 
@@ -83,6 +90,7 @@ impl Group {
                 (_, Some(_)) => Waiting::Perhaps,
                 (_, None) => Waiting::Record,
             },
+            age_ms: self.age_ms,
             offered_count: self.offered_count,
             margins: self.left_ms.iter().map(|left_ms| week_with(*left_ms)).collect(),
             lag: Some(Measure::exact(lag, Unit::Offsets)),
@@ -129,7 +137,9 @@ impl Group {
                 .collect(),
             misplaced,
         };
-        self.last = assess(&observation, &mut self.behaviour, self.lag_limit_ms).findings;
+        let assessment = assess(&observation, &mut self.behaviour, self.lag_limit_ms);
+        self.is_undecided = assessment.undecided.is_some();
+        self.last = assessment.findings;
     }
 
     /// Each finding that has begun or changed its severity, with the whole minutes until then.
@@ -241,8 +251,12 @@ fn a_poor_record_of_the_past_takes_nothing_from_what_was_watched() {
     let mut group = Group::prompt("billing");
     let positions =
         vec![PastPosition { time_ms: group.now_ms, offset: group.position, is_next_commit: false }];
-    let lane =
-        LanePast { topic: "orders".to_owned(), partition: PartitionIndex(3), positions, ends: Vec::new() };
+    let lane = LanePast {
+        topic: "orders".to_owned(),
+        partition: PartitionIndex(3),
+        positions,
+        ..LanePast::default()
+    };
     assert_eq!(group.stand_for(Presence::Running, 6 * MINUTE_MS), []);
 
     group.behaviour.add_past(&Past { lanes: vec![lane], ..Past::default() });
@@ -339,6 +353,10 @@ fn a_dead_listener_is_stopped_and_loses_records_until_a_week_has_passed() {
     group.start = group.position + 100;
     assert_eq!(group.stand_for(Presence::Running, HOUR_MS), [("below-log-start", Severity::Critical, 0)]);
     assert!(group.last[0].message.contains("no member reads orders:3"));
+    assert_eq!(group.last[0].dropped_topic(), Some("orders"));
+    assert!(
+        matches!(&group.last[0].fix, Fix::ByHand(fix) if fix.starts_with("start the consumer of orders"))
+    );
 
     group.now_ms += 7 * DAY_MS;
     assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), [("below-log-start", Severity::Notice, 0)]);
@@ -380,32 +398,8 @@ fn an_open_transaction_is_named_and_does_not_override_a_lag_limit() {
     assert_eq!(group.stand_for(Presence::Running, MINUTE_MS), []);
 }
 
-#[test]
-fn an_added_partition_without_a_commit_is_stuck_and_loses_records() {
-    let mut group = Group { partitions: 2, uncommitted_from: 4, ..Group::prompt("billing") };
-    assert_eq!(group.read_for(10 * MINUTE_MS), [("stuck", Severity::Warning, 8)]);
-    group.start = 100;
-    assert_eq!(group.read_for(MINUTE_MS), [("below-log-start", Severity::Critical, 0)]);
-}
-
-#[test]
-fn a_reader_that_never_commits_is_stuck_only_while_it_fails_again_and_again() {
-    let mut group = Group { uncommitted_from: 0, ..Group::new("cache") };
-    assert_eq!(group.stand_for(Presence::Running, DAY_MS), []);
-
-    let mut news = Vec::new();
-    for life in 0..6 {
-        group.member_id = format!("life-{life}");
-        news.extend(group.stand_for(Presence::Gone, 30 * SECOND_MS));
-        news.extend(group.stand_for(Presence::Running, 30 * SECOND_MS));
-    }
-    assert_eq!(news, [("stuck", Severity::Warning, 0)]);
-    group.stand_for(Presence::Running, 10 * MINUTE_MS);
-    assert!(group.last.is_empty());
-}
-
 /// Lets one member work on a backlog in twelve partitions for 17 minutes, and returns those that get a finding.
-fn accused_in_backlog(is_served: fn(i64, i32) -> bool) -> Vec<i32> {
+fn accused_in_backlog(presence: Presence, is_served: fn(i64, i32) -> bool) -> Vec<i32> {
     let mut group = Group { partitions: 12, ..Group::new("billing") };
     group.read_for(HOUR_MS);
     let mut positions = [group.position; 12];
@@ -421,7 +415,11 @@ fn accused_in_backlog(is_served: fn(i64, i32) -> bool) -> Vec<i32> {
                 end: Some(group.end + 5_000),
                 lag: Some(Measure::exact(group.end + 5_000 - *position, Unit::Offsets)),
                 waiting: Waiting::Record,
-                holder: Holder::Member { id: "m-1", host: "pod" },
+                holder: if presence == Presence::Running {
+                    Holder::Member { id: "m-1", host: "pod" }
+                } else {
+                    Holder::Unnamed
+                },
                 ..LaneObservation::unread("orders", Some(PartitionIndex(index)))
             });
         }
@@ -429,8 +427,8 @@ fn accused_in_backlog(is_served: fn(i64, i32) -> bool) -> Vec<i32> {
             reader: group.name,
             system: System::Kafka,
             time_ms: group.now_ms + passed_ms,
-            presence: Presence::Running,
-            member_ids: vec!["m-1"],
+            presence,
+            member_ids: if presence == Presence::Running { vec!["m-1"] } else { Vec::new() },
             lanes,
             misplaced: Vec::new(),
         };
@@ -443,8 +441,15 @@ fn accused_in_backlog(is_served: fn(i64, i32) -> bool) -> Vec<i32> {
 
 #[test]
 fn a_backlog_excuses_a_partition_that_awaits_its_turn_but_not_one_that_is_passed_over() {
-    assert!(accused_in_backlog(|passed_ms, index| passed_ms / 90_000 + 3 == i64::from(index)).is_empty());
-    assert_eq!(accused_in_backlog(|_, index| index != 7), [7]);
+    for presence in [Presence::Running, Presence::Untold] {
+        assert!(
+            accused_in_backlog(presence, |passed_ms, index| passed_ms / 90_000 + 3 == i64::from(index))
+                .is_empty()
+        );
+        assert_eq!(accused_in_backlog(presence, |_, index| index != 7), [7]);
+    }
+    let two_take_turns = |passed_ms: i64, index: i32| passed_ms / 180_000 == i64::from(index % 6);
+    assert!(accused_in_backlog(Presence::Untold, two_take_turns).is_empty());
 }
 
 #[test]
@@ -478,33 +483,6 @@ fn a_dropped_topic_hides_neither_the_lag_limit_nor_a_near_loss_of_another() {
         let findings = group.last.iter().filter(|finding| finding.rule == rule);
         assert_eq!(findings.map(Finding::dropped_topic).collect::<Vec<_>>(), [None, Some("refunds")]);
     }
-}
-
-#[test]
-fn no_fix_restarts_a_member_that_would_skip_records_without_a_commit() {
-    for presence in [Presence::Running, Presence::Gone] {
-        let mut group = Group { partitions: 2, uncommitted_from: 4, ..Group::prompt("billing") };
-        assert_ne!(group.stand_for(presence, 20 * MINUTE_MS), []);
-        for finding in &group.last {
-            assert!(matches!(&finding.fix, Fix::ByHand(fix) if fix.starts_with("orders:4 has no commit")));
-        }
-    }
-}
-
-#[test]
-fn a_member_that_is_evicted_before_its_first_commit_still_passes_its_lag_limit() {
-    let mut group =
-        Group { uncommitted_from: 0, lag_limit_ms: Some(15 * MINUTE_MS), ..Group::new("billing") };
-    assert_eq!(group.stand_for(Presence::Running, 5 * MINUTE_MS), []);
-    assert_eq!(group.stand_for(Presence::Gone, HOUR_MS), [("behind-limit", Severity::Warning, 10)]);
-    assert_eq!(group.last.len(), 1);
-}
-
-#[test]
-fn a_group_that_was_never_seen_to_run_needs_memory_only_for_its_commits() {
-    let mut group = Group { partitions: 100, uncommitted_from: 4, ..Group::new("billing") };
-    group.stand_for(Presence::Gone, MINUTE_MS);
-    assert_eq!(group.behaviour.lane_count(), 1);
 }
 
 #[test]
