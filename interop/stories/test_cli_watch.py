@@ -34,7 +34,7 @@ def test_figures_follow_the_commits(cli, topic):
     screen.until(has_lag(screen, topic, 16))
     assert screen.alternate and not screen.cursor
     # Nobody has moved for two looks, so that the rates are known: the group stands still.
-    screen.until("never at this rate")
+    screen.until("no gain")
     read(cli, topic, 6)
     screen.until(has_lag(screen, topic, 10))
     cli.run("produce", topic, "-p", "0", stdin="one more\n").ok()

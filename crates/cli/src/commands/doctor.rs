@@ -126,7 +126,8 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     let rows = examination.findings(|found| table_findings(doctor, found));
     let surface = Surface::for_stdout();
     if doctor.report.is_default_table() && surface.is_terminal() {
-        let paragraphs: String = rows.iter().map(|row| paragraph(row, surface)).collect();
+        let paragraphs: String =
+            rows.chunk_by(share_paragraph).map(|alike| paragraph(alike, surface)).collect();
         output::print_in(Notation::Coloured, &paragraphs)?;
     } else {
         doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
@@ -248,8 +249,16 @@ fn folded_notices(notices: &[&Finding]) -> Finding {
     Finding { message, fix: Fix::merged(&fixes).unwrap_or_else(|| first.fix.clone()), ..first.clone() }
 }
 
-/// Returns a finding for a terminal: a title, what was found, and what to do.
-fn paragraph(finding: &documents::Finding, surface: Surface) -> String {
+/// Whether two findings have the same title and the same advice.
+fn share_paragraph(finding: &documents::Finding, next: &documents::Finding) -> bool {
+    let has_same_title =
+        finding.rule == next.rule && finding.group == next.group && severity(finding) == severity(next);
+    has_same_title && finding.read == next.read && finding.fix == next.fix
+}
+
+/// Returns findings that share a paragraph in a terminal: a title, what was found, and what to do.
+fn paragraph(alike: &[documents::Finding], surface: Surface) -> String {
+    let finding = &alike[0];
     let mut title = severity(finding);
     title.text += &format!(": {}", finding.rule);
     if let Some(group) = &finding.group {
@@ -257,7 +266,9 @@ fn paragraph(finding: &documents::Finding, surface: Surface) -> String {
     }
 
     let mut text = surface.paragraph(0, None, &title);
-    text += &surface.paragraph(2, None, &finding.message.as_str().into());
+    for finding in alike {
+        text += &surface.paragraph(2, None, &finding.message.as_str().into());
+    }
     if let Some(read) = &finding.read {
         text += &surface.paragraph(2, Some("read:"), &read.as_str().into());
     }

@@ -41,6 +41,10 @@ impl Surface {
         self.width.is_some()
     }
 
+    pub(crate) fn is_narrower_than(self, columns: usize) -> bool {
+        self.width.is_some_and(|width| width < columns)
+    }
+
     /// Returns a text as lines that fit the terminal.
     pub(crate) fn paragraph(self, indent: usize, label: Option<&str>, cell: &Cell) -> String {
         fit::wrap(indent, label, cell, self.palette, self.width.unwrap_or(usize::MAX))

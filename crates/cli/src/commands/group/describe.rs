@@ -14,10 +14,13 @@ use super::{metadata_view, words};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::documents::group_describe::{Group, GroupDescribe, Partition, Topic};
 use crate::documents::{Groups, Totals as Sums};
-use crate::failure::Failure;
+use crate::failure::{Failure, say_wrapped};
 use crate::help_topics::ADDRESS_POINTER;
 use crate::report::{IfEmpty, Layout, LongDocument, ReportFlags, ReportFormat};
-use crate::table::{Cell, Column};
+use crate::table::{Cell, Column, Surface};
+
+/// A narrower terminal has no room for the offsets and the members of several groups.
+const FULL_TABLE_COLUMNS: usize = 110;
 
 const HELP: &str = "\
 `-` means none or unknown; 0 is a number. STATUS tells them apart:
@@ -180,7 +183,17 @@ impl Describe {
                         .flatten()
                         .map(move |partition| PartitionRow { group, partition })
                 });
-                self.report.show(document, &self.partition_columns(), rows, if_empty)
+                let mut columns = self.partition_columns();
+                let is_narrow = Surface::for_stdout().is_narrower_than(FULL_TABLE_COLUMNS);
+                if groups.len() > 1 && is_narrow && self.report.is_default_table() {
+                    columns.retain(|column| match column.name {
+                        "COMMITTED" | "LOG-END" | "MEMBER" => false,
+                        "TIME-LAG" => self.time_lag,
+                        _ => true,
+                    });
+                    say_wrapped("for offsets and members, name one group or use --format wide");
+                }
+                self.report.show(document, &columns, rows, if_empty)
             }
             By::Topic => {
                 let rows = groups.iter().flat_map(|group| {

@@ -61,7 +61,10 @@ pub(super) fn status(partition: &Partition) -> Cell {
         None if partition.standing != PositionStatus::Inside => {
             with_finding(cell, partition.headline.as_ref())
         }
-        None => cell.for_people(progress(partition.headline.as_ref(), partition.lag, partition.time_lag_ms)),
+        None => match remark(partition.headline.as_ref(), partition.lag, partition.time_lag_ms) {
+            Some(remark) => cell.for_people(remark),
+            None => cell,
+        },
     }
 }
 
@@ -74,14 +77,22 @@ pub(super) fn with_finding(status: Cell, headline: Option<&Headline>) -> Cell {
 
 /// The status of a position inside its log: the finding, or else a plain fact about the records that wait.
 pub(super) fn progress(headline: Option<&Headline>, lag: Option<i64>, time_lag_ms: Option<i64>) -> Cell {
+    // This is never `ok`, because a reader that has skipped records has no lag either.
+    let usual = if lag.is_some_and(|lag| lag > 0) { "under 1m behind" } else { "no lag" };
+    remark(headline, lag, time_lag_ms).unwrap_or_else(|| usual.into())
+}
+
+/// Like [`progress`], but `None` if no record waits, or only a fresh one.
+fn remark(headline: Option<&Headline>, lag: Option<i64>, time_lag_ms: Option<i64>) -> Option<Cell> {
     if let Some(Headline { rule, words }) = headline {
-        return Cell::toned(words, if rule.is_some() { Tone::Bad } else { Tone::Plain });
+        return Some(Cell::toned(words, if rule.is_some() { Tone::Bad } else { Tone::Plain }));
     }
     match (lag, time_lag_ms) {
-        (Some(1..), Some(0)) => Cell::toned("only markers", Tone::Good),
-        (Some(1..), None) => "records wait".into(),
-        (_, Some(age_ms)) if is_long(time_lag_ms) => format!("{} behind", format_ms(age_ms)).into(),
-        _ => Cell::toned("ok", Tone::Good),
+        (Some(1..), Some(0)) => Some(Cell::toned("only markers", Tone::Good)),
+        // A record with a timestamp in the future has an age of 1, however long it has waited.
+        (Some(1..), None | Some(1)) => Some("records wait".into()),
+        (_, Some(age_ms)) if is_long(time_lag_ms) => Some(format!("{} behind", format_ms(age_ms)).into()),
+        _ => None,
     }
 }
 

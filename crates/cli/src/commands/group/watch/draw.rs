@@ -113,7 +113,7 @@ fn group_title(name: &str, group: &WatchedGroup, palette: Palette) -> Vec<Span<'
     let shown = &group.figures;
     let kind = group.kind.as_ref().map(|kind| kind.name().to_owned()).unwrap_or_default();
     let members = group.members.as_ref().map(|members| counted(members.len(), "member")).unwrap_or_default();
-    let lag = figures::group_lag(shown.lag);
+    let lag = figures::group_lag(shown.lag, &shown.totals);
     let time_lag = match shown.totals.time_lag_ms() {
         Some(ms) if ms > 0 => format!("time lag {}", format_ms(ms)),
         _ => String::new(),

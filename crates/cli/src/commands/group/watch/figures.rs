@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use milepost_kafka_admin::PositionStatus;
 use milepost_kafka_admin::watch::{CatchUp, WatchedGroup};
+use milepost_kafka_admin::{PositionStatus, Totals};
 use milepost_model::words::format_ms;
 
 use crate::commands::group::words;
@@ -29,7 +29,7 @@ pub(super) fn catch_up(catch_up: Option<CatchUp>) -> Cell {
         Some(CatchUp::Even) => Cell::toned("caught up", Tone::Good),
         Some(CatchUp::KeepsUp) => Cell::toned("keeps up", Tone::Good),
         Some(CatchUp::After(span)) => Cell::toned(format_ms(milliseconds(span).max(1000)), Tone::Warning),
-        Some(CatchUp::Never) => Cell::toned("never at this rate", Tone::Bad),
+        Some(CatchUp::Never) => "no gain".into(),
     }
 }
 
@@ -43,9 +43,12 @@ pub(super) fn catch_up_seconds(catch_up: Option<CatchUp>) -> Option<f64> {
     }
 }
 
-/// The lag of a group, over the partitions whose lag is known.
-pub(super) fn group_lag(lag: Option<i64>) -> Cell {
-    words::lag(lag)
+/// The lag of a group. It is a lower bound if records may wait in partitions whose lag is not known.
+pub(super) fn group_lag(lag: Option<i64>, totals: &Totals) -> Cell {
+    match lag {
+        Some(lag) if totals.unbegun + totals.unknown > 0 => Cell::toned(format!("≥{lag}"), Tone::Warning),
+        _ => words::lag(lag),
+    }
 }
 
 /// The cell of the column STATUS: the finding of a group, and how many partitions have each kind of problem.
@@ -105,19 +108,20 @@ fn milliseconds(span: Duration) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use milepost_kafka_admin::Totals;
-
     use super::*;
 
     #[test]
-    fn a_group_is_ok_only_if_every_committed_offset_is_in_its_log() {
+    fn a_group_without_a_finding_shows_only_facts() {
         let status = |totals: Totals| {
             let mut group = WatchedGroup::default();
             group.figures.totals = totals;
             group_status(&group)
         };
         let all = Totals { partitions: 3, lag: Some(9), longest_wait_ms: Some(900), ..Totals::default() };
-        assert_eq!(status(all), Cell::toned("ok", Tone::Good));
+        assert_eq!(status(all).text, "under 1m behind");
+        assert_eq!(status(Totals { lag: Some(0), ..all }).text, "no lag");
+        assert_eq!(status(Totals { longest_wait_ms: Some(1), ..all }).text, "records wait");
+        assert_eq!(group_lag(Some(0), &Totals { unbegun: 1, ..all }).text, "≥0");
         assert_eq!(status(Totals { below_start: 1, ..all }), Cell::toned("1 below start", Tone::Bad));
         assert_eq!(status(Totals { longest_wait_ms: Some(0), ..all }).text, "only markers");
         assert_eq!(status(Totals { longest_wait_ms: Some(90_000), ..all }).text, "1m30s behind");
@@ -150,7 +154,7 @@ mod tests {
             (Some(CatchUp::KeepsUp), "keeps up"),
             (after(80), "1s"),
             (after(312_000), "5m12s"),
-            (Some(CatchUp::Never), "never at this rate"),
+            (Some(CatchUp::Never), "no gain"),
         ];
         for (span, words) in known {
             assert_eq!(catch_up(span).text, words);

@@ -82,7 +82,7 @@ impl Column for GroupColumn {
             Self::Group => shown_name(name).into_owned().into(),
             Self::State => words::state(group.state.as_deref()),
             Self::Members => Cell::or_dash(group.members.as_ref().map(Vec::len)),
-            Self::Lag => figures::group_lag(figures.lag),
+            Self::Lag => figures::group_lag(figures.lag, &figures.totals),
             Self::TimeLag => words::total_time_lag(&(&figures.totals).into()),
             Self::Status => figures::group_status(group),
             Self::Consumed => figures::rate(figures.consumption),

@@ -30,7 +30,7 @@ q Ctrl-C               quit; Ctrl-Z suspends
 the last 15 to 30 seconds. CATCH-UP is lag / (consumed - produced):
 caught up              the lag is 0
 keeps up               less than ten seconds behind, as fast as the log grows
-never at this rate     the group reads no faster than the log grows
+no gain                the group reads no faster than the log grows
 STATUS shows a finding or how long records wait, and counts odd partitions:
 never committed        there is no committed offset
 beyond end             the log was truncated, or the topic created again";

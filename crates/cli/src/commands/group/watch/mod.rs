@@ -53,13 +53,13 @@ CATCH-UP is the lag divided by (consumed - produced), over the partitions whose 
   caught up           the lag is 0
   keeps up            less than ten seconds behind, as fast as the log grows
   5m12s               the lag will be 0 after this time
-  never at this rate  the group reads no faster than the log grows, or
+  no gain             the group reads no faster than the log grows, or
                       one partition with old records does
   -                   not known
 
 STATUS shows a finding of `milepost doctor`, such as `stuck for 10m`, or else a fact, such as `still for 2m`. \
 It also counts the partitions whose committed offset is not in the log; `milepost group describe --help` explains the words. \
-`loss in 14m` says when retention may delete an unread record, if that is within a day.
+Only `doctor` shows skipped records. `loss in 14m` says when retention may delete an unread record, if that is within a day.
 
 If a refresh fails, the screen keeps the last values. The line above the keys shows their age and the error.";
 
@@ -126,7 +126,7 @@ pub(super) fn run(watch: &Watch) -> Result<(), Failure> {
         Some(_) => Memory::load(&session, Owner::AllAddresses, session.lag_limits()?),
         None => Memory::load_for_cluster(&session)?,
     };
-    let monitor = Monitor::new(&session.clock).assessing(memory);
+    let monitor = Monitor::new(&session.clock).assessing(memory.with_saved_limits());
     let scope = Scope { selection: selection.clone(), topics: watch.topics.clone() };
     let settings = Settings { scope, ..Settings::default() };
     if let Some(pipeline) = pipeline {

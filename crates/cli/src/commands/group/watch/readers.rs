@@ -203,6 +203,6 @@ fn catch_up(catch_up: CatchUp) -> String {
         CatchUp::Even => "caught up".to_owned(),
         CatchUp::KeepsUp => "keeps up".to_owned(),
         CatchUp::After(ms) => format_ms(ms.max(1000)),
-        CatchUp::Never => "never at this rate".to_owned(),
+        CatchUp::Never => "no gain".to_owned(),
     }
 }
