@@ -1,4 +1,5 @@
 # Alerts for Prometheus. docs/operations.md says what to do about each.
+# The links in `runbook_url` work if Prometheus serves milepost's folder docs, with --web.user-assets=docs.
 #
 #   rule_files: [alerts.yml]
 #   scrape_configs:
@@ -134,7 +135,8 @@ groups:
         for: 2m
         annotations:
           summary: "A cluster does not answer the exporter {{ $labels.instance }}, so nothing guards its readers"
-          runbook: "docs/cli/doctor.md, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/cli/doctor.md"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: GroupStandsStill
         expr: >
           label_replace(
@@ -143,14 +145,16 @@ groups:
             "consumergroup", "$1", "reader", "(.*)")
         annotations:
           summary: "{{ $labels.reader }} is stuck{{ if $labels.topic }} in {{ $labels.topic }}:{{ $labels.partition }}{{ end }}"
-          runbook: "docs/findings.md#stuck, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/findings.md#stuck"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: GroupHasNoMembers
         expr: >
           label_replace(milepost_finding{rule="stopped",severity!="notice"} == 1,
           "consumergroup", "$1", "reader", "(.*)")
         annotations:
           summary: "{{ $labels.reader }} is stopped, and records wait"
-          runbook: "docs/findings.md#stopped, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/findings.md#stopped"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       # The finding is about the whole group. On the last day, the alert names each topic in which records wait.
       - alert: GroupOffsetsExpireSoon
         expr: >
@@ -161,7 +165,8 @@ groups:
           label_replace(milepost_finding{rule="near-expiry",severity!="notice"} == 1, "consumergroup", "$1", "reader", "(.*)")
         annotations:
           summary: "The offsets of {{ $labels.reader }}{{ if $labels.topic }} in {{ $labels.topic }}{{ end }} expire soon"
-          runbook: "docs/expiry.md, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/expiry.md"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       # It ends with the undo, with `milepost group acknowledge`, or after seven days. A skip is critical exactly if it is certain.
       - alert: GroupSkippedRecords
         expr: >
@@ -174,13 +179,15 @@ groups:
             "group", "$1", "reader", "(.*)")
         annotations:
           summary: "{{ $labels.reader }} has skipped records{{ if $labels.topic }} of {{ $labels.topic }}{{ end }}, or may have"
-          runbook: "docs/history.md#skipped-records, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/history.md#skipped-records"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: ReaderLosesRecordsSoon
         expr: milepost_finding{rule=~"near-loss|below-log-start",severity!="notice"} == 1
         for: 1m
         annotations:
           summary: "Retention deletes unread records of {{ $labels.reader }}, or soon will"
-          runbook: "docs/findings.md#near-loss, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/findings.md#near-loss"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       # The finding names the topic that is furthest behind. Topics can take turns, so each keeps its alert for 15 minutes.
       - alert: GroupLagGrows
         expr: >
@@ -191,19 +198,22 @@ groups:
             "consumergroup", "$1", "reader", "(.*)")
         annotations:
           summary: "{{ $labels.reader }} is too slow, or further behind than its lag limit allows"
-          runbook: "docs/findings.md#too-slow, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/findings.md#too-slow"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: ReaderFarBehind
         expr: milepost_finding{rule=~"too-slow|behind-limit",system!="kafka",severity!="notice"} == 1
         annotations:
           summary: "{{ $labels.reader }} is too slow, or further behind than its lag limit allows"
-          runbook: "docs/findings.md#too-slow, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/findings.md#too-slow"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: HistoryBehind
         expr: milepost_finding{rule="recorder-behind"} == 1 or milepost_history_behind_seconds > 60
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The history of {{ $labels.instance }} lacks the newest commits"
-          runbook: "docs/history.md, or: milepost doctor --explain recorder-behind"
+          runbook_url: "{{ $externalURL }}/user/history.md"
+          runbook: "milepost doctor --explain recorder-behind"
       - alert: HistoryBlind
         expr: >
           (milepost_finding{rule="blind-history",system="kafka",reader="",severity!="notice"} == 1)
@@ -212,18 +222,21 @@ groups:
         for: 2m
         annotations:
           summary: "The history that {{ $labels.instance }} reads may lack skips{{ if $labels.cause }}: {{ $labels.cause }}{{ end }}"
-          runbook: "docs/history.md, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/history.md"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       # Replicas are out of sync during every rolling restart, so that finding must last for ten minutes.
       - alert: MilepostFinding
         expr: >
           milepost_finding{severity!="notice",
           rule!~"poll-failed|stuck|stopped|near-expiry|skipped-records|near-loss|below-log-start|too-slow|behind-limit|recorder-behind|blind-history"}
           == 1
-          unless (milepost_finding{rule="offsets-topic-under-replicated"} unless milepost_finding offset 8m)
+          unless (milepost_finding{rule="offsets-topic-under-replicated"}
+          unless count_over_time(milepost_finding{rule="offsets-topic-under-replicated"}[8m:30s]) >= 16)
         for: 2m
         annotations:
           summary: "{{ $labels.rule }} holds for {{ or $labels.reader $labels.instance }}"
-          runbook: "docs/cli/doctor.md, or: milepost doctor --explain {{ $labels.rule }}"
+          runbook_url: "{{ $externalURL }}/user/cli/doctor.md"
+          runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: GroupRebalances
         expr: milepost_consumergroup_state{state=~"PreparingRebalance|CompletingRebalance"} == 1
         for: 5m
