@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use milepost_doctor::over_time::STOPPED;
 use milepost_ops::pattern;
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +51,7 @@ impl Acknowledgement {
 
     /// Whether the person has accepted that the group runs without the topic of this finding.
     pub(crate) fn retires_topic_of(&self, finding: &Finding) -> bool {
-        finding.dropped_topic.is_some_and(|topic| self.findings.contains(&topic))
+        self.rule == STOPPED.id && finding.dropped_topic.is_some_and(|topic| self.findings.contains(&topic))
     }
 }
 

@@ -78,11 +78,10 @@ pub(super) fn with_finding(status: Cell, headline: Option<&Headline>) -> Cell {
 /// The status of a position inside its log: the finding, or else a plain fact about the records that wait.
 pub(super) fn progress(headline: Option<&Headline>, lag: Option<i64>, time_lag_ms: Option<i64>) -> Cell {
     // This is never `ok`, because a reader that has skipped records has no lag either.
-    let usual = if lag.is_some_and(|lag| lag > 0) { "under 1m behind" } else { "no lag" };
-    remark(headline, lag, time_lag_ms).unwrap_or_else(|| usual.into())
+    remark(headline, lag, time_lag_ms).unwrap_or_else(|| "no lag".into())
 }
 
-/// Like [`progress`], but `None` if no record waits, or only a fresh one.
+/// Like [`progress`], but `None` if no record waits.
 fn remark(headline: Option<&Headline>, lag: Option<i64>, time_lag_ms: Option<i64>) -> Option<Cell> {
     if let Some(Headline { rule, words }) = headline {
         return Some(Cell::toned(words, if rule.is_some() { Tone::Bad } else { Tone::Plain }));
@@ -92,6 +91,7 @@ fn remark(headline: Option<&Headline>, lag: Option<i64>, time_lag_ms: Option<i64
         // A record with a timestamp in the future has an age of 1, however long it has waited.
         (Some(1..), None | Some(1)) => Some("records wait".into()),
         (_, Some(age_ms)) if is_long(time_lag_ms) => Some(format!("{} behind", format_ms(age_ms)).into()),
+        (Some(1..), _) => Some("under 1m behind".into()),
         _ => None,
     }
 }

@@ -358,7 +358,7 @@ impl Behaviour {
         for lane in lanes {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
-            uncommitted::follow_start(state, lane, position, now_ms);
+            uncommitted::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
             let Movement::Advanced(step) = state.move_to(position) else { continue };
 
             let advance = advance.get_or_insert_default();
@@ -429,6 +429,9 @@ impl Behaviour {
             wait.held_ms = if is_held && is_same_end { wait.held_ms + change.length_ms } else { 0 };
             if lane.waiting == Waiting::HeldBack {
                 wait.count_held_back(change.length_ms);
+                // The age of the record also covers the time that no look has seen.
+                let age_ms = lane.age_ms.unwrap_or(0).min(wait.waited_ms);
+                wait.held_ms = wait.held_ms.max(age_ms);
                 continue;
             }
 
@@ -491,6 +494,9 @@ fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, stan
     } else if change.presence == Presence::Untold && standstill.is_filling {
         // Only commits show that this reader runs, and it makes none while its batch fills.
         wait.filling_ms += change.length_ms;
+    } else if change.presence == Presence::Untold && wait.unattended_ms < UNTOLD_STOP_MS {
+        // The pause between two commits does not end the reader's time at work.
+        wait.unattended_ms += change.length_ms;
     } else {
         wait.count_unattended(change.length_ms);
     }

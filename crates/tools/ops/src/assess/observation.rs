@@ -33,8 +33,6 @@ pub enum System {
     Other {
         /// Whether `group peek` can show the reader's records.
         can_peek: bool,
-        /// Whether `group skip` can move the reader past a record.
-        can_skip: bool,
     },
 }
 

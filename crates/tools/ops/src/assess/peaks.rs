@@ -10,6 +10,9 @@ use super::rhythm::{FAR_LONGER, WAITS_KEPT};
 use super::stops::FINDINGS_FOR_NEW_HABIT;
 use super::{DAY_MS, HOUR_MS};
 
+/// No habit excuses a longer wait. A team that expects one sets a lag limit.
+const EXCUSED_MAX_MS: i64 = 3 * HOUR_MS;
+
 /// The latest peaks, the newest last.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Peaks(Vec<Peak>);
@@ -44,13 +47,14 @@ impl Peaks {
                 |ago_ms: i64| ago_ms > margin_ms && (ago_ms + margin_ms) % DAY_MS <= 2 * margin_ms;
             waits_ms = self.earlier_waits_ms(began_ms, is_same_time_of_day);
         }
-        if waits_ms.is_empty() {
+        // A single earlier peak may have been an incident.
+        if waits_ms.len() <= 1 {
             return 0;
         }
 
         // The lower median keeps an incident during one peak from excusing the next.
         waits_ms.sort_unstable();
-        waits_ms[(waits_ms.len() - 1) / 2].saturating_mul(FAR_LONGER)
+        waits_ms[(waits_ms.len() - 1) / 2].saturating_mul(FAR_LONGER).min(EXCUSED_MAX_MS)
     }
 
     /// Returns the longest wait of each earlier peak whose distance from `began_ms` is wanted.

@@ -147,10 +147,11 @@ pub(super) fn follow_start(
     state: &mut LaneState,
     lane: &LaneObservation<'_>,
     position: LanePosition<'_>,
+    is_over_lag_limit: bool,
     now_ms: i64,
 ) {
     if state.is_uncommitted {
-        note_new_owner(state, lane);
+        note_new_owner(state, lane, is_over_lag_limit);
     }
     if lane.is_uncommitted {
         return;
@@ -164,14 +165,15 @@ pub(super) fn follow_start(
 
     let Some(start) = &mut state.late_start else { return };
     let committed_ms = *start.committed_ms.get_or_insert(now_ms);
-    let is_reading_them = position.number.is_some_and(|offset| offset < start.offsets.end);
-    if is_reading_them || now_ms - committed_ms >= DAY_MS {
+    let is_among_waiting_records = position.number.is_some_and(|offset| offset < start.offsets.end);
+    if is_among_waiting_records || now_ms - committed_ms >= DAY_MS {
         state.late_start = None;
     }
 }
 
-fn note_new_owner(state: &mut LaneState, lane: &LaneObservation<'_>) {
-    let (Some(wait), Some((end, _))) = (&state.wait, state.end) else { return };
+fn note_new_owner(state: &mut LaneState, lane: &LaneObservation<'_>, is_over_lag_limit: bool) {
+    let Some(wait) = &state.wait else { return };
+    let Some((end, _)) = state.end else { return };
     let has_new_owner = match lane.owner() {
         Some(owner) => state.owner != Some(owner),
         // A member can come, commit and leave between two looks.
@@ -180,8 +182,9 @@ fn note_new_owner(state: &mut LaneState, lane: &LaneObservation<'_>) {
     // A member that leaves commits the fresh records that it has read.
     let were_left = wait.unattended_ms > 0 || wait.waited_ms >= BEHIND_MIN_MS;
     if has_new_owner && were_left && state.mark < end {
-        let had_finding =
-            wait.has_finding() || state.late_start.as_ref().is_some_and(|start| start.had_finding);
+        let had_finding = wait.has_finding()
+            || is_over_lag_limit
+            || state.late_start.as_ref().is_some_and(|start| start.had_finding);
         state.late_start =
             Some(Box::new(LateStart { offsets: state.mark..end, committed_ms: None, had_finding }));
     }

@@ -89,14 +89,10 @@ pub(super) fn stuck(
     let mut finding = lane_finding(&over_time::STUCK, observation, lane, message, wait.since_ms);
     let peek = Command::new("group peek", &[observation.reader]);
     match observation.system {
-        System::Kafka if lane.is_uncommitted => {}
         System::Kafka => finding.read = Some(peek.with_topic(lane.name())),
-        System::Other { can_peek, can_skip } => {
+        System::Other { can_peek } => {
             finding.read = can_peek.then_some(peek);
-            if !can_skip {
-                finding.fix =
-                    Fix::ByHand("read the reader's log, and remove the cause of its error".to_owned());
-            }
+            finding.fix = Fix::ByHand("read the reader's log, and remove the cause of its error".to_owned());
         }
     }
     finding

@@ -241,10 +241,9 @@ pub(super) fn observe_reader<'a>(
     misplaced: Vec<Finding>,
     now: Timestamp,
 ) -> Observation<'a> {
-    let can_skip = matches!(system, "nats" | "pulsar");
     Observation {
         reader: name,
-        system: System::Other { can_peek: can_skip || system == "postgres", can_skip },
+        system: System::Other { can_peek: matches!(system, "nats" | "pulsar" | "postgres") },
         time_ms: now.0,
         presence: match reader.activity {
             Activity::Active(_) => Presence::Running,

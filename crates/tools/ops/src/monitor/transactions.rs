@@ -43,10 +43,10 @@ impl Producers {
         for (group, facts) in partitions {
             let Some(offset) = open_transaction(facts) else { continue };
             let key = (facts.partition.clone(), offset);
-            let Some(behaviour) = memory.behaviour(&group.group) else { continue };
-            let held_ms = behaviour.held_ms(&facts.partition.topic, facts.partition.partition.0);
-            let is_old = held_ms.is_some_and(|held_ms| held_ms >= AGE_MIN_MS);
-            if !is_old || self.lookups == LOOKUPS_MAX || self.names.contains_key(&key) {
+            if held_ms(group, facts, memory) < AGE_MIN_MS
+                || self.lookups == LOOKUPS_MAX
+                || self.names.contains_key(&key)
+            {
                 continue;
             }
 
@@ -68,6 +68,14 @@ impl Producers {
         let offset = open_transaction(facts)?;
         self.names.get(&(facts.partition.clone(), offset)).map(String::as_str)
     }
+}
+
+/// Returns for how long a transaction has held the group back, by the earlier looks or the age of its record.
+fn held_ms(group: &GroupFacts, facts: &PartitionFacts, memory: &Memory) -> i64 {
+    let TopicPartition { topic, partition } = &facts.partition;
+    let seen_ms = memory.behaviour(&group.group).and_then(|behaviour| behaviour.held_ms(topic, partition.0));
+    let age_ms = facts.blocking_transaction().and(facts.time_lag_ms());
+    seen_ms.unwrap_or(0).max(age_ms.unwrap_or(0))
 }
 
 /// Returns the first offset of the oldest open transaction.

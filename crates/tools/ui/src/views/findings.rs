@@ -1,6 +1,7 @@
 //! Findings with their fixes, and the views that acknowledge them.
 
 use maud::{Markup, html};
+use milepost_doctor::over_time::STOPPED;
 use milepost_model::words::format_ms;
 use milepost_ops::change::REASON_CHARS_MAX;
 
@@ -172,7 +173,7 @@ pub(crate) fn acknowledge_form(
                 @if rule == SKIPPED && place.is_kafka() {
                     "The records stay unread. The history keeps your reason, for " code { "doctor" }
                     " and the metrics too. Another skip is reported again."
-                } @else if findings.iter().any(|finding| finding.dropped_topic.is_some()) {
+                } @else if rule == STOPPED.id && findings.iter().any(|finding| finding.dropped_topic.is_some()) {
                     "This retires the topic that the group runs without: even the loss of its records will be only a notice."
                 } @else {
                     "For up to seven days, the finding colours no line and notifies nobody. It returns if it gets worse."

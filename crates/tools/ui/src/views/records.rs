@@ -20,9 +20,13 @@ const HEADERS_MAX: usize = 20;
 /// The card with the records, if the view has any. A record that may block the group has a link that skips it.
 pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
     let Some((peek, lane)) = &detail.records else { return html! {} };
+    let unusual_offset =
+        peek.value.as_ref().and_then(|document| document.all_partitions().next()?.unusual_offset);
+    let has_commit = peek.value.as_ref().is_some_and(|document| !document.partitions.is_empty());
+    let may_skip = may_move && has_commit && is_only_stuck_lane(&detail.findings, lane);
     let skip_link = |record: &Record| {
-        if !may_move || !is_only_stuck_lane(&detail.findings, lane) || record.place != group_peek::Place::Next
-        {
+        let has_other_suspect = unusual_offset.is_some_and(|offset| offset != record.offset);
+        if !may_skip || has_other_suspect || record.place != group_peek::Place::Next {
             return None;
         }
         let skip = Some(record.offset.to_string());
@@ -34,8 +38,11 @@ pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
             header { h2 { "Records around the position" } code { (lane) } }
             (why_not_current(peek))
             @if let Some(document) = &peek.value {
-                @let records: Vec<&Record> = document.partitions.iter().flat_map(|partition| &partition.records).collect();
+                @let records: Vec<&Record> = document.all_partitions().flat_map(|partition| &partition.records).collect();
                 @for error in decoding_errors(&records) { p.empty { "Not decoded: " (error) } }
+                @if let Some(offset) = unusual_offset {
+                    p.empty { "The record at offset " (offset) " does not decode like its neighbours." }
+                }
                 @if records.is_empty() {
                     p.empty { "The log has no records there." }
                 } @else {

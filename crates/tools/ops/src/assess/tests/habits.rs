@@ -14,9 +14,9 @@ fn warnings_in_peak(group: &mut Group) -> usize {
 }
 
 #[test]
-fn a_nightly_peak_warns_once_and_excuses_neither_another_hour_nor_an_endless_one() {
+fn a_nightly_peak_warns_twice_and_excuses_neither_another_hour_nor_an_endless_one() {
     let mut group = Group::prompt("billing");
-    for expected in [1, 0, 0, 0] {
+    for expected in [1, 1, 0, 0] {
         assert_eq!(warnings_in_peak(&mut group), expected);
         group.read_for(21 * HOUR_MS);
     }
@@ -37,6 +37,16 @@ fn regular_long_transactions_are_usual_until_one_stays_open() {
     }
     let news = group.stand_for(Presence::Running, HOUR_MS);
     assert!(matches!(news[..], [("held-back", Severity::Warning, 39..=40)]), "{news:?}");
+}
+
+#[test]
+fn a_look_that_misses_the_transaction_does_not_restart_its_clock() {
+    let mut group = Group { is_held_back: true, ..Group::prompt("billing") };
+    assert_eq!(group.stand_for(Presence::Running, 14 * MINUTE_MS), []);
+    group.is_held_back = false;
+    group.stand_for(Presence::Running, STEP_MS);
+    let mut group = Group { is_held_back: true, age_ms: Some(15 * MINUTE_MS), ..group };
+    assert!(matches!(group.stand_for(Presence::Running, 2 * MINUTE_MS)[..], [("held-back", ..)]));
 }
 
 #[test]

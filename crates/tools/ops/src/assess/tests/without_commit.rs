@@ -80,3 +80,13 @@ fn a_first_commit_after_a_restart_is_doubted_unless_it_is_among_the_waiting_reco
         assert!(group.last.is_empty());
     }
 }
+
+#[test]
+fn a_jump_that_ends_behind_limit_is_a_warning() {
+    let mut group = Group { uncommitted_from: 0, lag_limit_ms: Some(5 * MINUTE_MS), ..Group::new("billing") };
+    group.stand_for(Presence::Running, 10 * MINUTE_MS);
+    group.member_id = "m-2".to_owned();
+    group.stand_for(Presence::Running, STEP_MS);
+    group.uncommitted_from = i32::MAX;
+    assert_eq!(group.read_for(STEP_MS), [("uncertain-start", Severity::Warning, 0)]);
+}

@@ -302,8 +302,7 @@ fn observation(reader: &Reader, now_ms: i64) -> Observation<'_> {
     } else {
         Presence::Running
     };
-    let system =
-        if kind == Kind::Queue { System::Other { can_peek: true, can_skip: true } } else { System::Kafka };
+    let system = if kind == Kind::Queue { System::Other { can_peek: true } } else { System::Kafka };
     Observation { reader: &reader.name, system, time_ms: now_ms, presence, member_ids, lanes, misplaced }
 }
 
