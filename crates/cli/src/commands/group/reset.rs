@@ -78,6 +78,11 @@ pub(crate) struct Reset {
     /// Move only the partitions that go back
     #[arg(long)]
     only_back: bool,
+    /// Move only the partitions that are at one of these offsets
+    ///
+    /// `invalid` stands for no offset, or one outside the log. With this flag, a second run does not move a group that has read on.
+    #[arg(long, value_name = "OFFSET,...", value_delimiter = ',', hide_short_help = true)]
+    if_at: Vec<ops::IfAt>,
     #[command(flatten)]
     chosen: Chosen,
     /// Keep the metadata of the committed offsets
@@ -133,7 +138,11 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
         metadata: if reset.keep_metadata { Metadata::Kept } else { Metadata::Cleared },
         unchanged: if reset.renew { Unchanged::Renewed } else { Unchanged::Skipped },
     });
-    let options = ops::Options { only_back: reset.only_back, ..reset.moves.options(&reset.topics) };
+    let options = ops::Options {
+        only_back: reset.only_back,
+        if_at: reset.if_at.clone(),
+        ..reset.moves.options(&reset.topics)
+    };
     reset.change.run_with(&reset.change.change.session()?, request, options)
 }
 

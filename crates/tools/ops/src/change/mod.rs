@@ -4,6 +4,7 @@
 //! `keepers`, `members`, `protection` and `retention` each implement those steps.
 
 mod collector;
+mod condition;
 mod deletion;
 mod expiry;
 mod group_warnings;
@@ -29,6 +30,7 @@ mod stopped;
 mod tests;
 mod unread;
 
+pub use condition::IfAt;
 pub use plan::plan;
 pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
 pub use request::{Begin, Import, Live, Mapping, MissingMembers, Options, Protect, Request, Reset};

@@ -14,6 +14,7 @@ use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Deletion, Unchanged};
 use milepost_positions::Consent;
 
+use super::condition::IfAt;
 use crate::Error;
 use crate::select::{Lanes, Selection};
 
@@ -204,6 +205,8 @@ pub struct Options {
     pub is_strict: bool,
     /// Whether a reset leaves the partitions alone in which it would pass unread records.
     pub only_back: bool,
+    /// If this is not empty, a reset moves only the partitions that meet one of these conditions.
+    pub if_at: Vec<IfAt>,
     /// Whether a Kafka group moves while its consumers run.
     pub live: Option<Live>,
 }

@@ -35,7 +35,8 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
     let is_kafka_only = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
     if let Some(pipeline) = filtered::pipeline(session, &reset.selection)? {
         // With a target that only Kafka has, `kafka://` addresses are planned and shown like names of groups.
-        let is_like_names = is_kafka_only && pipeline.addresses.iter().all(is_kafka);
+        let needs_kafka = is_kafka_only || !options.if_at.is_empty();
+        let is_like_names = needs_kafka && pipeline.addresses.iter().all(is_kafka);
         if !is_like_names {
             let change = plan_for_readers(&pipeline, reset, options)?;
             return Ok(Prepared::new(session, options, Kind::Reset, change));
@@ -52,6 +53,7 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
 /// Plans the reset of readers that were chosen by address.
 fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<ReaderChange, Error> {
     select::refuse(&[
+        ("--if-at", !options.if_at.is_empty()),
         ("--keep-metadata", reset.metadata == Metadata::Kept),
         ("--renew", reset.unchanged == Unchanged::Renewed),
     ])?;
@@ -140,6 +142,7 @@ fn plan_for_groups(
                 }
             };
 
+            crate::change::condition::apply(session, &options.if_at, &mut plan);
             plan.unchanged = reset.unchanged;
             if options.only_back {
                 planned.ahead_count += plan.keep_only_moves_back();
