@@ -6,10 +6,16 @@ use milepost_ops::{Remark, Remedy, quote};
 pub(crate) fn sentence(remark: &Remark) -> String {
     let remedy = match &remark.remedy {
         Remedy::Live => "add --live, or stop all members first".to_owned(),
+        Remedy::SkipNonEmpty => {
+            "add --skip-non-empty to leave it alone, or stop it if it must move too".to_owned()
+        }
         Remedy::OnlyBack => "--only-back leaves such partitions alone".to_owned(),
         Remedy::Irreversible => "add --irreversible to allow it".to_owned(),
         Remedy::Recreate => "add --recreate to allow that".to_owned(),
-        Remedy::BeginAt => "say where it begins with --begin-at earliest or --begin-at latest".to_owned(),
+        Remedy::BeginAt => {
+            "--begin-at earliest reads all records there, however old, and --begin-at latest only new ones"
+                .to_owned()
+        }
         Remedy::WaitForMembers => "check its output, or use --wait-for-members".to_owned(),
         Remedy::AssumeDead => "if it is dead, add --assume-dead".to_owned(),
         Remedy::WithoutBadRecord => "--without-bad-record leaves it out".to_owned(),

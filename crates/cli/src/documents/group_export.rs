@@ -64,7 +64,7 @@ pub(super) struct Row {
     metadata: Option<String>,
     /// When it was committed, in milliseconds since 1970; null if it is not known.
     commit_time_ms: Option<i64>,
-    /// When it expires, in milliseconds since 1970; null if it is not known.
+    /// When it expires, in milliseconds since 1970; null unless it is known to have a retention of its own.
     expire_time_ms: Option<i64>,
     /// Log start offset; null if it is not known.
     log_start: Option<i64>,

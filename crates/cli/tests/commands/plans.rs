@@ -57,8 +57,36 @@ fn only_back_leaves_the_partitions_that_lag_or_have_no_offset() {
 
     commit(&server, "half", &[(1, 8, Some(0), "")]);
     assert_eq!(run(&server, "group reset half 5 --topic t --strict --yes").code, 1);
-    run(&server, "group reset half 5 --topic t --only-back --strict --yes").ok();
+    assert_eq!(run(&server, "group reset half 5 --topic t --only-back --strict --yes").code, 1);
+    let moved = run(&server, "group reset half 5 --topic t --only-back --yes --format json").json();
     assert_eq!(offsets(&server, "half"), [Value::Null, json!(5)]);
+
+    assert_eq!(codes(&moved, "warnings"), ["no-offset command"]);
+    let fix = moved["warnings"][0]["remedy_value"].as_str().unwrap().strip_prefix("milepost ").unwrap();
+    run(&server, &format!("{fix} --yes --strict")).ok();
+    assert_eq!(offsets(&server, "half"), [0, 5]);
+}
+
+#[test]
+fn a_printed_undo_moves_a_group_only_once() {
+    let server = server();
+    run(&server, "consume t --group g --count 2").ok();
+    let moved = run(&server, "group reset g latest --topic t:0 --yes --format json").json();
+    let undo = moved["undo"].as_str().unwrap().strip_prefix("milepost ").unwrap();
+    for expected in [["2", "3"], ["4", "5"]] {
+        run(&server, undo).ok();
+        assert_eq!(run(&server, "consume t --group g --count 2").lines(), expected);
+    }
+}
+
+#[test]
+fn a_renewal_keeps_an_offset_outside_the_log() {
+    let server = server();
+    commit(&server, "g", &[(0, 99, None, "state")]);
+    let renewed = run(&server, "group reset g +0 --topic t --renew --yes --format json").json();
+    assert!(codes(&renewed, "warnings").contains(&"no-offset manual".to_owned()), "{renewed}");
+    assert_eq!(offsets(&server, "g")[0], 99);
+    assert_eq!(partitions(&server, "g")[0]["metadata"], "state");
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use crate::case::WITH_ASSIGN;
 use crate::oracle::Symptom::{
-    Accused, FalselyVerified, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords,
-    FixSpoiledRecords, Missed, NeverEnded, RecipeFailed, Repeated, Unannounced,
+    Accused, FalselyVerified, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords, Missed,
+    NeverEnded, RecipeFailed, Repeated, Unannounced,
 };
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
@@ -115,32 +115,10 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Waiting, &[Accused], "skipped offsets", LOSSES).saying("the loss to retention"),
     // The undo takes back the last commit of a consumer without membership, and not the reset before it.
     fault(Advice, &[Missed], "undo", &["foreign_reset", "quick_foreign_reset"]).saying(WITH_ASSIGN),
-    // A skip into an open transaction has no warning.
-    fault(Advice, &[Missed], "skip", &["open_transaction"]),
-    // The resend after a skip hashes the keys again, and puts old values over new ones.
-    fault(Advice, &[FixSpoiledRecords], "partition", &["bad_batch"]),
-    fault(Advice, &[FixSpoiledRecords], "newer value", &["bad_batch"]),
-    // The plan does not warn before it deletes offsets at which records wait.
-    fault(Advice, MISPLACED, "delete-offsets", &["delete_waiting_offsets"]),
     // The undo of an expiry restores only the offsets that have expired together.
     fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),
     fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]).rare(),
-    fault(Advice, MISPLACED_BY_FIX, "near-expiry: reset", &["staggered_expiry"]).rare(),
     fault(Advice, &[FalselyVerified], "undo", &["staggered_expiry", "listener_expiry"]),
-    fault(Advice, &[FalselyVerified], "reset", &["staggered_expiry"]).rare(),
-    // Plans ignore partitions without an offset, and records that expire before the kept offsets.
-    fault(Advice, &[Missed], "retention", &["keep_partly_committed", "keep_beyond_records"]),
-    fault(Advice, &[Missed, FalselyVerified], "copy", &["rename_partly_committed"]),
-    // The clean-up deletes a kept group, and a snapshot lacks its retention.
-    fault(Advice, MISPLACED, "delete", &["keep_and_clean_up"]),
-    fault(Advice, MISPLACED, "snapshot", &["keep_delete_and_restore"]),
-    // A renewal sets a deadline that passes while the group runs.
-    fault(Advice, MISPLACED, "renew", &["renew_and_run"]),
-    // A live renewal writes the offsets of its plan, although the group has read on.
-    fault(Advice, &[Repeated], "renew", &["old_commit"]),
-    fault(Advice, &[FixRepeatedRecords, FixMovedTwice], "expires-at-stop: reset", &["renew_and_run"]),
-    // A refused import advises `--live`, which rewinds a healthy group.
-    fault(Advice, &[FixRepeatedRecords], "refusal: import", &["restore_neighbour"]),
     // These fixes lack `--live` for a running group.
     fault(Advice, &[FixFailed], "skipped-records: undo", UNDOS).saying("NON_EMPTY_GROUP"),
     fault(Advice, &[FixFailed], "below-log-start: reset", &["dead_listener_until_loss"])

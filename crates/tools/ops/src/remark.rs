@@ -36,6 +36,8 @@ pub enum Code {
     SkipsAgain,
     /// Refusal: `--strict` has met a warning of a possible loss.
     Strict,
+    /// Refusal: the group waits for an open transaction, which a skip does not end.
+    OpenTransaction,
     /// The group does not exist.
     NewGroup,
     /// It is not known whether the group has members.
@@ -95,6 +97,8 @@ pub enum Remedy {
     Live,
     /// Leave the partitions alone that would move forward.
     OnlyBack,
+    /// Leave the groups alone that have members.
+    SkipNonEmpty,
     /// Accept that there is no undo.
     Irreversible,
     /// Accept that the reader is created again.
@@ -146,6 +150,7 @@ impl Remedy {
         match self {
             Self::Live => "live",
             Self::OnlyBack => "only-back",
+            Self::SkipNonEmpty => "skip-non-empty",
             Self::Irreversible => "irreversible",
             Self::Recreate => "recreate",
             Self::BeginAt => "begin-at",

@@ -35,7 +35,7 @@ pub(super) struct ChangeFlags {
     /// Why you make the change; `milepost group operations` shows it
     #[arg(long, value_name = "TEXT", value_parser = parse_reason, help_heading = HEADING, hide_short_help = true)]
     reason: Option<String>,
-    /// Do not save a snapshot first; the change cannot be undone then
+    /// Save no snapshot; only a Kafka group's history can undo the change
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
     no_snapshot: bool,
     #[command(flatten)]

@@ -9,7 +9,7 @@ use milepost_model::Offset;
 use super::offsets::{Move, OffsetPlan, Span};
 
 /// Replaces the old offsets in a plan with the offsets that the group has `now`. The targets stay, except where the plan moves forward
-/// and the group has passed the target by itself.
+/// and the group has passed the target by itself, and in a plan that commits in place.
 ///
 /// # Errors
 /// The first partition whose offset has gone back or was deleted, because the move could then skip more than the plan has shown. Also
@@ -30,6 +30,10 @@ pub fn rebase(
             return Err(planned.partition.clone());
         }
 
+        // A commit in place follows the group. The offset of the plan would rewind it.
+        if plan.is_in_place && planned.old.as_ref() != Some(current) {
+            planned.new = current.clone();
+        }
         if old_offset != Some(current.offset) {
             // The span describes the records between the old offset and the target, which are different ones now.
             planned.span = Span::default();

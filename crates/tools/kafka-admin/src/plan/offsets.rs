@@ -253,6 +253,8 @@ pub struct OffsetPlan {
     pub retention_ms: Option<i64>,
     /// When the offsets expire. It is set only if the plan renews them, or carries their retention time over.
     pub expiry: Option<Expiry>,
+    /// Until when the new offsets must be kept at least, because a snapshot or the group's other offsets say so.
+    pub kept_until: Option<Timestamp>,
     /// Whether the cluster does not tell its retention of offsets, so that the plan assumes Kafka's default.
     pub assumes_retention: bool,
     /// Partitions whose committed offset is deleted, with that offset.
@@ -269,6 +271,8 @@ pub struct OffsetPlan {
     pub outside: Outside,
     /// Whether a partition stays if its group commits a later offset before the write.
     pub is_forward_only: bool,
+    /// Whether the target is `+0`: the position that the group has at the time of the write.
+    pub is_in_place: bool,
     /// Whether the new offsets keep the records that `milepost-consumer` has finished beyond them.
     pub keeps_finished: bool,
     /// For a move of a running group: what its commits have shown since, in the partitions that were watched.
@@ -305,6 +309,7 @@ impl OffsetPlan {
             unchanged: Unchanged::Skipped,
             retention_ms: None,
             expiry: None,
+            kept_until: None,
             assumes_retention: false,
             forgets: Vec::new(),
             deletion: Deletion::ByPartition,
@@ -313,6 +318,7 @@ impl OffsetPlan {
             doubts: BTreeMap::new(),
             outside: Outside::NotSeen,
             is_forward_only: false,
+            is_in_place: false,
             keeps_finished: false,
             verdicts: None,
         }
@@ -392,6 +398,17 @@ impl OffsetPlan {
             !passes_records && !starts_late
         });
         count - self.moves.len()
+    }
+
+    /// Makes a renewal commit each offset as it is: with its metadata, and even if it lies outside the log.
+    pub fn keep_positions(&mut self) {
+        for planned in &mut self.moves {
+            let Some(old) = &planned.old else { continue };
+            planned.new = old.clone();
+            if planned.clamped.take().is_some() {
+                planned.epoch = EpochSource::AsGiven;
+            }
+        }
     }
 
     /// Gives the commit a retention time, and removes its leader epochs, because no version of OffsetCommit has both.

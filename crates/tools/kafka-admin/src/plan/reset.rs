@@ -67,6 +67,7 @@ pub struct Facts {
 #[must_use]
 pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
+    plan.is_in_place = matches!(destination, Destination::Shift(0));
     for partition in &facts.scope {
         if ends_without_offset(facts, destination, partition) {
             if let Some(old) = facts.committed.get(partition) {

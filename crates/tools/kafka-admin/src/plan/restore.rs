@@ -66,25 +66,6 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
     plan
 }
 
-/// Returns a warning for each restored offset that lies outside its log.
-#[must_use]
-pub fn warnings(plan: &OffsetPlan) -> Vec<Reason> {
-    let mut warnings = Vec::new();
-    for planned in &plan.moves {
-        let Some(log) = planned.log else { continue };
-        let offset = planned.new.offset;
-        let start = log.start.offset;
-        let end = log.end.offset;
-        if offset < start || offset > end {
-            warnings.push(Reason::other(format!(
-                "{}: offset {offset} is outside the log ({start} to {end})",
-                planned.partition
-            )));
-        }
-    }
-    warnings
-}
-
 #[cfg(test)]
 mod tests {
     use milepost_client::offsets::{Bounds, Found};
@@ -138,6 +119,5 @@ mod tests {
             plan.left_out.iter().map(|left_out| left_out.why.message.as_str()).collect();
         assert_eq!(left_out, ["gone", "another"]);
         assert!(plan.without_epoch().is_empty(), "an offset without an epoch gets none");
-        assert!(warnings(&plan)[0].message.starts_with("t:3: offset 5 is outside the log"));
     }
 }

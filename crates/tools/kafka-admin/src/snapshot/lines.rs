@@ -21,6 +21,8 @@ pub const VERSION: u32 = 1;
 const READERS_VERSION: u32 = 2;
 /// The version of a file whose rows have start offsets of share groups. Older releases would commit them for a consumer group.
 const SHARE_VERSION: u32 = 3;
+/// The version of a file with offsets that have a retention of their own. Older releases would let them expire.
+const RETENTION_VERSION: u32 = 4;
 /// The maximum length of a line with a reader, which has all its lanes and holes.
 const READER_BYTES_MAX: u64 = 256 << 20;
 /// The maximum length of a line. It must have space for the largest metadata that brokers accept.
@@ -115,6 +117,8 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
 fn version_of(snapshot: &Snapshot) -> u32 {
     if !snapshot.readers.is_empty() {
         READERS_VERSION
+    } else if !snapshot.kept_until().is_empty() {
+        RETENTION_VERSION
     } else if snapshot.rows.iter().any(|row| row.is_share() && row.place.is_some()) {
         SHARE_VERSION
     } else {
@@ -162,11 +166,11 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
 /// Reads a snapshot whose header is the current value.
 pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, String> {
     let header: HeaderLine = values.parse("invalid snapshot header: ")?;
-    if header.format != FORMAT || !(VERSION..=SHARE_VERSION).contains(&header.version) {
+    if header.format != FORMAT || !(VERSION..=RETENTION_VERSION).contains(&header.version) {
         let line = values.first_line();
         let HeaderLine { format, version, .. } = header;
         return Err(format!(
-            "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} to {SHARE_VERSION}"
+            "line {line}: unsupported format {format} {version}; expected {FORMAT} {VERSION} to {RETENTION_VERSION}"
         ));
     }
     let has_readers = header.version == READERS_VERSION;

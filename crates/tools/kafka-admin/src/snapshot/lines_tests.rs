@@ -74,6 +74,17 @@ fn a_snapshot_may_be_indented_and_have_comments() {
 }
 
 #[test]
+fn a_retention_needs_version_4() {
+    let text = include_str!("fixtures/version-4.jsonl");
+    let kept = read(&mut text.as_bytes()).unwrap();
+    assert_eq!(kept.kept_until(), [("billing".to_owned(), Timestamp(1_707_776_000_000))].into());
+
+    let mut out = Vec::new();
+    write(&mut out, &kept).unwrap();
+    assert_eq!(String::from_utf8(out).unwrap(), text);
+}
+
+#[test]
 fn unknown_and_missing_fields_are_accepted() {
     let text = "{\"format\":\"milepost-offsets\",\"version\":1,\"name\":\"n\",\"created_ms\":0,\"mood\":1}\n\
                 {\"group\":\"g\",\"topic\":\"t\",\"partition\":0,\"offset\":1,\"weather\":\"fine\"}\n";
@@ -87,7 +98,7 @@ fn an_invalid_file_is_refused_with_the_line_number() {
     let bad = [
         (String::new(), "the file is empty"),
         ("hello\n".to_owned(), "line 1: invalid snapshot header"),
-        (HEADER.replace("\"version\":1", "\"version\":4"), "line 1: unsupported format milepost-offsets 4"),
+        (HEADER.replace("\"version\":1", "\"version\":5"), "line 1: unsupported format milepost-offsets 5"),
         (format!("{HEADER}{{\"topic\":\"t\"}}\n"), "line 2: missing field `group`"),
         (
             format!("{HEADER}\n{{\"group\":\"g\",\"topic\":\"t\"}}\n"),

@@ -70,7 +70,7 @@ pub struct Place {
     pub committed: Option<Committed>,
     /// The time of the commit, if it is known.
     pub commit_time: Option<Timestamp>,
-    /// The time of its expiry, if it is known.
+    /// The time of its expiry, if the commit is known to have a retention time of its own.
     pub expire_time: Option<Timestamp>,
     /// The first offset of the log.
     pub log_start: Option<Offset>,
@@ -121,6 +121,18 @@ impl Snapshot {
             }
         }
         groups
+    }
+
+    /// The groups with a retention of their own, each with the time at which its last offset expires.
+    #[must_use]
+    pub fn kept_until(&self) -> BTreeMap<String, Timestamp> {
+        let mut deadlines = BTreeMap::new();
+        for row in &self.rows {
+            let Some(time) = row.place.as_ref().and_then(|place| place.expire_time) else { continue };
+            let latest = deadlines.entry(row.group.clone()).or_insert(time);
+            *latest = time.max(*latest);
+        }
+        deadlines
     }
 
     /// The groups that were captured completely.

@@ -1,32 +1,31 @@
-//! Decides how the commit of a plan keeps its offsets from expiring, and warns if they will expire soon.
+//! Decides how the commit of a plan keeps its offsets from expiring, and finds when they will expire.
 //!
 //! Kafka has three clocks for an unused offset. In a classic group that has had members, the time counts from when the last one left,
 //! and a later commit does not restart it. In any other group, it counts from the commit. A commit with a retention time replaces both
 //! clocks until the next commit for its partition, but cannot have a leader epoch.
 //!
 //! So a renewal sends a retention time only for such a classic group, and any plan sends one if it would otherwise cut one short.
+//! The renewal's deadline is far away, because in a quiet partition it also passes while the group runs. The offset
+//! would then expire at the shortest stop, which it survives without a renewal.
 //!
 //! A *ledger* is a summary of the records that were read from `__consumer_offsets`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, GroupDescription, Retention};
-use milepost_client::offsets::Moment;
-use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART, moment};
+use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::ledger::Ledger;
-use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan, Presence};
-use milepost_kafka_admin::{Reason, checkup, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, checkup, counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
+use super::kept::{self, FOREVER_MS};
+use super::outlook::{self, Expiries};
 use super::stopped::{LOG_TIMEOUT, StoppedGroups};
-use crate::{Code, Error, Remark, Remedy, Session, ledger, quote};
-
-/// What a renewal sends if the cluster does not tell its retention. A shorter time than the cluster's would let the offsets expire earlier.
-const BLIND_RETENTION_MS: i64 = 365 * 86_400_000;
+use crate::{Code, Error, Remark, Session, snapshots};
 
 /// Who decides whether the commit of a plan has a retention time.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,16 +47,18 @@ struct Clocks<'a> {
     log: Result<&'a Ledger, &'a Reason>,
 }
 
-/// Gives the plans of stopped groups the retention time that they need, and reports when their offsets will expire.
+/// Gives the plans of stopped groups the retention time that they need, and returns when their offsets will expire.
+/// `groups` has the group of each plan.
 pub(super) fn settle(
     session: &Session,
     cluster: &mut Cluster,
     stopped: &StoppedGroups,
     plans: &mut [OffsetPlan],
+    groups: &[GroupFacts],
     choice: Choice,
-) -> Result<(), Error> {
+) -> Result<BTreeMap<String, Expiries>, Error> {
     let mut concerned = Vec::new();
-    for plan in plans.iter_mut() {
+    for (plan, group) in plans.iter_mut().zip(groups) {
         let commits_offsets = plan.share.is_none() && plan.written().next().is_some();
         if !commits_offsets {
             continue;
@@ -66,29 +67,34 @@ pub(super) fn settle(
             refuse_renewal_of_unknown_kind(plan)?;
             continue;
         };
+        let unwritten = unwritten_offsets(plan, group);
+        let may_be_kept = plan.kept_until.is_some() || may_have_own_expiry(plan);
         // In all other cases a plain commit keeps the offsets for the cluster's whole retention, so there is nothing to decide.
-        if plan.is_renewal() || counts_from_stop(plan, description) || may_have_own_expiry(plan) {
-            concerned.push((plan, description));
+        if plan.is_renewal() || counts_from_stop(plan, description) || may_be_kept || !unwritten.is_empty() {
+            concerned.push((plan, description, unwritten));
         }
     }
+    let mut expiries = BTreeMap::new();
     if concerned.is_empty() {
-        return Ok(());
+        return Ok(expiries);
     }
 
-    let names: Vec<&str> = concerned.iter().map(|(plan, _)| plan.group.as_str()).collect();
+    let names: Vec<&str> = concerned.iter().map(|(plan, ..)| plan.group.as_str()).collect();
     let retentions = offsets_log::retentions(cluster, &names);
     let with_old_records: BTreeSet<String> = concerned
         .iter()
-        .filter(|(plan, description)| needs_old_records(plan, description, &stopped.recent))
-        .map(|(plan, _)| plan.group.clone())
+        .filter(|(plan, description, unwritten)| {
+            needs_old_records(plan, description, unwritten, &stopped.recent)
+        })
+        .map(|(plan, ..)| plan.group.clone())
         .collect();
     let whole_log = match &stopped.unseen {
         // If even the recent records could not be read, a longer read is not worth trying.
         Some(reason) => Err(reason.clone()),
-        None => read_whole(session, cluster, &with_old_records)?,
+        None => snapshots::read_commits(session, cluster, &with_old_records, LOG_TIMEOUT)?,
     };
 
-    for (plan, description) in concerned {
+    for (plan, description, unwritten) in concerned {
         let retention_ms = match retentions.get(&plan.group) {
             Some(Retention::Forever) => continue,
             Some(Retention::Minutes(minutes)) => Some(i64::from(*minutes) * 60_000),
@@ -111,8 +117,65 @@ pub(super) fn settle(
             check_version(cluster, &plan.group)?;
         }
         clocks.report(session, plan);
+        expiries.insert(plan.group.clone(), clocks.expiries(plan, unwritten));
+    }
+    Ok(expiries)
+}
+
+/// Returns the partitions of the plan's topics that keep their commit, and so their expiry.
+fn unwritten_offsets(plan: &OffsetPlan, group: &GroupFacts) -> Vec<TopicPartition> {
+    let topics = outlook::gather::topics_of(plan);
+    let touched = plan.touched();
+    let committed = group.partitions.iter().filter(|facts| facts.position.committed().is_some());
+    committed
+        .map(|facts| facts.partition.clone())
+        .filter(|partition| topics.contains(&*partition.topic) && !touched.contains(partition))
+        .collect()
+}
+
+/// Takes the offsets with a far deadline out of a live renewal, whose plain commit would cut that deadline short.
+pub(super) fn spare_far_deadlines(
+    session: &Session,
+    cluster: &mut Cluster,
+    plan: &mut OffsetPlan,
+    group: &GroupFacts,
+) -> Result<(), Error> {
+    let is_live_renewal =
+        plan.is_renewal() && plan.is_in_place && matches!(plan.presence, Presence::Members { .. });
+    if !is_live_renewal || !kept::may_have_deadline(group) {
+        return Ok(());
+    }
+    let name = group.group.as_str();
+    let ledger = match snapshots::read_commits(session, cluster, &[name.to_owned()].into(), LOG_TIMEOUT)? {
+        Ok(ledger) => ledger,
+        Err(reason) => {
+            session.warn(unknown_deadline(name, &reason));
+            return Ok(());
+        }
+    };
+
+    let now = session.clock.now();
+    let usual_ms =
+        offsets_log::retentions(cluster, &[name]).remove(name).map_or(KAFKAS_DEFAULT_MS, kept::to_ms);
+    // A deadline of which `doctor` warns is not far, because the renewal is the fix of that warning.
+    let is_far = |commit: &CommitFacts| {
+        commit.expires.is_some_and(|end| end.0 - now.0 > usual_ms.max((end.0 - commit.last.0) / NEAR_PART))
+    };
+    let count = plan.moves.len();
+    plan.moves.retain(|planned| !ledger.commit(name, &planned.partition).is_some_and(is_far));
+    if plan.moves.len() < count {
+        let offsets = counted(count - plan.moves.len(), "offset");
+        session.note(&format!("{}: the plan leaves out {offsets} with a longer retention", shown_name(name)));
     }
     Ok(())
+}
+
+fn unknown_deadline(group: &str, reason: &Reason) -> Remark {
+    let message = format!(
+        "{}: cannot check whether the offsets have a retention time of their own, which this change ends ({reason})",
+        shown_name(group)
+    );
+    Remark::manual(Code::ExpiryUnknown, message, "if you have set one, run `milepost group retention` again")
 }
 
 /// Refuses to renew a group that could not be described, because its kind decides which commit restarts the time.
@@ -154,37 +217,20 @@ fn may_have_own_expiry(plan: &OffsetPlan) -> bool {
 
 /// Whether the recent records of `__consumer_offsets` leave the expiry open. Only then is the group's whole partition of that log read,
 /// which can take seconds.
-fn needs_old_records(plan: &OffsetPlan, description: &GroupDescription, recent: &Ledger) -> bool {
+fn needs_old_records(
+    plan: &OffsetPlan,
+    description: &GroupDescription,
+    unwritten: &[TopicPartition],
+    recent: &Ledger,
+) -> bool {
     let lacks_stop = counts_from_stop(plan, description) && recent.empty_since(&plan.group).is_none();
     let lacks_commit = plan.written().any(|planned| {
         let lacks_epoch = planned.old.as_ref().is_some_and(|old| old.leader_epoch.is_none());
         lacks_epoch && recent.commit(&plan.group, &planned.partition).is_none()
     });
-    lacks_stop || lacks_commit
-}
-
-/// Reads the whole partitions of `__consumer_offsets` that have these groups. The outer error is only a signal to stop, and the inner one
-/// says why the log cannot be read.
-fn read_whole(
-    session: &Session,
-    cluster: &mut Cluster,
-    groups: &BTreeSet<String>,
-) -> Result<Result<Ledger, Reason>, Error> {
-    if groups.is_empty() {
-        return Ok(Ok(Ledger::default()));
-    }
-    let mut read = || {
-        let topic = OffsetsTopic::find(cluster)?;
-        let partitions = groups.iter().map(|group| topic.partition_of(group));
-        let starts = ledger::offsets_at(cluster, partitions, Moment::Earliest)?;
-        ledger::read_from(session, cluster, &starts, LOG_TIMEOUT, Ledger::default())
-    };
-    match read() {
-        Ok((ledger, None)) => Ok(Ok(ledger)),
-        Ok((_, Some(reason))) => Ok(Err(reason)),
-        Err(ClientError::Stopped) => Err(Error::Stopped),
-        Err(error) => Ok(Err(error.into())),
-    }
+    lacks_stop
+        || lacks_commit
+        || unwritten.iter().any(|partition| recent.commit(&plan.group, partition).is_none())
 }
 
 impl Clocks<'_> {
@@ -210,8 +256,9 @@ impl Clocks<'_> {
         let ledger = self.log.ok()?;
         // If the expiry after a plain commit is unknown, it may be at once, so any retention time is worth keeping.
         let plain_expiry = self.plain_expiry(&plan.group).unwrap_or(self.now);
-        let commits: Vec<&CommitFacts> = if self.is_near(plain_expiry) {
-            // After a plain commit the new offsets would soon expire, while the others of the group stay. So those count too.
+        let has_first_offset = plan.written().any(|planned| planned.old.is_none());
+        let commits: Vec<&CommitFacts> = if self.is_near(plain_expiry) || has_first_offset {
+            // After a plain commit the new offsets would expire, while the others of the group stay. So those count too.
             ledger.commits(&plan.group).collect()
         } else {
             plan.written().filter_map(|planned| ledger.commit(&plan.group, &planned.partition)).collect()
@@ -226,7 +273,15 @@ impl Clocks<'_> {
     /// Gives the plan a retention time if it needs one, and notes the expected expiry. The time is never less than the cluster's retention.
     fn choose_retention(&self, plan: &mut OffsetPlan) {
         let usual_ms = self.assumed_retention_ms();
-        let lifetime_ms = if let Some(expiry) = self.own_expiry(plan) {
+        let saved_expiry =
+            plan.kept_until.filter(|time| *time > self.plain_expiry(&plan.group).unwrap_or(self.now));
+        let mut own_expiry = self.own_expiry(plan).into_iter().chain(saved_expiry).max();
+        if plan.is_renewal() {
+            // Earlier releases renewed with the cluster's retention. That deadline is nobody's choice.
+            own_expiry = own_expiry.filter(|time| *time > self.now.plus_ms(usual_ms));
+        }
+
+        let lifetime_ms = if let Some(expiry) = own_expiry {
             // A plain commit would cut the earlier retention time short, so the plan carries it over.
             let lifetime_ms = (expiry.0 - self.now.0).max(usual_ms);
             plan.retain_for(lifetime_ms);
@@ -235,16 +290,15 @@ impl Clocks<'_> {
             return;
         } else if self.counts_from_stop {
             // A plain commit would not restart the time of this group.
-            let lifetime_ms = self.retention_ms.unwrap_or(BLIND_RETENTION_MS);
-            plan.retain_for(lifetime_ms);
-            lifetime_ms
+            plan.retain_for(FOREVER_MS);
+            FOREVER_MS
         } else {
             usual_ms
         };
         plan.expiry = Some(Expiry::assumed(lifetime_ms, self.now));
     }
 
-    /// Tells the user for how long the plan keeps the offsets, and warns where that is short or uncertain.
+    /// Tells the user for how long the plan keeps the offsets, and warns where that is uncertain.
     fn report(&self, session: &Session, plan: &OffsetPlan) {
         let group = shown_name(&plan.group);
         if let Some(expiry) = plan.expiry {
@@ -254,13 +308,16 @@ impl Clocks<'_> {
             } else {
                 ""
             };
-            session.note(&format!(
-                "{group}: the commit keeps the offsets for {}{cost}",
+            let time = if expiry.lifetime_ms == FOREVER_MS {
+                "ever".to_owned()
+            } else {
                 format_ms(expiry.lifetime_ms)
-            ));
+            };
+            session.note(&format!("{group}: the commit keeps the offsets for {time}{cost}"));
         }
         if let Some(expiry) = plan.expiry
             && plan.assumes_retention
+            && expiry.lifetime_ms < FOREVER_MS
         {
             let relation = if plan.retention_ms.is_some() { "at most " } else { "" };
             let message = format!(
@@ -276,44 +333,33 @@ impl Clocks<'_> {
         if let Err(reason) = self.log
             && may_have_own_expiry(plan)
         {
-            let message = format!(
-                "{group}: cannot check whether the offsets have a retention time of their own, which this change ends ({reason})"
-            );
-            session.warn(Remark::manual(
-                Code::ExpiryUnknown,
-                message,
-                "if you have set one, run `milepost group retention` again",
-            ));
-        }
-
-        if plan.expiry.is_none() {
-            self.warn_of_plain_commit(session, plan);
+            session.warn(unknown_deadline(&plan.group, reason));
         }
     }
 
-    /// Warns if the offsets expire soon after a commit without a retention time.
-    fn warn_of_plain_commit(&self, session: &Session, plan: &OffsetPlan) {
-        let group = shown_name(&plan.group);
+    /// Finds when the offsets expire that get a plain commit, or no commit.
+    fn expiries(&self, plan: &OffsetPlan, unwritten: Vec<TopicPartition>) -> Expiries {
+        let mut expiries = Expiries { now: self.now, retention_ms: self.retention_ms, ..Expiries::default() };
         // An expiry that rests on an assumed retention is too uncertain to name.
-        let expiry = if self.retention_ms.is_some() { self.plain_expiry(&plan.group) } else { None };
-        let message = match expiry {
-            Some(expiry) if self.is_near(expiry) => format!(
-                "{group}: the new offsets expire at {}, in {}",
-                moment(expiry),
-                format_ms((expiry.0 - self.now.0).max(0))
-            ),
-            // The plan ends a retention time, which may have been all that kept the offsets.
-            None if plan.is_renewal() && self.counts_from_stop => {
-                format!("{group}: the offsets may expire at once")
+        let plain_expiry = self.retention_ms.and(self.plain_expiry(&plan.group));
+        if plan.expiry.is_none() {
+            match plain_expiry {
+                Some(time) => {
+                    expiries.times.extend(plan.written().map(|planned| (planned.partition.clone(), time)))
+                }
+                None => expiries.may_be_overdue = plan.is_renewal() && self.counts_from_stop,
             }
-            _ => return,
-        };
+        }
 
-        let message = format!(
-            "{message}, because the time counts from when the last member left; start a member, or then run"
-        );
-        let flags = format!(" --all-topics --keep-metadata --renew{}", session.cluster_flags());
-        let renewal = quote::command("group reset", [plan.group.as_str(), "+0"], &flags);
-        session.warn(Remark::new(Code::Retention, message, Remedy::Command(renewal)));
+        let Ok(ledger) = self.log else { return expiries };
+        for partition in unwritten {
+            let Some(commit) = ledger.commit(&plan.group, &partition) else { continue };
+            let after_commit = self.retention_ms.map(|retention_ms| commit.last.plus_ms(retention_ms));
+            let usual = if self.counts_from_stop { plain_expiry } else { after_commit };
+            if let Some(time) = commit.expires.or(usual) {
+                expiries.times.insert(partition, time);
+            }
+        }
+        expiries
     }
 }

@@ -5,20 +5,27 @@
 
 use milepost_client::groups::Hold;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
-use milepost_kafka_admin::plan::{Doubt, OffsetPlan, Presence, restore, share};
+use milepost_kafka_admin::plan::{Doubt, Move, OffsetPlan, Presence, share};
 use milepost_kafka_admin::{counted, shown_name};
 
 use super::unread::with_others;
+use crate::log::Kind;
 use crate::{Code, Remark, Remedy};
 
+/// Whether it is the purpose of a change to create a group, or to bring one back.
+pub(super) fn expects_new_group(kind: Kind) -> bool {
+    matches!(kind, Kind::Create | Kind::Import | Kind::Restore | Kind::Undo | Kind::Undelete)
+}
+
 /// Returns the warnings that only a group chosen by name gets. The plan of a `kafka://` address has notes of its own instead.
-pub(super) fn for_name(plan: &OffsetPlan) -> Vec<Remark> {
+pub(super) fn for_name(plan: &OffsetPlan, kind: Kind) -> Vec<Remark> {
     let group = shown_name(&plan.group);
     let mut warnings = Vec::new();
     match &plan.presence {
         Presence::Absent if !plan.moves.is_empty() => {
             let message = format!("{group}: the group does not exist, and will be created");
-            warnings.push(Remark::manual(Code::NewGroup, message, "check its name"));
+            let remedy = if expects_new_group(kind) { "that is expected" } else { "check its name" };
+            warnings.push(Remark::manual(Code::NewGroup, message, remedy));
         }
         Presence::Unknown(reason) => {
             let message = format!("{group}: cannot check whether the group has members ({reason})");
@@ -49,13 +56,7 @@ pub(super) fn for_name(plan: &OffsetPlan) -> Vec<Remark> {
 /// Returns the warnings about lost or repeated records that every group gets, whether a name or an address has chosen it.
 pub(super) fn for_any(plan: &OffsetPlan) -> Vec<Remark> {
     let mut warnings = uncertain_copies(plan);
-    for reason in restore::warnings(plan) {
-        warnings.push(Remark::manual(
-            Code::NoOffset,
-            reason.message,
-            "auto.offset.reset then applies, so reset the group there",
-        ));
-    }
+    warnings.extend(plan.moves.iter().filter_map(outside_log));
     warnings.extend(repeated_finished(plan));
     for message in share::warnings(plan) {
         warnings.push(Remark::manual(
@@ -72,6 +73,19 @@ pub(super) fn for_any(plan: &OffsetPlan) -> Vec<Remark> {
         warnings.push(Remark::manual(Code::NoOffset, message, "reset the group there instead"));
     }
     warnings
+}
+
+/// A restore or a renewal writes an offset exactly, even if the log has moved on.
+fn outside_log(planned: &Move) -> Option<Remark> {
+    let start = planned.log?.start.offset;
+    let end = planned.log?.end.offset;
+    let offset = planned.new.offset;
+    if (start..=end).contains(&offset) {
+        return None;
+    }
+    let message = format!("{}: offset {offset} is outside the log ({start} to {end})", planned.partition);
+    let remedy = "auto.offset.reset then applies, so reset the group to earliest with --if-at invalid";
+    Some(Remark::manual(Code::NoOffset, message, remedy))
 }
 
 /// Warns of each partition in which a copy or an import may not give the group the position that it had in the source.

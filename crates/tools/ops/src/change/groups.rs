@@ -12,21 +12,22 @@ use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::ledger::Replaced;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{Deletion, OffsetPlan, Presence};
-use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot, StoreError};
 use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
 use super::live::LiveMoves;
+use super::outlook::{self, Expiries, Facts};
 use super::request::Live;
 use super::stopped::StoppedGroups;
-use super::{expiry, group_warnings, outside, renewal};
-use crate::change::steps::{Capture, Document, Notice, Report, Steps};
+use super::{expiry, group_warnings, kept, outside, renewal};
+use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::documents::plan::ClusterName;
 use crate::forecast::{self, PlanForecast};
-use crate::log::{LaneChange, Operation, State, Subject};
+use crate::log::{Kind, LaneChange, Operation, State, Subject};
 use crate::recorded::acknowledge;
-use crate::{Code, Error, Remark, Remedy, Session};
+use crate::{Code, Error, Remark, Remedy, Session, snapshots};
 
 /// The plans for groups of one cluster.
 pub(super) struct GroupChange {
@@ -45,6 +46,10 @@ pub(super) struct GroupChange {
     overwritten: BTreeMap<String, BTreeMap<TopicPartition, Replaced>>,
     /// Only for `group retention`: the retention that its single plan sets.
     retention: Option<groups::GroupRetention>,
+    /// The kind of the request, which decides what a running group's refusal advises.
+    kind: Kind,
+    /// The refusals of the check.
+    refusals: Vec<Remark>,
 }
 
 impl GroupChange {
@@ -62,17 +67,17 @@ impl GroupChange {
             live: None,
             overwritten: BTreeMap::new(),
             retention: None,
+            kind: Kind::Reset,
+            refusals: Vec::new(),
         })
     }
 
-    /// Makes the change of groups that were chosen by name, and reports all its warnings.
+    /// Makes the change of groups that were chosen by name.
     pub(super) fn new(session: &Session, cluster: Cluster, plans: Vec<OffsetPlan>) -> Result<Self, Error> {
         let mut change = Self::empty(session, cluster)?;
         for plan in plans {
             change.add(plan)?;
         }
-        change.report(group_warnings::for_name);
-        change.warn()?;
         Ok(change)
     }
 
@@ -85,7 +90,6 @@ impl GroupChange {
     ) -> Result<Self, Error> {
         let mut change = Self { retention: Some(retention), ..Self::empty(session, cluster)? };
         change.add(plan)?;
-        change.warn()?;
         Ok(change)
     }
 
@@ -106,20 +110,82 @@ impl GroupChange {
         }
     }
 
-    /// Warns of what may cost records or overwrite the change. It also completes each plan with what it learns: whether a consumer
-    /// without membership commits, and which retention time the commit needs.
+    /// Checks the plans of groups that addresses have chosen.
     pub(super) fn warn(&mut self) -> Result<(), Error> {
-        self.report(group_warnings::for_any);
+        self.check(&Intent { kind: Kind::Reset, topics: &[], undoes: None })
+    }
 
+    /// Gathers the facts for the check of each plan, and reports its result.
+    fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+        let groups = outlook::gather::groups(&self.session, &mut self.cluster, &self.plans)?;
+        let mut expiries = self.settle(&groups)?;
         let holds = holds(&mut self.cluster).unwrap_or_else(|error| {
             self.session.note(&format!("cannot tell which groups are protected: {error}"));
             BTreeMap::new()
         });
-        self.report(|plan| match holds.get(&plan.group) {
-            Some(hold) => group_warnings::for_protected(plan, hold),
-            None => Vec::new(),
-        });
 
+        for (plan, group) in self.plans.iter().zip(&groups) {
+            let mut facts = Facts::new(intent.kind, group, self.session.cluster_flags());
+            facts.plan = Some(plan);
+            facts.topics = outlook::gather::topics_of(plan);
+            facts.topics.extend(intent.topics.iter().map(|filter| filter.topic.clone()));
+            facts.hold = holds.get(&plan.group);
+            facts.expiries = expiries.remove(&plan.group).unwrap_or_default();
+
+            if let Some(retention) = self.retention {
+                facts.promised_ms = retention.own.map(kept::to_ms);
+            } else if plan.is_renewal() {
+                facts.promised_ms = facts.expiries.retention_ms;
+            }
+            if facts.promised_ms.is_some() {
+                facts.record_retentions_ms =
+                    outlook::gather::record_retentions_ms(&self.session, &mut self.cluster, &facts.topics)?;
+            }
+            if let (Kind::Skip, [planned]) = (intent.kind, &plan.moves[..]) {
+                facts.producer = outlook::gather::producer(&mut self.cluster, planned);
+            }
+
+            let outlook = outlook::check(&facts);
+            outlook.report(&self.session);
+            self.refusals.extend(outlook.refusals);
+        }
+        Ok(())
+    }
+
+    /// Gives the groups the retention that they had before an operation. The event of another tool has no snapshot.
+    fn keep_as_before(&mut self, operation_id: &str) {
+        let Ok(store) = self.session.store() else { return };
+        let deadlines = match store.load(operation_id) {
+            Ok(snapshot) => snapshot.kept_until(),
+            Err(StoreError::Missing(_)) => return,
+            Err(error) => return self.session.note(&format!("cannot read the earlier retention: {error}")),
+        };
+        for plan in &mut self.plans {
+            plan.kept_until = deadlines.get(&plan.group).copied();
+        }
+    }
+
+    fn remedy_for_members(&self, plan: &OffsetPlan) -> Remedy {
+        // A live move can neither rebuild a group nor move a share group.
+        if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
+            return Remedy::Manual("stop all members first".to_owned());
+        }
+        // A backup also has healthy groups, which a live move would rewind.
+        match self.kind {
+            Kind::Import => Remedy::SkipNonEmpty,
+            Kind::Restore if self.plans.len() > 1 => {
+                Remedy::Manual("name the groups that must move after the snapshot".to_owned())
+            }
+            _ => Remedy::Live,
+        }
+    }
+
+    /// Completes each plan: whether a consumer without membership commits, and which retention time the commit
+    /// needs. Returns when the offsets of each group expire afterwards.
+    fn settle(&mut self, groups: &[GroupFacts]) -> Result<BTreeMap<String, Expiries>, Error> {
+        for (plan, group) in self.plans.iter_mut().zip(groups) {
+            expiry::spare_far_deadlines(&self.session, &mut self.cluster, plan, group)?;
+        }
         let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
         let stopped = StoppedGroups::read(&self.session, &mut self.cluster, &names)?;
         let committing = outside::warn(&self.session, &stopped);
@@ -129,7 +195,7 @@ impl GroupChange {
 
         let choice =
             if self.retention.is_some() { expiry::Choice::ByUser } else { expiry::Choice::Automatic };
-        expiry::settle(&self.session, &mut self.cluster, &stopped, &mut self.plans, choice)
+        expiry::settle(&self.session, &mut self.cluster, &stopped, &mut self.plans, groups, choice)
     }
 
     /// Writes one plan, and reads it back.
@@ -221,11 +287,11 @@ impl Steps for GroupChange {
 
     /// Refuses groups with members, unless the move is live. The cluster would refuse them too, but only during the write.
     fn refusals(&self) -> Vec<Remark> {
+        let mut refusals = self.refusals.clone();
         if self.live.is_some() {
-            return Vec::new();
+            return refusals;
         }
 
-        let mut refusals = Vec::new();
         for plan in changed(&self.plans) {
             let Presence::Members { count, state } = &plan.presence else { continue };
             let members = counted(*count, "member");
@@ -233,12 +299,7 @@ impl Steps for GroupChange {
                 "{}: the group has {members} and is {state} [NON_EMPTY_GROUP]",
                 shown_name(&plan.group)
             );
-            // A live move can neither rebuild a group nor move a share group.
-            if plan.deletion == Deletion::WithGroup || plan.share.is_some() {
-                refusals.push(Remark::manual(Code::Running, message, "stop all members first"));
-            } else {
-                refusals.push(Remark::new(Code::Running, message, Remedy::Live));
-            }
+            refusals.push(Remark::new(Code::Running, message, self.remedy_for_members(plan)));
         }
         refusals
     }
@@ -251,6 +312,17 @@ impl Steps for GroupChange {
 
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
         forecast::for_plans(&self.session, &mut self.cluster, &changed(&self.plans).collect::<Vec<_>>())
+    }
+
+    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+        self.kind = intent.kind;
+        if self.retention.is_none() {
+            self.report(|plan| group_warnings::for_name(plan, intent.kind));
+        }
+        if let (Kind::Undo, Some(id)) = (intent.kind, intent.undoes) {
+            self.keep_as_before(id);
+        }
+        self.check(intent)
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
@@ -397,6 +469,7 @@ pub(super) fn capture(
         whole.header.cluster_id = part.snapshot.header.cluster_id;
         whole.rows.extend(part.snapshot.rows);
     }
+    snapshots::add_deadlines(session, cluster, &mut whole)?;
     for note in &notes {
         session.note(note);
     }

@@ -135,6 +135,7 @@ impl MembersChange {
     /// Pauses the group for this long, or until a signal. `self.pause` gets the time for which the pause has really lasted.
     fn keep_paused(&mut self, duration: Duration, mut ends: SavedEnds) -> Result<(), Error> {
         self.pause = Some(Duration::ZERO);
+        self.running()?.wait_until_stable(&self.session, &mut self.cluster)?;
         let before = self.cluster.metadata(None)?;
         let mut running = self.running()?;
         let options = self.cluster.options();

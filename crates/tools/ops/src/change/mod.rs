@@ -11,8 +11,10 @@ mod group_warnings;
 mod groups;
 mod kafka_view;
 mod keepers;
+mod kept;
 mod live;
 mod members;
+mod outlook;
 mod outside;
 mod passed;
 mod plan;
@@ -31,6 +33,7 @@ mod tests;
 mod unread;
 
 pub use condition::IfAt;
+pub(crate) use kept::FOREVER_MS;
 pub use plan::plan;
 pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
 pub use request::{Begin, Import, Live, Mapping, MissingMembers, Options, Protect, Request, Reset};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use milepost_doctor::size;
 use milepost_kafka_admin::counted;
-use milepost_model::Offset;
+use milepost_model::{Offset, PartitionIndex};
 use serde::Serialize;
 
 use super::steps::Report;
@@ -25,12 +25,14 @@ pub(super) struct PassedRecords {
     lines: Vec<u8>,
     count: usize,
     /// The good records: those before the bad one that the consumer has not finished, without aborted ones. Their lines name no
-    /// partition, so any topic takes them.
+    /// partition, so that a topic with fewer partitions can take them too.
     good: Vec<(Offset, Vec<u8>)>,
     /// The bytes of a corrupt batch.
     pub(super) corrupt_batch: Option<Vec<u8>>,
     /// Whether a transaction was open among the records, so that `good` may lack some.
     pub(super) has_open_transaction: bool,
+    /// The partition to which the good records may be sent; `None` if its topic may be compacted.
+    pub(super) resend_partition: Option<PartitionIndex>,
     /// A message of NATS that no undo brings back.
     pub(super) deleted: Option<DeletedMessage>,
 }
@@ -112,7 +114,7 @@ impl PassedRecords {
             let path = write(session, operation, RESEND_EXTENSION, |out| out.write_all(payload))?;
             let file = quote::quoted(&path.to_string_lossy());
             report.notes.push(format!(
-                "to publish the message again, with your usual login and for all consumers of its subject: {command} < {file}"
+                "to publish the message again, only once, with your usual login and for all consumers of its subject: {command} < {file}"
             ));
         }
 
@@ -134,13 +136,22 @@ impl PassedRecords {
         let path = write(session, operation, RESEND_EXTENSION, |out| {
             unread.iter().try_for_each(|line| out.write_all(line))
         })?;
+        let Some(partition) = self.resend_partition else {
+            report.notes.push(format!("saved the good records in {}", path.display()));
+            return Ok(());
+        };
+
+        report.notes.push(
+            "send the records only once, and never to a compacted topic: every reader of TOPIC gets them, after newer ones with the same key"
+                .to_owned(),
+        );
         let compression = if unread.iter().any(|line| line.len() > UNCOMPRESSED_BYTES_MAX) {
             " --compression zstd"
         } else {
             ""
         };
         report.resend = Some(format!(
-            "milepost produce TOPIC --format json --expect {}{compression}{} < {}",
+            "milepost produce TOPIC --partition {partition} --format json --expect {}{compression}{} < {}",
             unread.len(),
             session.cluster_flags(),
             quote::quoted(&path.to_string_lossy())

@@ -12,8 +12,9 @@ use milepost_positions::Address;
 
 use super::Options;
 use super::collector::Collector;
+use super::group_warnings::expects_new_group;
 use super::passed::PassedRecords;
-use super::steps::{Capture, Document, Notice, PlanDocument, Report, Steps};
+use super::steps::{Capture, Document, Intent, Notice, PlanDocument, Report, Steps};
 use super::unread::Unread;
 use crate::documents::plan::PlanFields;
 use crate::forecast::PlanForecast;
@@ -32,6 +33,8 @@ pub struct Prepared {
     collector: Arc<Collector>,
     notes: Vec<String>,
     warnings: Vec<Remark>,
+    /// The warnings that say only what the user has asked for. Scripts may rely on their codes, so documents have them.
+    expected: Vec<Remark>,
     /// Whether the log of operations has a file for this change.
     is_logged: bool,
     pub(super) steps: Box<dyn Steps>,
@@ -78,6 +81,7 @@ impl Prepared {
             collector,
             notes: Vec::new(),
             warnings: Vec::new(),
+            expected: Vec::new(),
             is_logged: false,
             steps: Box::new(steps),
             undoes: None,
@@ -89,14 +93,25 @@ impl Prepared {
 
     /// Takes the notes and warnings of the plan from the collector of the steps, and keeps the collector for later warnings.
     pub(super) fn with_remarks(self, collector: Arc<Collector>) -> Self {
-        Self { notes: collector.end_plan(), warnings: collector.take_warnings(), collector, ..self }
+        let is_expected = |warning: &Remark| warning.code == Code::NewGroup && expects_new_group(self.kind);
+        let (expected, warnings) = collector.take_warnings().into_iter().partition(is_expected);
+        Self { notes: collector.end_plan(), warnings, expected, collector, ..self }
+    }
+
+    /// Checks what the consumers get after the change, and reports that to the session.
+    pub(super) fn review(&mut self) -> Result<(), Error> {
+        self.steps.review(&Intent {
+            kind: self.kind,
+            topics: &self.options.topics,
+            undoes: self.undoes.as_deref(),
+        })
     }
 
     /// Returns the plan as a document.
     pub fn document(&self) -> PlanDocument {
         let fields = PlanFields {
             clusters: self.steps.clusters(),
-            warnings: self.warnings.iter().map(Into::into).collect(),
+            warnings: self.expected.iter().chain(&self.warnings).map(Into::into).collect(),
             refusals: self.refusals().iter().map(Into::into).collect(),
         };
         PlanDocument { change: self.steps.document(&Report::default()), fields }
@@ -219,7 +234,8 @@ impl Prepared {
             ));
         }
 
-        let warnings = self.warnings.iter().chain(&report.warnings).map(Into::into).collect();
+        let warnings =
+            self.expected.iter().chain(&self.warnings).chain(&report.warnings).map(Into::into).collect();
         let fields = PlanFields { clusters: self.steps.clusters(), warnings, refusals: Vec::new() };
         let document = PlanDocument { change: self.steps.document(&report), fields };
         Ok(Outcome { state, document, report })

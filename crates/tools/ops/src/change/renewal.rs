@@ -15,7 +15,7 @@ use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::ledger::{Ledger, Replaced};
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
-use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan};
+use milepost_kafka_admin::plan::{Deletion, Expiry, Move, OffsetPlan};
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_model::Offset;
 
@@ -121,7 +121,7 @@ impl Written {
             if let Some(replaced) = ledger.replaced(&plan.group, &outcome.partition)
                 && replaced != expected
             {
-                outcome.result = Err(overwrite_error(session, &plan.group, &outcome.partition, replaced));
+                outcome.result = Err(overwrite_error(session, &plan.group, planned, replaced));
                 self.overwritten.insert(outcome.partition.clone(), replaced);
             } else if plan.retention_ms.is_some() && commit.expires.is_none() {
                 outcome.result = Err(Reason::other(format!(
@@ -146,15 +146,18 @@ impl Written {
 }
 
 /// Returns the error for a change that the commit has overwritten, with the command that makes that change again.
-fn overwrite_error(session: &Session, group: &str, partition: &TopicPartition, replaced: Replaced) -> Reason {
+fn overwrite_error(session: &Session, group: &str, planned: &Move, replaced: Replaced) -> Reason {
+    let partition = &planned.partition;
     let flags = quote::flag("--topic", &partition.to_string()) + &session.cluster_flags();
     let (change, fix) = match replaced {
         Replaced::Offset(offset) => {
+            let flags = format!(" --if-at {}{flags}", planned.new.offset);
             (format!("move to {offset}"), quote::command("group reset", [group, &offset.to_string()], &flags))
         }
         Replaced::Removal => (
             "deletion, unless the offset had just expired".to_owned(),
-            quote::command("group delete-offsets", [group], &flags),
+            // Records may wait there, so the deletion is the user's decision.
+            "check that no consumer returns, and use `milepost group delete-offsets`".to_owned(),
         ),
     };
     Reason::other(format!(

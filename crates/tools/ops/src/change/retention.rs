@@ -3,14 +3,17 @@
 use milepost_client::groups::{self, Retention};
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{Position, expires};
+use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::plan::Expiry;
 use milepost_kafka_admin::snapshot::{Header, Scope};
 use milepost_kafka_admin::{Reason, checkup, counted, gather, shown_name};
 
+use super::kept;
+use super::outlook::{self, Facts};
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::plan::ClusterName;
-use crate::log::{State, Subject};
+use crate::log::{Kind, State, Subject};
 use crate::{Code, Error, Remark, Session, ledger};
 
 /// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
@@ -96,7 +99,27 @@ impl RetentionChange {
             ));
             change.is_risky = true;
         }
+        if let Some(Some(own)) = own
+            && own > old.default
+        {
+            change.check_promise(own)?;
+        }
         Ok(change)
+    }
+
+    /// Checks whether a consumer that returns within this retention gets all its records.
+    fn check_promise(&mut self, retention: Retention) -> Result<(), Error> {
+        let Self { session, cluster, .. } = self;
+        let holds = groups::holds(cluster)?;
+        for group in collect::groups(cluster, &[&self.group], Detail::Times(session.clock.now()))? {
+            let mut facts = Facts::new(Kind::Retention, &group, session.cluster_flags());
+            facts.hold = holds.get(&self.group);
+            facts.promised_ms = Some(kept::to_ms(retention));
+            facts.record_retentions_ms =
+                outlook::gather::record_retentions_ms(session, cluster, &facts.topics)?;
+            outlook::check(&facts).report(session);
+        }
+        Ok(())
     }
 }
 

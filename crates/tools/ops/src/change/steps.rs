@@ -4,6 +4,7 @@
 
 use std::path::PathBuf;
 
+use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::Saved;
 
@@ -16,7 +17,7 @@ use crate::documents::offset_change::OffsetChange;
 use crate::documents::plan::{ClusterName, PlanFields};
 use crate::documents::positions::changes::{Moves, Released};
 use crate::forecast::PlanForecast;
-use crate::log::{Operation, State, Subject};
+use crate::log::{Kind, Operation, State, Subject};
 use crate::{Error, Remark};
 
 /// A plan or its result, in the JSON form of its kind of request.
@@ -105,6 +106,15 @@ pub(super) struct Capture {
     pub(super) can_be_undone: bool,
 }
 
+/// What the user has asked for, as far as a plan does not show it.
+pub(super) struct Intent<'a> {
+    pub(super) kind: Kind,
+    /// The topics that the user has named.
+    pub(super) topics: &'a [TopicFilter],
+    /// The id of the operation or event that the change takes back.
+    pub(super) undoes: Option<&'a str>,
+}
+
 /// A planned change. Nothing changes before `pause`, and no planned position before `write`.
 pub(super) trait Steps: Send {
     /// Returns the plan, with the results so far.
@@ -134,6 +144,11 @@ pub(super) trait Steps: Send {
     /// Estimates what the groups have to read after the change.
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
         Ok(Vec::new())
+    }
+
+    /// Reports what the consumers get after planned commits. Steps without such commits report while they plan.
+    fn review(&mut self, _intent: &Intent<'_>) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Allows the change of Kafka groups that have members, and reports what the members will notice.

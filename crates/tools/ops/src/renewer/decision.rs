@@ -3,6 +3,8 @@
 use milepost_doctor::{Facts, GroupFacts, GroupKind, Log, Position, expires, lifetime_ms, retention_ms};
 use milepost_model::Timestamp;
 
+use crate::change::FOREVER_MS;
+
 /// Offsets are renewed in the last third of their lifetime. That comes before the rule `near-expiry` warns.
 const RENEWED_PART: i64 = 3;
 
@@ -42,9 +44,15 @@ pub(super) fn decide(facts: &Facts, group: &GroupFacts, now: Timestamp) -> Decis
         return Decision::WaitUntil(due);
     }
 
-    // A plain commit gives only the usual lifetime. Where the time counts from when the last member left, it does not delay the expiry.
-    let needs_retention_time = longest_ms > usual_ms || group.kind.is_some_and(GroupKind::counts_from_stop);
-    Decision::Renew { lifetime_ms: longest_ms, needs_retention_time }
+    if longest_ms > usual_ms {
+        return Decision::Renew { lifetime_ms: longest_ms, needs_retention_time: true };
+    }
+    // Where the time counts from when the last member left, only a deadline delays the expiry. A near deadline
+    // would pass while the group runs, and a quiet partition would then lose its offset at the shortest stop.
+    if group.kind.is_some_and(GroupKind::counts_from_stop) {
+        return Decision::Renew { lifetime_ms: FOREVER_MS, needs_retention_time: true };
+    }
+    Decision::Renew { lifetime_ms: usual_ms, needs_retention_time: false }
 }
 
 #[cfg(test)]
@@ -83,7 +91,7 @@ mod tests {
     fn only_a_near_expiry_is_renewed_and_with_a_plain_commit_where_that_is_enough() {
         let renew = |lifetime_ms, needs_retention_time| Decision::Renew { lifetime_ms, needs_retention_time };
         assert_eq!(decision(GroupKind::Classic, None, 1059), Decision::WaitUntil(Timestamp(1060)));
-        assert_eq!(decision(GroupKind::Classic, None, 1060), renew(90, true));
+        assert_eq!(decision(GroupKind::Classic, None, 1060), renew(FOREVER_MS, true));
         assert_eq!(decision(GroupKind::Consumer, None, 1060), Decision::WaitUntil(Timestamp(1090)));
         assert_eq!(decision(GroupKind::OffsetsOnly, None, 1090), renew(90, false));
         assert_eq!(decision(GroupKind::Consumer, Some(1930), 1700), renew(900, true));

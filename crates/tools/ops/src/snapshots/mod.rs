@@ -2,6 +2,7 @@
 //!
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 
+mod deadlines;
 mod diff;
 mod fingerprints;
 mod forms;
@@ -15,6 +16,7 @@ use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Filter, Selection};
 use crate::{Error, Session};
 
+pub(crate) use deadlines::{add_deadlines, read_commits};
 pub use diff::{Diff, diff};
 pub use fingerprints::add_fingerprints;
 pub(crate) use forms::{as_groups, as_readers};
@@ -47,6 +49,7 @@ pub fn capture_groups(session: &Session, selection: &Selection, header: Header) 
     session.fail(lacking)?;
 
     milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
+    add_deadlines(session, cluster, &mut snapshot)?;
     Ok(snapshot)
 }
 

@@ -121,7 +121,7 @@ impl SavedEnds {
         let command = quote::command("group snapshot restore", [self.header.name.as_str()], &flags);
         self.session.warn(Remark::new(
             Code::RecordsArrived,
-            message + "; only if the group has that setting, read them with",
+            message + "; only if the group has that setting, and only once, read them with",
             Remedy::Command(command),
         ));
     }

@@ -123,6 +123,9 @@ impl LiveMoves {
                 continue;
             }
             refuse_unreachable(plan)?;
+            if let Some(earlier) = found_before.get(&index) {
+                earlier.running.wait_until_stable(&self.session, cluster)?;
+            }
 
             let facts = gather::group(cluster, &plan.group)?;
             let written = plan.written().map(|planned| planned.partition.clone()).collect();
@@ -137,6 +140,14 @@ impl LiveMoves {
                 (None, Some(earlier)) => earlier.running,
                 (None, None) => continue,
             };
+            // Without a guest, the group can commit between the last read and the write, which would rewind it.
+            if running.protocol.is_none() && plan.is_in_place && plan.is_renewal() {
+                let message = format!(
+                    "{}: a renewal could rewind a running Kafka Streams application",
+                    shown_name(&plan.group)
+                );
+                return Err(Error::Refused(Remark::manual(Code::Running, message, "stop it first")));
+            }
             leave_out_deletions(plan);
 
             // A trial on a copy keeps the members from being removed for a plan that is outdated or has nothing left to do.

@@ -82,7 +82,8 @@ impl Pause {
         match policy {
             MissingMembers::AreDead => Ok(None),
             MissingMembers::Warn => {
-                let message = format!("{group}: {missing} did not come back in time, and may have worked on");
+                let message =
+                    format!("{group}: {missing} did not come back in time, and may have ended or worked on");
                 self.session.warn(Remark::new(Code::MemberMissing, message, Remedy::WaitForMembers));
                 Ok(Some(missing))
             }

@@ -3,22 +3,27 @@
 //! The *guest* is the member with which milepost joins a running group, to keep all partitions from its consumers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use milepost_client::groups::{GroupDescription, GroupKind};
+use milepost_client::groups::{GroupDescription, GroupKind, describe_one};
 use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, counted, shown_name};
 use milepost_model::Offset;
 
+use crate::change::outlook::{self, Facts, Interruption};
 use crate::change::request::Begin;
-use crate::change::unread::with_others;
-use crate::{Code, Error, Remark, Remedy, Session};
+use crate::log::Kind;
+use crate::{Error, Session};
 
 /// The assignor of Kafka Streams, whose threads die of an empty assignment.
 const STREAMS: &str = "stream";
+const COOPERATIVE: &str = "cooperative-sticky";
+/// How long a change waits for the end of a rebalance. A group in a crash loop may never become stable.
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(15);
+const REBALANCE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The assignors that a live move supports. Except for Kafka Streams, their clients accept an empty assignment without user data.
-const ASSIGNORS: [&str; 6] =
-    ["range", "roundrobin", "sticky", "cooperative-sticky", "RoundRobinAssigner", STREAMS];
+const ASSIGNORS: [&str; 6] = ["range", "roundrobin", "sticky", COOPERATIVE, "RoundRobinAssigner", STREAMS];
 
 /// A group with members that this user can change.
 pub(in crate::change) struct RunningGroup {
@@ -35,6 +40,7 @@ pub(in crate::change) struct RunningGroup {
     /// The exposed partitions for which the user has chosen a position. The guest commits it when the members are back.
     pub(super) chosen: BTreeMap<TopicPartition, Offset>,
     begin: Option<Begin>,
+    facts: GroupFacts,
 }
 
 impl RunningGroup {
@@ -109,6 +115,7 @@ impl RunningGroup {
             pinned,
             chosen,
             begin,
+            facts: facts.clone(),
         }))
     }
 
@@ -120,16 +127,6 @@ impl RunningGroup {
              partitions, and a commit or poll may fail",
             counted(self.description.members.len(), "member")
         ));
-        if self.protocol.is_none() {
-            let message = format!(
-                "{group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice and lack skipped ones"
-            );
-            session.warn(Remark::manual(
-                Code::StreamsState,
-                message,
-                "reset the application if that matters",
-            ));
-        }
         if !self.pinned.is_empty() {
             session.note(&format!(
                 "{group}: milepost commits the start of {} without an offset, so that no new record there is skipped",
@@ -137,31 +134,53 @@ impl RunningGroup {
             ));
         }
         if !self.chosen.is_empty() {
-            let effect = if self.begin == Some(Begin::Earliest) { "reads all" } else { "never reads the" };
+            let effect = if self.begin == Some(Begin::Earliest) { "reads" } else { "never reads" };
             let partitions = counted(self.chosen.len(), "partition");
-            session.note(&format!("{group}: the group gets its first offset in {partitions}, and {effect} records that are there now"));
-        }
-
-        let gets_offset = |partition: &TopicPartition| {
-            self.pinned.contains_key(partition)
-                || self.chosen.contains_key(partition)
-                || written.contains(partition)
-        };
-        let mut at_risk = self.exposed.keys().filter(|partition| !gets_offset(partition));
-        let Some(first) = at_risk.next() else { return };
-        let place = with_others(first.to_string(), at_risk.count(), "more partition");
-        let message = format!(
-            "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips the records that wait or arrive there"
-        );
-        if self.protocol.is_some() && self.begin.is_none() {
-            session.warn(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
-        } else {
-            session.warn(Remark::manual(
-                Code::NoOffset,
-                message,
-                "give it an offset there with `milepost group reset --live`",
+            let chosen =
+                self.facts.partitions.iter().filter(|facts| self.chosen.contains_key(&facts.partition));
+            let records =
+                counted(chosen.filter_map(PartitionFacts::waiting).fold(0, i64::saturating_add), "record");
+            session.note(&format!(
+                "{group}: beside the plan's total, the group gets its first offset in {partitions}, and {effect} the {records} there"
             ));
         }
+
+        let mut facts = Facts::new(Kind::Pause, &self.facts, session.cluster_flags());
+        facts.topics = self.exposed.keys().map(|partition| partition.topic.to_string()).collect();
+        facts.interruption = Some(Interruption {
+            committed: written.iter().chain(self.pinned.keys()).chain(self.chosen.keys()).cloned().collect(),
+            can_choose_begin: self.protocol.is_some() && self.begin.is_none(),
+        });
+        outlook::check(&facts).report(session);
+    }
+
+    /// Lets a cooperative rebalance end. A librdkafka consumer that is removed during one stalls for its session timeout.
+    pub(in crate::change) fn wait_until_stable(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+    ) -> Result<(), Error> {
+        if !matches!(&self.protocol, Some(Protocol::Classic(assignor)) if assignor == COOPERATIVE) {
+            return Ok(());
+        }
+
+        let begun = session.clock.instant();
+        let mut was_stable = false;
+        while session.clock.since(begun) < REBALANCE_TIMEOUT {
+            let description = describe_one(cluster, &self.group)?;
+            let is_stable = description.state == "Stable" || description.members.is_empty();
+            // The group is also stable for a moment between the two rounds of a rebalance.
+            if is_stable && was_stable {
+                return Ok(());
+            }
+            was_stable = is_stable;
+            cluster.pause(REBALANCE_POLL_INTERVAL)?;
+        }
+        session.note(&format!(
+            "{}: the group still rebalances, so its consumers may stand still for their session timeout",
+            shown_name(&self.group)
+        ));
+        Ok(())
     }
 }
 

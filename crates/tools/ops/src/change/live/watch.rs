@@ -148,13 +148,14 @@ impl Watches {
             return;
         }
 
-        // A member that is missing because it is still busy has its own warning.
-        if !self.has_members && !lacks_member {
+        if !self.has_members {
             let message = format!(
                 "{group}: the offsets were written, but the group had {} and has none, so its programs may have ended",
                 counted(running.description.members.len(), "member")
             );
-            session.warn(Remark::manual(Code::MembersGone, message, "start them again"));
+            let remedy =
+                if lacks_member { "start them again, unless they are only busy" } else { "start them again" };
+            session.warn(Remark::manual(Code::MembersGone, message, remedy));
         }
         for (partition, watch) in &self.partitions {
             if matches!(watch.verdict, Verdict::Returned(_)) && watch.awaits_commit() {

@@ -8,6 +8,7 @@ use milepost_kafka_admin::by_time::Landmark;
 use milepost_kafka_admin::formats::{OffsetFile, Rows};
 use milepost_kafka_admin::gather::{self, Origin, Places, Source};
 use milepost_kafka_admin::{NameMap, TopicFilter, shown_name};
+use milepost_model::Timestamp;
 
 use super::by_record;
 use super::copy::plan_for_target;
@@ -26,6 +27,7 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
         OffsetFile::Snapshot(snapshot) => snapshot.header.cluster_id.clone(),
         OffsetFile::Rows(_) => None,
     };
+    let deadlines = saved_deadlines(&import)?;
     let groups = by_group(import.file, import.group.as_deref())?;
     let mut groups = filter_and_rename(groups, &import.groups, options)?;
     let topics = import.mapping.topic_map(groups.values())?;
@@ -51,8 +53,18 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
     if plans.is_empty() {
         return Err(Error::Failed("the file contains no offsets to import".to_owned()));
     }
+    for plan in &mut plans {
+        plan.kept_until = deadlines.get(&plan.group).copied();
+    }
     let change = GroupChange::new(session, cluster, plans)?;
     Ok(Prepared::new(session, options, Kind::Import, change))
+}
+
+/// Returns until when the file's groups were kept, by their new names.
+fn saved_deadlines(import: &Import) -> Result<BTreeMap<String, Timestamp>, Error> {
+    let OffsetFile::Snapshot(snapshot) = &import.file else { return Ok(BTreeMap::new()) };
+    let map = NameMap::new(&import.groups).map_err(Error::Usage)?;
+    Ok(snapshot.kept_until().into_iter().map(|(group, time)| (map.name(&group).into_owned(), time)).collect())
 }
 
 /// Keeps the offsets of the chosen partitions, and gives the groups their new names.

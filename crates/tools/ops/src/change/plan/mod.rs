@@ -54,8 +54,13 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     }
     warn_of_mistakes(session, &request);
     let skip_remedy = skip_remedy(session, &request);
+    // The renewer has judged the group itself, and nobody reads its plan.
+    let needs_review = !matches!(request, Request::Renew { .. });
 
     let mut prepared = plan_by_kind(session, request, &options)?;
+    if needs_review {
+        prepared.review()?;
+    }
     if let Some(live) = options.live {
         prepared.steps.allow_live(live)?;
     }

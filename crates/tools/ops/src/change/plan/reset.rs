@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::reset::Metadata;
-use milepost_kafka_admin::plan::{OffsetPlan, Unchanged, create};
-use milepost_kafka_admin::{Cause, Target, TopicFilter, few, gather};
+use milepost_kafka_admin::plan::{OffsetPlan, Shift, Unchanged, create};
+use milepost_kafka_admin::{Cause, GroupFacts, Position, Target, TopicFilter, few, gather};
+use milepost_model::Timestamp;
 
 use super::filtered::{self, Wants};
 use super::{check_new_name, flink_copy};
@@ -13,7 +14,7 @@ use crate::addresses::{is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::unread::only_back_note;
-use crate::change::{Options, Prepared, Reset, group_warnings};
+use crate::change::{Options, Prepared, Reset, condition, group_warnings};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::select::{self, Selection};
@@ -125,6 +126,7 @@ fn plan_for_groups(
     let wanted = Wanted { session, target, source: source.as_ref(), topics: &options.topics };
 
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let deadlines = saved_deadlines(source.as_ref());
     let mut planned = Planned::default();
     for chunk in names.chunks(GROUPS_AT_ONCE) {
         for group in collect::groups(&mut cluster, chunk, Detail::Members)? {
@@ -142,8 +144,15 @@ fn plan_for_groups(
                 }
             };
 
-            crate::change::condition::apply(session, &options.if_at, &mut plan);
+            condition::apply(session, &options.if_at, &mut plan);
             plan.unchanged = reset.unchanged;
+            plan.kept_until = deadlines.get(&group.group).copied();
+            if plan.is_renewal() && plan.is_in_place {
+                keep_positions(&mut plan, &group);
+            }
+            if reset.all_topics && source.is_none() {
+                spare_repartition_topics(session, &mut plan);
+            }
             if options.only_back {
                 planned.ahead_count += plan.keep_only_moves_back();
             }
@@ -174,6 +183,38 @@ fn plan_for_groups(
     }
     change.unlisted = unlisted;
     Ok(change)
+}
+
+/// Returns until when the groups of a snapshot or an export were kept.
+fn saved_deadlines(source: Option<&Source>) -> BTreeMap<String, Timestamp> {
+    match source {
+        Some(Source::Snapshot(snapshot, _)) => snapshot.kept_until(),
+        _ => BTreeMap::new(),
+    }
+}
+
+/// A renewal moves nothing, and has nothing to do in a partition without an offset.
+fn keep_positions(plan: &mut OffsetPlan, group: &GroupFacts) {
+    plan.keep_positions();
+    let without_offset = group.partitions.iter().filter(|facts| facts.position == Position::Never);
+    let without_offset: BTreeSet<_> = without_offset.map(|facts| &facts.partition).collect();
+    plan.left_out.retain(|left_out| !without_offset.contains(&left_out.partition));
+}
+
+/// Kafka Streams writes its repartition topics anew from its input, so a rewind of both would repeat records twice.
+fn spare_repartition_topics(session: &Session, plan: &mut OffsetPlan) {
+    let prefix = format!("{}-", plan.group);
+    let spared = plan.moves.extract_if(.., |planned| {
+        let topic = &planned.partition.topic;
+        topic.starts_with(&prefix)
+            && topic.ends_with("-repartition")
+            && matches!(planned.shift(), Shift::Replays(1..))
+    });
+    let topics: BTreeSet<String> = spared.map(|planned| planned.partition.topic.to_string()).collect();
+    if !topics.is_empty() {
+        let topics = few(topics.iter().map(String::as_str));
+        session.note(&format!("only --topic rewinds a repartition topic of Kafka Streams: {topics}"));
+    }
 }
 
 /// The plans of all groups, and messages about them.
@@ -243,7 +284,8 @@ pub(super) fn plan_create(
         session.note(&late);
     }
 
-    let plan = create::plan(&facts, &destination)?;
+    let mut plan = create::plan(&facts, &destination)?;
+    plan.kept_until = saved_deadlines(source.as_ref()).remove(name);
     if plan.all_partitions().is_empty() && matches!(target, Target::Position(_)) {
         return Err(had_no_offsets(&group.group).into());
     }

@@ -10,13 +10,14 @@ use milepost_kafka_admin::plan::{OffsetPlan, restore};
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
 use milepost_positions::{Address, Saved, Target};
+use milepost_systems::kafka::logs::partition_lane_name;
 
 use crate::addresses::{self, is_address, is_kafka, is_other_system};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::{Options, Prepared};
-use crate::log::{self, Kind};
+use crate::log::{self, Kind, Log, State, events};
 use crate::pipeline::Pipeline;
 use crate::{Error, Session, snapshots};
 
@@ -129,6 +130,8 @@ pub(super) fn plan_for_groups(
         || groups.keys().all(|group| was_share.get(group) == Some(&true))
         || log::has(&session.store()?, &snapshot.header.name);
 
+    let deadlines = snapshot.kept_until();
+    let restored = restored_lanes(session, &snapshot)?;
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
         let now = gather::group(&mut cluster, group)?;
@@ -166,13 +169,63 @@ pub(super) fn plan_for_groups(
         let mut plan = restore::plan(&facts);
         if is_share {
             gather::as_share(&mut cluster, &now, &mut plan)?;
+        } else if let Some(lanes) = restored.get(group) {
+            keep_progress(session, &mut plan, lanes, &snapshot.header.name);
         }
+        plan.kept_until = deadlines.get(group).copied();
         plans.push(plan);
     }
 
     let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::all_partitions).collect();
     TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
     GroupChange::new(session, cluster, plans)
+}
+
+/// For the snapshot of an operation: the lanes of each group whose last logged change has undone that operation.
+fn restored_lanes(
+    session: &Session,
+    snapshot: &Snapshot,
+) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
+    let header = &snapshot.header;
+    let mut restored: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    if !log::has(&session.store()?, &header.name) {
+        return Ok(restored);
+    }
+
+    let log = Log::read(session, Some(header.created))?;
+    for (operation, subject) in events::changed(&log, header.cluster_id.as_deref()) {
+        let is_undo = operation.undoes.as_ref() == Some(&header.name) && subject.state == State::Done;
+        let lanes = restored.entry(subject.name.clone()).or_default();
+        for change in &subject.lanes {
+            if is_undo {
+                lanes.insert(change.lane.clone());
+            } else if change.from != change.to {
+                lanes.remove(&change.lane);
+            }
+        }
+    }
+    Ok(restored)
+}
+
+/// Leaves a group where it has read on since the first restore, so that a printed undo may run twice.
+fn keep_progress(session: &Session, plan: &mut OffsetPlan, restored: &BTreeSet<String>, snapshot: &str) {
+    let is_restored = |partition: &TopicPartition| restored.contains(&partition_lane_name(partition));
+    let touched_count = plan.touched().len();
+    plan.forgets.retain(|(partition, _)| !is_restored(partition));
+    for planned in plan.moves.iter_mut().filter(|planned| is_restored(&planned.partition)) {
+        if let Some(old) = &planned.old
+            && old.offset > planned.new.offset
+        {
+            planned.new = old.clone();
+        }
+    }
+
+    if plan.touched().len() < touched_count {
+        session.note(&format!(
+            "{}: the change was undone before, and the group has moved on; to go back again, reset it to snapshot:{snapshot}",
+            shown_name(&plan.group)
+        ));
+    }
 }
 
 /// Returns why the saved offsets do not fit the group as it is `now`. `is_share` says whether they are those of a share group.

@@ -10,6 +10,7 @@ use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
 use crate::change::groups::GroupChange;
+use crate::change::kept::{FOREVER_MS, to_ms};
 use crate::change::retention::RetentionChange;
 use crate::change::{Options, Prepared, expiry};
 use crate::log::Kind;
@@ -17,8 +18,6 @@ use crate::pipeline::resolve_group;
 use crate::{Code, Error, Remark, Session, ledger};
 
 const MINUTE_MS: i64 = 60_000;
-/// Kafka cannot keep an offset for ever, so `never` stands for a hundred years.
-const FOREVER_MS: i64 = 36_525 * 86_400_000;
 
 /// Plans `group retention`. `own` is as in [`crate::change::Request::Retention`].
 pub(super) fn plan(
@@ -117,7 +116,7 @@ fn same_offsets(cluster: &mut Cluster, name: &str) -> Result<OffsetPlan, Error> 
                 "{}: the group has members, and on Kafka only a stopped group can get a retention",
                 shown_name(name)
             );
-            let remedy = "stop them first, or let `milepost ui --keep-offsets` keep the group";
+            let remedy = "stop them first; they keep only the offsets of the topics that they read, so save any others with `milepost group snapshot create`";
             return Err(Error::Refused(Remark::manual(Code::Running, message, remedy)));
         }
         Presence::Unknown(reason) => return Err(reason.clone().into()),
@@ -200,13 +199,6 @@ fn show(
 
     let change = RetentionChange::shown(session, cluster, name, retention, expiry);
     Ok(Prepared::new(session, options, Kind::Retention, change))
-}
-
-fn to_ms(retention: Retention) -> i64 {
-    match retention {
-        Retention::Minutes(minutes) => i64::from(minutes) * MINUTE_MS,
-        Retention::Forever => FOREVER_MS,
-    }
 }
 
 /// A move that carries a retention time over shortens it, so half of [`FOREVER_MS`] still counts as for ever.

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use milepost_client::groups::Committed;
-use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition};
+use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition, topics};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::time::write_time;
@@ -231,12 +231,31 @@ fn collect_good(
         offsets.end.plus(-1)
     );
     let remedy = if passed.has_open_transaction {
-        "a transaction is open among them, so copy them with `milepost consume --isolation read-committed` when it has ended"
+        "a transaction is open among them, so read them with `milepost consume --isolation read-committed` when it has ended".to_owned()
+    } else if let Some(obstacle) = resend_obstacle(cluster, &partition.topic)? {
+        format!("milepost only saves them, because {obstacle}, where old values would replace newer ones")
     } else {
-        "the result has a command that sends them to a topic"
+        passed.resend_partition = Some(partition.partition);
+        "the result has a command that sends them to a topic; run it only once".to_owned()
     };
     session.warn(Remark::manual(Code::SkipsRecords, message, remedy));
     Ok(())
+}
+
+/// Says why old records must not be sent to this topic. Returns `None` if the topic is known not to be compacted.
+fn resend_obstacle(cluster: &mut Cluster, topic: &str) -> Result<Option<String>, Error> {
+    let answer =
+        topics::settings_of_topics(cluster, &[topic]).and_then(|mut found| found.remove(topic).transpose());
+    let settings = match answer {
+        Ok(settings) => settings.unwrap_or_default(),
+        Err(ClientError::Stopped) => return Err(Error::Stopped),
+        Err(error) => return Ok(Some(format!("{topic} may be a compacted topic ({error})"))),
+    };
+    Ok(match settings.get("cleanup.policy") {
+        Some(policy) if policy.contains("compact") => Some(format!("{topic} is a compacted topic")),
+        Some(_) => None,
+        None => Some(format!("{topic} may be a compacted topic")),
+    })
 }
 
 fn parse_offset(text: &str) -> Result<Offset, Error> {

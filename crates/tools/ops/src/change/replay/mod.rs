@@ -21,7 +21,7 @@ use milepost_kafka_admin::{counted, gather, shown_name};
 
 use super::groups::GroupChange;
 use super::request::{Live, Options};
-use super::steps::{Capture, Document, Notice, Report, Steps};
+use super::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::documents::plan::ClusterName;
 use crate::log::{Operation, State, Subject};
 use crate::pipeline::resolve_group;
@@ -144,6 +144,10 @@ impl Steps for Replay {
 
     fn shortfalls(&self) -> Vec<Error> {
         [self.rewind.shortfalls(), self.skipped.missing.clone()].concat()
+    }
+
+    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+        self.rewind.review(intent)
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {

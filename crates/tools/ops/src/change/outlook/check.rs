@@ -1,0 +1,340 @@
+//! Says what a consumer gets after a change. It asks neither a cluster nor a clock.
+//!
+//! A warning needs records that the change endangers or falsely claims to protect, or state that it spoils.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::groups::{Committed, GroupKind};
+use milepost_doctor::{NEAR_PART, moment};
+use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
+use milepost_kafka_admin::plan::{Move, Presence, Shift};
+use milepost_kafka_admin::{LogFacts, PartitionFacts, Position, counted, shown_name};
+use milepost_model::Offset;
+use milepost_model::words::format_ms;
+
+use super::facts::Facts;
+use crate::change::group_warnings;
+use crate::change::kept::FOREVER_MS;
+use crate::log::Kind;
+use crate::{Code, Remark, Remedy, Session, quote};
+
+const DAY_MS: i64 = 86_400_000;
+/// The most partitions that a message lists.
+const PARTITIONS_SHOWN_MAX: usize = 10;
+
+/// What a person must know before a change.
+#[derive(Debug, Default)]
+pub(in crate::change) struct Outlook {
+    pub(in crate::change) notes: Vec<String>,
+    pub(in crate::change) warnings: Vec<Remark>,
+    pub(in crate::change) refusals: Vec<Remark>,
+}
+
+impl Outlook {
+    /// Gives the notes and the warnings to the session.
+    pub(in crate::change) fn report(&self, session: &Session) {
+        session.note_few(&self.notes);
+        for warning in &self.warnings {
+            session.warn(warning.clone());
+        }
+    }
+}
+
+/// Where a consumer starts in one partition after the change.
+struct Start<'a> {
+    before: &'a PartitionFacts,
+    log: LogFacts,
+    planned: Option<&'a Move>,
+    is_deleted: bool,
+}
+
+impl Start<'_> {
+    fn offset(&self) -> Option<Offset> {
+        if self.is_deleted {
+            return None;
+        }
+        self.planned.map(|planned| planned.new.offset).or(self.before.position.next())
+    }
+
+    /// Without an offset inside the log, `auto.offset.reset` decides where the consumer starts.
+    fn is_usable(&self) -> bool {
+        self.offset().is_some_and(|offset| (self.log.start.offset..=self.log.end.offset).contains(&offset))
+    }
+
+    /// How many records the group has not read before the change, at most.
+    fn waiting(&self) -> i64 {
+        let has_only_markers =
+            self.before.next_record.is_some_and(|next| next.age_ms == 0 && next.timestamp.is_none());
+        if has_only_markers {
+            return 0;
+        }
+        let stored = self.log.end.offset.0 - self.log.start.offset.0;
+        self.before.waiting().unwrap_or(stored).min(stored)
+    }
+}
+
+/// Checks a change of any kind for one group.
+pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
+    let mut outlook = Outlook::default();
+    if let Some(plan) = facts.plan {
+        outlook.warnings.extend(group_warnings::for_any(plan));
+        if let Some(hold) = facts.hold {
+            outlook.warnings.extend(group_warnings::for_protected(plan, hold));
+        }
+    }
+    // A share group has no committed offsets, and so neither their expiry nor `auto.offset.reset`.
+    if facts.group.is_share() || facts.plan.is_some_and(|plan| plan.share.is_some()) {
+        return outlook;
+    }
+
+    let starts = starts(facts);
+    if facts.kind == Kind::Delete {
+        check_deleted_group(facts, &starts, &mut outlook);
+        return outlook;
+    }
+
+    for in_topic in starts.chunk_by(|left, right| left.before.partition.topic == right.before.partition.topic)
+    {
+        let topic = &*in_topic[0].before.partition.topic;
+        // The server keeps the offsets and the records of a protected group, and starts it at the oldest record.
+        if facts.hold.is_some_and(|hold| hold.topics.contains_key(topic)) {
+            continue;
+        }
+        outlook.warnings.extend(deleted_offsets(facts, in_topic));
+        outlook.warnings.extend(unusable_offsets(facts, topic, in_topic));
+        outlook.warnings.extend(expiring_offsets(facts, in_topic));
+        outlook.warnings.extend(expiring_records(facts, topic, in_topic));
+    }
+    outlook.warnings.extend(streams_state(facts));
+    outlook.refusals.extend(open_transaction(facts));
+    outlook
+}
+
+/// Returns the partitions of the change's topics, as far as their positions and logs are known.
+fn starts<'a>(facts: &Facts<'a>) -> Vec<Start<'a>> {
+    let mut moves = BTreeMap::new();
+    let mut deleted = BTreeSet::new();
+    if let Some(plan) = facts.plan {
+        moves.extend(plan.moves.iter().map(|planned| (&planned.partition, planned)));
+        deleted.extend(plan.forgets.iter().map(|(partition, _)| partition));
+    }
+
+    let mut starts = Vec::new();
+    for before in &facts.group.partitions {
+        let Ok(log) = before.log else { continue };
+        if !facts.topics.contains(&*before.partition.topic) || matches!(before.position, Position::Unknown(_))
+        {
+            continue;
+        }
+        let planned = moves.get(&before.partition).copied();
+        starts.push(Start { before, log, planned, is_deleted: deleted.contains(&before.partition) });
+    }
+    starts
+}
+
+/// Names partitions of one topic, as in `orders:1,3`. Returns `None` if there are none.
+fn place(starts: &[&Start<'_>]) -> Option<String> {
+    let topic = &starts.first()?.before.partition.topic;
+    if starts.len() > PARTITIONS_SHOWN_MAX {
+        return Some(format!("{} partitions of {topic}", starts.len()));
+    }
+    let indexes: Vec<String> =
+        starts.iter().map(|start| start.before.partition.partition.to_string()).collect();
+    Some(format!("{topic}:{}", indexes.join(",")))
+}
+
+fn waiting_in<'a>(starts: impl IntoIterator<Item = &'a Start<'a>>) -> i64 {
+    starts.into_iter().map(Start::waiting).fold(0, i64::saturating_add)
+}
+
+/// Nearly every retired group has lag, so only the deletion of a kept group is a warning.
+fn check_deleted_group(facts: &Facts<'_>, starts: &[Start<'_>], outlook: &mut Outlook) {
+    let group = shown_name(&facts.group.group);
+    let waiting = waiting_in(starts.iter().filter(|start| start.offset().is_some()));
+    let lag = counted(waiting, "record");
+    if facts.is_kept {
+        let message =
+            format!("{group}: somebody keeps this group with a retention of its own, and its lag is {lag}");
+        outlook.warnings.push(Remark::manual(Code::Retention, message, "check that no consumer returns"));
+    } else if waiting > 0 {
+        outlook.notes.push(format!("{group}: its lag is {lag}"));
+    }
+}
+
+fn deleted_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
+    let deleted: Vec<&Start<'_>> = starts.iter().filter(|start| start.is_deleted).collect();
+    let waiting = waiting_in(deleted.iter().copied());
+    if waiting == 0 {
+        return None;
+    }
+    let message = format!(
+        "{} loses its offset in {}; with auto.offset.reset=latest, a consumer that returns skips {} there",
+        shown_name(&facts.group.group),
+        place(&deleted)?,
+        counted(waiting, "waiting record")
+    );
+    Some(Remark::manual(Code::NoOffset, message, "check that none returns"))
+}
+
+/// Warns of the partitions that the change leaves to `auto.offset.reset`.
+fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
+    let is_left_out = |start: &&Start<'_>| !start.is_usable() && start.planned.is_none() && !start.is_deleted;
+    let mut unusable: Vec<&Start<'_>> = starts.iter().filter(is_left_out).collect();
+    let name = facts.group.group.as_str();
+    let group = shown_name(name);
+
+    if let Some(interruption) = &facts.interruption {
+        unusable.retain(|start| !interruption.committed.contains(&start.before.partition));
+        let message = format!(
+            "{group} has no usable offset in {}; with auto.offset.reset=latest, it skips the records that wait or arrive there",
+            place(&unusable)?
+        );
+        if interruption.can_choose_begin && unusable.iter().all(|start| start.offset().is_none()) {
+            return Some(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
+        }
+        let remedy = "give it an offset there with `milepost group reset --if-at invalid --live`";
+        return Some(Remark::manual(Code::NoOffset, message, remedy));
+    }
+
+    // Members that nobody interrupts keep their positions, and a deletion claims nothing about other partitions.
+    let has_members = facts.group.known().is_some_and(|known| !known.members.is_empty());
+    let only_deletes = facts.plan.is_some_and(|plan| plan.moves.is_empty() && !plan.forgets.is_empty());
+    if has_members || only_deletes || facts.kind == Kind::DeleteOffsets || facts.group.elsewhere().is_some() {
+        return None;
+    }
+    unusable.retain(|start| start.waiting() > 0);
+    let message = format!(
+        "{group} has no usable offset in {}; with auto.offset.reset=latest, it skips up to {} there; to read them all, then run",
+        place(&unusable)?,
+        counted(waiting_in(unusable.iter().copied()), "record")
+    );
+    let flags = format!("{} --if-at invalid{}", quote::flag("--topic", topic), facts.cluster_flags);
+    let command = quote::command("group reset", [name, "earliest"], &flags);
+    Some(Remark::new(Code::NoOffset, message, Remedy::Command(command)))
+}
+
+/// Warns if an offset expires so soon after the change that `doctor` would warn of it.
+fn expiring_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
+    let name = facts.group.group.as_str();
+    let what = if facts.expiries.may_be_overdue {
+        "the offsets may expire at once".to_owned()
+    } else {
+        near_expiry(facts, starts)?
+    };
+    let message = format!("{}: {what}; start a member, or then run", shown_name(name));
+    let flags = format!(" --all-topics --keep-metadata --renew{}", facts.cluster_flags);
+    let renewal = quote::command("group reset", [name, "+0"], &flags);
+    Some(Remark::new(Code::Retention, message, Remedy::Command(renewal)))
+}
+
+fn near_expiry(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<String> {
+    let expiries = &facts.expiries;
+    let soon = expiries.now.plus_ms(expiries.retention_ms? / NEAR_PART);
+    let is_written =
+        |start: &Start<'_>| facts.kind == Kind::Retention || start.planned.is_some_and(Move::changes);
+
+    let mut near = Vec::new();
+    let mut first = soon;
+    for start in starts.iter().filter(|start| !start.is_deleted) {
+        let Some(&time) = expiries.times.get(&start.before.partition) else { continue };
+        if time < soon && (is_written(start) || start.waiting() > 0) {
+            near.push(start);
+            first = first.min(time);
+        }
+    }
+
+    let which = if near.iter().any(|start| is_written(start)) { "new" } else { "unchanged" };
+    let left = format_ms((first.0 - expiries.now.0).max(0));
+    Some(format!("the {which} offsets expire at {}, in {left} ({})", moment(first), place(&near)?))
+}
+
+/// Warns if the topic deletes the group's next record before the promised time is over.
+fn expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
+    let promised_ms = facts.promised_ms?;
+    let retention_ms = *facts.record_retentions_ms.get(topic)?;
+    let waited_ms = starts.iter().filter_map(|start| start.before.time_lag_ms()).max().unwrap_or(0);
+    let needed_ms = promised_ms.saturating_add(waited_ms);
+    if retention_ms >= needed_ms {
+        return None;
+    }
+
+    let message = format!(
+        "{}: {topic} deletes records after {}, so unread ones may be gone in {}, before the offsets; to keep them too, run",
+        shown_name(&facts.group.group),
+        format_ms(retention_ms),
+        format_ms((retention_ms - waited_ms).max(0))
+    );
+    // A spare day lets the same change pass when it is repeated after the command.
+    let enough_ms = if needed_ms >= FOREVER_MS { -1 } else { (needed_ms / DAY_MS + 2) * DAY_MS };
+    let flags = format!(" --set retention.ms={enough_ms}{}", facts.cluster_flags);
+    Some(Remark::new(
+        Code::Retention,
+        message,
+        Remedy::Command(quote::command("topic config", [topic], &flags)),
+    ))
+}
+
+/// A stopped application has no assignor that would show Kafka Streams, but the metadata of its offsets does.
+fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
+    let plan = facts.plan?;
+    let group = shown_name(&plan.group);
+    let is_from_streams = |committed: &Committed| {
+        matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
+    };
+
+    let is_new_copy =
+        plan.presence == Presence::Absent && matches!(facts.kind, Kind::Copy | Kind::Create | Kind::Import);
+    if is_new_copy && plan.moves.iter().any(|planned| is_from_streams(&planned.new)) {
+        let message = format!(
+            "{group} gets the offsets of a Kafka Streams application, but not its state stores, which start empty under another application.id"
+        );
+        return Some(Remark::manual(Code::StreamsState, message, "keep the name if it has state"));
+    }
+
+    let is_streams = facts
+        .group
+        .known()
+        .is_some_and(|known| known.kind == GroupKind::Streams || known.assignor == "stream")
+        || facts
+            .group
+            .partitions
+            .iter()
+            .filter_map(|before| before.position.committed())
+            .any(is_from_streams);
+    let passes_records = |planned: &Move| matches!(planned.shift(), Shift::Replays(1..) | Shift::Skips(1..));
+    if !is_streams || !plan.moves.iter().any(passes_records) {
+        return None;
+    }
+    let message = format!(
+        "{group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice and lack skipped ones"
+    );
+    Some(Remark::manual(Code::StreamsState, message, "reset the application if that matters"))
+}
+
+/// Refuses the skip of a record that an open transaction still hides. The consumer would go on waiting, and
+/// miss the record afterwards.
+fn open_transaction(facts: &Facts<'_>) -> Option<Remark> {
+    if facts.kind != Kind::Skip {
+        return None;
+    }
+    let planned = facts.plan?.moves.first()?;
+    let stable_end = planned.log?.stable_end?;
+    // A group that has committed beyond the stable end does not wait for transactions.
+    let reads_uncommitted = planned.old.as_ref().is_some_and(|old| old.offset > stable_end);
+    if reads_uncommitted || planned.new.offset <= stable_end {
+        return None;
+    }
+
+    let message = format!(
+        "{} {}: a transaction of {} is open from offset {stable_end} on, so a consumer with isolation.level=read_committed \
+         waits there, and a skip would only lose records",
+        shown_name(&facts.group.group),
+        planned.partition,
+        facts.producer.as_deref().unwrap_or("an unknown producer")
+    );
+    Some(Remark::manual(
+        Code::OpenTransaction,
+        message,
+        "check that producer, and wait until its transaction has ended",
+    ))
+}

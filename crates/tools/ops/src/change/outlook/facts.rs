@@ -1,0 +1,75 @@
+//! What the check of a plan knows about one group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::TopicPartition;
+use milepost_client::groups::Hold;
+use milepost_kafka_admin::GroupFacts;
+use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_model::Timestamp;
+
+use crate::log::Kind;
+
+pub(in crate::change) struct Facts<'a> {
+    pub(in crate::change) kind: Kind,
+    /// The group before the change, with every partition of `topics`.
+    pub(in crate::change) group: &'a GroupFacts,
+    /// `None` if the change commits no offset.
+    pub(in crate::change) plan: Option<&'a OffsetPlan>,
+    /// The topics that the change is about.
+    pub(in crate::change) topics: BTreeSet<String>,
+    /// What the server keeps for the group, if the group is protected.
+    pub(in crate::change) hold: Option<&'a Hold>,
+    pub(in crate::change) interruption: Option<Interruption>,
+    pub(in crate::change) expiries: Expiries,
+    /// Whether somebody has given the group a longer retention than the cluster's.
+    pub(in crate::change) is_kept: bool,
+    /// For how long the change promises to keep the group's place.
+    pub(in crate::change) promised_ms: Option<i64>,
+    /// `retention.ms` of the topics that delete records by age. Only a promise needs it.
+    pub(in crate::change) record_retentions_ms: BTreeMap<String, i64>,
+    /// The producer of the first open transaction in the partition of a skip.
+    pub(in crate::change) producer: Option<String>,
+    /// The flags with which a printed command reaches the cluster.
+    pub(in crate::change) cluster_flags: String,
+}
+
+/// The removal of a group's members, after which they start from the committed offsets.
+pub(in crate::change) struct Interruption {
+    /// The partitions that get an offset before the members read again.
+    pub(in crate::change) committed: BTreeSet<TopicPartition>,
+    /// Whether the user can still choose where the group begins in partitions without an offset.
+    pub(in crate::change) can_choose_begin: bool,
+}
+
+/// When the offsets of a stopped group expire after a change.
+#[derive(Default)]
+pub(in crate::change) struct Expiries {
+    pub(in crate::change) now: Timestamp,
+    /// The retention of the group's offsets; `None` if it is unknown or endless.
+    pub(in crate::change) retention_ms: Option<i64>,
+    /// The known expiries. A partition is missing if its offset has a whole retention ahead.
+    pub(in crate::change) times: BTreeMap<TopicPartition, Timestamp>,
+    /// Whether the change ends a retention time that may be all that keeps the offsets.
+    pub(in crate::change) may_be_overdue: bool,
+}
+
+impl<'a> Facts<'a> {
+    /// The facts of a change that is about all topics of the group, and commits nothing.
+    pub(in crate::change) fn new(kind: Kind, group: &'a GroupFacts, cluster_flags: String) -> Self {
+        Self {
+            kind,
+            group,
+            plan: None,
+            topics: group.topics().into_iter().map(str::to_owned).collect(),
+            hold: None,
+            interruption: None,
+            expiries: Expiries::default(),
+            is_kept: false,
+            promised_ms: None,
+            record_retentions_ms: BTreeMap::new(),
+            producer: None,
+            cluster_flags,
+        }
+    }
+}

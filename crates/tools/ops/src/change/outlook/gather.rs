@@ -1,0 +1,109 @@
+//! Asks the cluster for the facts that the check of a plan needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::{ClientError, Cluster, topics, transactions};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::plan::{Move, OffsetPlan};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, shown_name};
+
+use crate::{Error, Session};
+
+pub(in crate::change) fn topics_of(plan: &OffsetPlan) -> BTreeSet<String> {
+    plan.all_partitions().iter().map(|partition| partition.topic.to_string()).collect()
+}
+
+/// Collects the group of each plan, with every partition of the plan's topics.
+pub(in crate::change) fn groups(
+    session: &Session,
+    cluster: &mut Cluster,
+    plans: &[OffsetPlan],
+) -> Result<Vec<GroupFacts>, Error> {
+    // Only the next record shows how long it has waited, and whether a lag is just the marker of a transaction.
+    let needs_records = plans.iter().any(|plan| plan.is_renewal() || !plan.forgets.is_empty());
+    let detail = if needs_records { Detail::Times(session.clock.now()) } else { Detail::Members };
+
+    let mut groups = Vec::new();
+    for chunk in plans.chunks(GROUPS_AT_ONCE) {
+        let names: Vec<&str> = chunk.iter().map(|plan| plan.group.as_str()).collect();
+        groups.extend(collect::groups(cluster, &names, detail)?);
+    }
+    for (group, plan) in groups.iter_mut().zip(plans) {
+        add_new_topics(cluster, group, topics_of(plan))?;
+    }
+    Ok(groups)
+}
+
+/// Adds the partitions of the topics in which the group has no offset yet.
+fn add_new_topics(
+    cluster: &mut Cluster,
+    group: &mut GroupFacts,
+    mut topics: BTreeSet<String>,
+) -> Result<(), Error> {
+    for known in group.topics() {
+        topics.remove(known);
+    }
+    if topics.is_empty() || group.unknown.is_some() {
+        return Ok(());
+    }
+
+    // The plan itself reports a topic that cannot be described.
+    let partitions = collect::partitions_of(cluster, &topics)?.into_values().flatten().flatten();
+    for (partition, log) in collect::logs(cluster, partitions)? {
+        group.partitions.push(PartitionFacts {
+            partition,
+            position: Position::Never,
+            log,
+            member: None,
+            next_record: None,
+        });
+    }
+    group.partitions.sort_by(|left, right| left.partition.cmp(&right.partition));
+    Ok(())
+}
+
+/// Returns `retention.ms` of the topics that delete records by age.
+pub(in crate::change) fn record_retentions_ms(
+    session: &Session,
+    cluster: &mut Cluster,
+    names: &BTreeSet<String>,
+) -> Result<BTreeMap<String, i64>, Error> {
+    let note_unknown = |error: ClientError| {
+        session.note(&format!("cannot check whether records expire before the offsets ({error})"));
+    };
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let answers = match topics::settings_of_topics(cluster, &names) {
+        Ok(answers) => answers,
+        Err(ClientError::Stopped) => return Err(Error::Stopped),
+        Err(error) => {
+            note_unknown(error);
+            BTreeMap::new()
+        }
+    };
+
+    let mut retentions_ms = BTreeMap::new();
+    for (topic, answer) in answers {
+        let Ok(settings) = answer.map_err(note_unknown) else { continue };
+        let deletes = settings.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
+        if deletes
+            && let Some(Ok(retention_ms @ 0..)) = settings.get("retention.ms").map(|text| text.parse::<i64>())
+        {
+            retentions_ms.insert(topic, retention_ms);
+        }
+    }
+    Ok(retentions_ms)
+}
+
+/// Names the producer of the open transaction that a move would pass. The name only adds to a refusal, so it is
+/// `None` for a user who may not ask for it.
+pub(in crate::change) fn producer(cluster: &mut Cluster, planned: &Move) -> Option<String> {
+    if planned.new.offset <= planned.log?.stable_end? {
+        return None;
+    }
+    let open = transactions::open(cluster, [planned.partition.clone()]).ok()?;
+    let producer = open.iter().min_by_key(|transaction| transaction.first_offset)?.producer.id;
+    Some(match transactions::transactional_id(cluster, producer) {
+        Ok(Some(id)) => format!("{} (producer {})", shown_name(&id), producer.0),
+        Ok(None) | Err(_) => format!("producer {}", producer.0),
+    })
+}

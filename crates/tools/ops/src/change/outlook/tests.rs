@@ -1,0 +1,113 @@
+use milepost_client::TopicPartition;
+use milepost_client::groups::Committed;
+use milepost_client::offsets::{Bounds, Found};
+use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
+use milepost_kafka_admin::plan::{OffsetPlan, Presence};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, gather};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+
+use super::{Expiries, Facts, check};
+use crate::Code;
+use crate::log::Kind;
+
+/// Version 2 of the metadata of Kafka Streams, with a stream time of 1.
+const STREAMS_METADATA: &str = "AgAAAAAAAAAB";
+
+fn partition(index: i32) -> TopicPartition {
+    TopicPartition::new("t", PartitionIndex(index))
+}
+
+/// Each log has the offsets from 2 to 9, and a transaction is open from 8 on.
+fn group(offsets: &[Option<i64>], metadata: &str) -> GroupFacts {
+    let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
+    let committed =
+        |offset| Committed { offset: Offset(offset), leader_epoch: None, metadata: metadata.to_owned() };
+    let partitions = (0..).zip(offsets).map(|(index, offset)| PartitionFacts {
+        partition: partition(index),
+        position: offset.map(committed).map_or(Position::Never, Position::Committed),
+        log: Ok(Bounds { start: found(2), end: found(10), stable_end: Some(Offset(8)) }),
+        member: None,
+        next_record: None,
+    });
+    GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: partitions.collect() }
+}
+
+fn move_first_partition(group: &GroupFacts, offset: i64) -> OffsetPlan {
+    let facts = reset::Facts {
+        group: group.group.clone(),
+        presence: Presence::Empty,
+        committed: gather::committed(group),
+        left_out: [].into(),
+        scope: [partition(0)].into(),
+        logs: [(partition(0), group.partitions[0].log.clone())].into(),
+    };
+    reset::plan(&facts, &Destination::At(Offset(offset)), Metadata::Cleared)
+}
+
+fn facts<'a>(kind: Kind, group: &'a GroupFacts, plan: &'a OffsetPlan) -> Facts<'a> {
+    Facts { plan: Some(plan), ..Facts::new(kind, group, String::new()) }
+}
+
+fn codes(facts: &Facts<'_>) -> Vec<Code> {
+    let outlook = check(facts);
+    outlook.warnings.iter().chain(&outlook.refusals).map(|remark| remark.code).collect()
+}
+
+#[test]
+fn a_warning_names_each_partition_that_is_left_to_the_reset_policy() {
+    let group = group(&[None, None, Some(5), Some(1), Some(11)], "");
+    let mut plan = move_first_partition(&group, 2);
+    let outlook = check(&facts(Kind::Reset, &group, &plan));
+    assert!(outlook.warnings[0].message.contains("in t:1,3,4;"), "{outlook:?}");
+
+    plan.moves[0].new.offset = Offset(1);
+    let outlook = check(&facts(Kind::Restore, &group, &plan));
+    assert!(outlook.warnings[0].message.starts_with("t:0: offset 1 is outside the log"), "{outlook:?}");
+}
+
+#[test]
+fn a_deleted_offset_is_a_warning_only_if_records_wait() {
+    for (offset, expected) in [(9, vec![Code::NoOffset]), (10, vec![])] {
+        let group = group(&[Some(offset), None], "");
+        let mut plan = OffsetPlan::new("g", Presence::Empty);
+        plan.forgets.extend(gather::committed(&group));
+        assert_eq!(codes(&facts(Kind::DeleteOffsets, &group, &plan)), expected);
+    }
+}
+
+#[test]
+fn an_unchanged_offset_with_waiting_records_must_not_expire_soon() {
+    for (offset, expiry_ms, expected) in [(5, 24, vec![Code::Retention]), (5, 25, vec![]), (10, 24, vec![])] {
+        let group = group(&[Some(5), Some(offset)], "");
+        let plan = move_first_partition(&group, 3);
+        let times = [(partition(1), Timestamp(expiry_ms))].into();
+        let expiries = Expiries { now: Timestamp(0), retention_ms: Some(100), times, may_be_overdue: false };
+        assert_eq!(codes(&Facts { expiries, ..facts(Kind::Reset, &group, &plan) }), expected);
+    }
+}
+
+#[test]
+fn records_must_last_as_long_as_the_promise() {
+    let group = group(&[Some(10)], "");
+    for (retention_ms, expected) in [(99, vec![Code::Retention]), (100, vec![])] {
+        let mut facts = Facts::new(Kind::Retention, &group, String::new());
+        facts.promised_ms = Some(100);
+        facts.record_retentions_ms.insert("t".to_owned(), retention_ms);
+        assert_eq!(codes(&facts), expected);
+    }
+}
+
+#[test]
+fn a_stopped_streams_application_is_known_by_its_metadata() {
+    let group = group(&[Some(5)], STREAMS_METADATA);
+    assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 3))), [Code::StreamsState]);
+    assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 5))), []);
+}
+
+#[test]
+fn only_a_group_that_reads_uncommitted_records_skips_into_an_open_transaction() {
+    for (offset, expected) in [(7, vec![]), (8, vec![Code::OpenTransaction]), (9, vec![])] {
+        let group = group(&[Some(offset)], "");
+        assert_eq!(codes(&facts(Kind::Skip, &group, &move_first_partition(&group, offset + 1))), expected);
+    }
+}

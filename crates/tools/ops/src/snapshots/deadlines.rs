@@ -1,0 +1,73 @@
+//! Finds the deadlines of offsets that were committed with a retention time, as by `group retention` on Kafka.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use milepost_client::offsets::Moment;
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::offsets_topic::OffsetsTopic;
+use milepost_kafka_admin::snapshot::{Captured, Row, Snapshot};
+
+use crate::{Error, Session, ledger};
+
+/// How long a snapshot waits for `__consumer_offsets`.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Reads the whole partitions of `__consumer_offsets` that have these groups. The outer error is only a signal
+/// to stop, and the inner one says why the log cannot be read.
+pub(crate) fn read_commits(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &BTreeSet<String>,
+    timeout: Duration,
+) -> Result<Result<Ledger, Reason>, Error> {
+    if groups.is_empty() {
+        return Ok(Ok(Ledger::default()));
+    }
+    let mut read = || {
+        let topic = OffsetsTopic::find(cluster)?;
+        let partitions = groups.iter().map(|group| topic.partition_of(group));
+        let starts = ledger::offsets_at(cluster, partitions, Moment::Earliest)?;
+        ledger::read_from(session, cluster, &starts, timeout, Ledger::default())
+    };
+    match read() {
+        Ok((ledger, None)) => Ok(Ok(ledger)),
+        Ok((_, Some(reason))) => Ok(Err(reason)),
+        Err(ClientError::Stopped) => Err(Error::Stopped),
+        Err(error) => Ok(Err(error.into())),
+    }
+}
+
+/// Adds the deadlines of stopped groups to a snapshot, so that a restore keeps their offsets as long.
+pub(crate) fn add_deadlines(
+    session: &Session,
+    cluster: &mut Cluster,
+    snapshot: &mut Snapshot,
+) -> Result<(), Error> {
+    let rows: Vec<&mut Row> = snapshot.rows.iter_mut().filter(|row| may_have_deadline(row)).collect();
+    let groups = rows.iter().map(|row| row.group.clone()).collect();
+    let ledger = match read_commits(session, cluster, &groups, TIMEOUT)? {
+        Ok(ledger) => ledger,
+        Err(reason) => {
+            // The plan of a move has a warning of its own.
+            if rows.iter().any(|row| row.captured == Captured::Group) {
+                session.note(&format!("a retention from `milepost group retention` is not saved ({reason})"));
+            }
+            return Ok(());
+        }
+    };
+
+    for row in rows {
+        let Some(place) = &mut row.place else { continue };
+        place.expire_time = ledger.commit(&row.group, &place.partition).and_then(|commit| commit.expires);
+    }
+    Ok(())
+}
+
+/// No commit has both a leader epoch and a retention time.
+fn may_have_deadline(row: &Row) -> bool {
+    let Some(committed) = row.place.as_ref().and_then(|place| place.committed.as_ref()) else { return false };
+    committed.leader_epoch.is_none() && row.state.as_deref() == Some("Empty") && !row.is_share()
+}
