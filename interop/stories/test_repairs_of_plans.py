@@ -87,8 +87,15 @@ def kept_group_is_deleted(kafka, way_back):
     assert change(service, "group delete --unused-for 1s --match ^NAME$ --strict")["groups"] == []
     assert codes(refused(service, "group delete NAME")) == ["retention"]
 
+    if way_back == "rename":
+        change(service, "group copy NAME other-name --strict")
     printed = change(service, "group delete NAME")["undo"].removeprefix("milepost ")
-    line = {"printed": printed, "undo": "group undo NAME --yes", "import": "group import - --yes"}[way_back]
+    line = {
+        "printed": printed,
+        "undo": "group undo NAME --yes",
+        "import": "group import - --yes",
+        "rename": "group copy other-name NAME --yes",
+    }[way_back]
     restored = service.cli.run(*words(service, line), "--strict", stdin=backup)
     assert restored.code == 0 and "check its name" not in restored.err, restored
     time.sleep(BEYOND_EXPIRY_SECONDS)
@@ -197,8 +204,8 @@ def stopped_streams(kafka, class_path, folder):
         application.close()
     wait_until(lambda: service.ask(wire.describe_group)[0] == "Empty", "the application did not leave", 1)
 
-    assert "streams-state" in codes(change(service, "group copy NAME renamed"))
-    rewind = change(service, "group reset NAME earliest --all-topics")
+    assert "streams-state" in codes(refused(service, "group copy NAME renamed"))
+    rewind = refused(service, "group reset NAME earliest --all-topics")
     assert "streams-state" in codes(rewind)
     assert {row["topic"] for row in rewind["groups"][0]["partitions"] if row["change"] == "replays"} == {service.name}
 
@@ -220,6 +227,7 @@ def test_people_who_follow_a_plan_lose_no_record(kafka_server, pytestconfig, tmp
         "printed undo": (kept_group_is_deleted, "printed"),
         "undo": (kept_group_is_deleted, "undo"),
         "backup": (kept_group_is_deleted, "import"),
+        "rename": (kept_group_is_deleted, "rename"),
         "renewal": (short_stop_after_a_renewal, "renewed"),
         "automatic renewal": (short_stop_after_a_renewal, "automatic"),
         "partly copied": (later, partly_committed, "partly-copied", "group copy original NAME"),

@@ -222,7 +222,7 @@ fn a_reset_does_not_create_a_mistyped_group() {
 fn groups_are_created_copied_and_deleted() {
     let server = server();
     let ran = server.run(&["group", "create", "made", "6", "--topic", "t:0", "--yes"]);
-    assert!(ran.stderr.contains("made: the group does not exist, and will be created"), "{ran:?}");
+    assert!(!ran.stderr.contains("does not exist"), "{ran:?}");
     ran.ok();
     let ran = server.run(&["group", "create", "made", "1", "--topic", "t:0", "--yes"]);
     assert!(ran.code == 1 && ran.stderr.contains("already exists"), "{ran:?}");

@@ -122,11 +122,12 @@ pub enum Remedy {
 }
 
 impl Code {
-    /// Whether records or positions may be lost, or stay unread.
+    /// Whether records, positions or state may be lost, or stay unread.
     pub const fn may_lose_records(self) -> bool {
         matches!(
             self,
-            Self::ShellPattern
+            Self::StreamsState
+                | Self::ShellPattern
                 | Self::NearSetting
                 | Self::Irreversible
                 | Self::UncertainCopy

@@ -291,10 +291,6 @@ pub(super) async fn delete_waiting_offsets(case: &mut Case) {
     case.app.stop_listener(0);
     case.wait_minutes(2..=4).await;
     case.recipe("group delete-offsets GROUP --topic TOPIC", Risk::MayWarn).await;
-
-    // The skip shows only at the listener's first commit, and its alert must come while the story lasts.
-    case.catch_up().await;
-    case.wait(5 * MINUTE).await;
 }
 
 pub(super) async fn rename(case: &mut Case) {

@@ -9,7 +9,7 @@ use milepost_model::Offset;
 use super::offsets::{Move, OffsetPlan, Span};
 
 /// Replaces the old offsets in a plan with the offsets that the group has `now`. The targets stay, except where the plan moves forward
-/// and the group has passed the target by itself, and in a plan that commits in place.
+/// and the group has passed the target by itself, and in a plan that is conditional or commits in place.
 ///
 /// # Errors
 /// The first partition whose offset has gone back or was deleted, because the move could then skip more than the plan has shown. Also
@@ -40,7 +40,7 @@ pub fn rebase(
 
             // The user wanted a move forward. To commit a target that the group has passed would move it back.
             let is_forward = plan.is_forward_only || aims_forward(planned, old_offset);
-            if is_forward && current.offset >= planned.new.offset {
+            if plan.is_conditional || (is_forward && current.offset >= planned.new.offset) {
                 planned.new = current.clone();
             }
         }

@@ -273,6 +273,8 @@ pub struct OffsetPlan {
     pub is_forward_only: bool,
     /// Whether the target is `+0`: the position that the group has at the time of the write.
     pub is_in_place: bool,
+    /// Whether a partition moves only from the offset that the plan shows.
+    pub is_conditional: bool,
     /// Whether the new offsets keep the records that `milepost-consumer` has finished beyond them.
     pub keeps_finished: bool,
     /// For a move of a running group: what its commits have shown since, in the partitions that were watched.
@@ -319,6 +321,7 @@ impl OffsetPlan {
             outside: Outside::NotSeen,
             is_forward_only: false,
             is_in_place: false,
+            is_conditional: false,
             keeps_finished: false,
             verdicts: None,
         }

@@ -46,8 +46,8 @@ pub(super) fn apply(session: &Session, conditions: &[IfAt], plan: &mut OffsetPla
     if conditions.is_empty() {
         return;
     }
-    // A running group may commit its first offset before the write, and must not be moved back then.
-    plan.is_forward_only |= conditions == [IfAt::Invalid];
+    // A running group may read on before the write, and must not be moved then.
+    plan.is_conditional = true;
 
     let planned_count = plan.moves.len();
     plan.moves.retain(|planned| conditions.iter().any(|condition| condition.holds(planned)));

@@ -1,7 +1,6 @@
 //! The steps of a deletion of groups.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
@@ -11,17 +10,14 @@ use milepost_kafka_admin::snapshot::{Header, Scope};
 use milepost_kafka_admin::{Reason, execute, few, gather, shown_name};
 
 use super::outlook::{self, Facts};
-use super::stopped::LOG_TIMEOUT;
 use super::{groups, kept};
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::plan::ClusterName;
 use crate::log::{Kind, LaneChange, State, Subject};
 use crate::select::Selection;
+use crate::snapshots::{self, DEADLINES_TIMEOUT};
 use crate::{Code, Error, Remark, Session};
-
-/// A clean-up must not miss a kept group, so it waits much longer for `__consumer_offsets` than other plans.
-const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 pub(super) struct GroupDeletion {
     session: Session,
@@ -44,42 +40,39 @@ impl GroupDeletion {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
         let holds = milepost_client::groups::holds(&mut cluster)?;
-        let is_clean_up = selection.unused_for_ms.is_some();
-        let timeout = if is_clean_up { CLEAN_UP_TIMEOUT } else { LOG_TIMEOUT };
-
-        let mut spared = Vec::new();
-        let mut lags = Vec::new();
-        let mut plan = DeletePlan::default();
-        let mut offsets = BTreeMap::new();
+        let mut groups = Vec::new();
         for chunk in names.chunks(GROUPS_AT_ONCE) {
-            let mut groups = collect::groups(&mut cluster, chunk, Detail::Members)?;
-            let kept = kept::find(session, &mut cluster, &groups, timeout)?;
-            if is_clean_up {
-                let wanted = groups
-                    .extract_if(.., |group| kept.contains(&group.group) || holds.contains_key(&group.group));
-                spared.extend(wanted.map(|group| group.group));
-            }
-            offsets.extend(groups.iter().map(|group| (group.group.clone(), gather::committed(group))));
-            let chunk_plan = delete::plan(&groups);
-            for group in &groups {
-                if chunk_plan.refused.iter().any(|(name, _)| *name == group.group) {
-                    continue;
-                }
-                let mut facts = Facts::new(Kind::Delete, group, session.cluster_flags());
-                facts.is_kept = kept.contains(&group.group);
-                let mut outlook = outlook::check(&facts);
-                lags.append(&mut outlook.notes);
-                outlook.report(session);
-            }
-            plan.groups.extend(chunk_plan.groups);
-            plan.refused.extend(chunk_plan.refused);
+            groups.extend(collect::groups(&mut cluster, chunk, Detail::Members)?);
         }
 
-        session.note_few(&lags);
-        if !spared.is_empty() {
-            let names = few(spared.iter().map(String::as_str));
-            session.note(&format!("left out, because a retention or a protection keeps them: {names}"));
+        let is_clean_up = selection.unused_for_ms.is_some();
+        let kept = kept::find(session, &mut cluster, &groups, is_clean_up)?;
+        if is_clean_up {
+            let spared = groups
+                .extract_if(.., |group| kept.contains(&group.group) || holds.contains_key(&group.group));
+            let spared: Vec<String> = spared.map(|group| group.group).collect();
+            if !spared.is_empty() {
+                let names = few(spared.iter().map(String::as_str));
+                session.note(&format!(
+                    "left out, because a retention, a renewal or a protection keeps them: {names}; to delete one, name it"
+                ));
+            }
         }
+
+        let plan = delete::plan(&groups);
+        let offsets: BTreeMap<_, _> =
+            groups.iter().map(|group| (group.group.clone(), gather::committed(group))).collect();
+        let deleted: BTreeSet<&String> = plan.groups.iter().map(|planned| &planned.group).collect();
+        let mut lags = Vec::new();
+        for group in groups.iter().filter(|group| deleted.contains(&group.group)) {
+            let mut facts = Facts::new(Kind::Delete, group, session.cluster_flags());
+            facts.is_kept = kept.contains(&group.group);
+            let mut outlook = outlook::check(&facts);
+            lags.append(&mut outlook.notes);
+            outlook.report(session);
+        }
+        session.note_few(&lags);
+
         for why in plan.groups.iter().filter_map(|planned| planned.not_kept.as_ref()) {
             session.warn(Remark::manual(
                 Code::Irreversible,
@@ -180,7 +173,9 @@ impl Steps for GroupDeletion {
         if parts.is_empty() {
             return Ok(None);
         }
-        groups::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
+        let mut saved = groups::capture(&self.session, &mut self.cluster, header, &parts)?;
+        snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot, DEADLINES_TIMEOUT)?;
+        Ok(Some(saved))
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {

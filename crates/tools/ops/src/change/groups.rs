@@ -18,7 +18,7 @@ use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 use super::live::LiveMoves;
 use super::outlook::{self, Expiries, Facts};
 use super::request::Live;
-use super::stopped::StoppedGroups;
+use super::stopped::{LOG_TIMEOUT, StoppedGroups};
 use super::{expiry, group_warnings, kept, outside, renewal};
 use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
@@ -367,7 +367,13 @@ impl Steps for GroupChange {
         let parts: Vec<_> = changed(&self.plans)
             .map(|plan| (plan.group.as_str(), Scope::Partitions(plan.touched())))
             .collect();
-        capture(&self.session, &mut self.cluster, header, &parts).map(Some)
+        let mut saved = capture(&self.session, &mut self.cluster, header, &parts)?;
+
+        // Any other move of a stopped group carries its retention over, so its undo still finds that.
+        if self.retention.is_some() || self.plans.iter().any(|plan| !plan.forgets.is_empty()) {
+            snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot, LOG_TIMEOUT)?;
+        }
+        Ok(Some(saved))
     }
 
     /// Writes one group after the other. An error or a stop ends the write before the next group.
@@ -469,7 +475,6 @@ pub(super) fn capture(
         whole.header.cluster_id = part.snapshot.header.cluster_id;
         whole.rows.extend(part.snapshot.rows);
     }
-    snapshots::add_deadlines(session, cluster, &mut whole)?;
     for note in &notes {
         session.note(note);
     }

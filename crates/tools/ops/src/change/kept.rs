@@ -1,13 +1,13 @@
 //! Finds the groups whose offsets somebody keeps for longer than the cluster would.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use milepost_client::groups::{self, Retention};
 use milepost_client::{Cluster, history};
 use milepost_doctor::{CommitFacts, KAFKAS_DEFAULT_MS};
 use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::history::offsets_log;
+use milepost_model::Timestamp;
 
 use crate::{Error, Session, snapshots};
 
@@ -28,17 +28,19 @@ pub(super) fn may_have_deadline(group: &GroupFacts) -> bool {
 }
 
 /// Returns the groups that a setting of a milepost server keeps, or the retention time of a commit.
+/// With `must_know`, it fails if the commits cannot be read.
 pub(super) fn find(
     session: &Session,
     cluster: &mut Cluster,
     candidates: &[GroupFacts],
-    timeout: Duration,
+    must_know: bool,
 ) -> Result<BTreeSet<String>, Error> {
     let mut kept = find_by_setting(session, cluster, candidates)?;
     let names =
         candidates.iter().filter(|group| may_have_deadline(group)).map(|group| group.group.clone()).collect();
-    let ledger = match snapshots::read_commits(session, cluster, &names, timeout)? {
+    let ledger = match snapshots::read_commits(session, cluster, &names, snapshots::DEADLINES_TIMEOUT)? {
         Ok(ledger) => ledger,
+        Err(reason) if must_know => return Err(reason.into()),
         Err(reason) => {
             note_unknown(session, &reason);
             return Ok(kept);
@@ -47,14 +49,39 @@ pub(super) fn find(
 
     // Old clients send a retention time with each commit, so only one above the cluster's counts.
     let lifetime_ms = |commit: &CommitFacts| Some(commit.expires?.0 - commit.last.0);
+    let mut retentions = offsets_log::retentions(cluster, &Vec::from_iter(names.iter().map(String::as_str)));
     for name in names {
         let Some(own_ms) = ledger.commits(&name).filter_map(lifetime_ms).max() else { continue };
-        let usual = offsets_log::retentions(cluster, &[&name]).remove(&name);
+        let usual = retentions.remove(&name);
         if own_ms > usual.map_or(KAFKAS_DEFAULT_MS, to_ms) {
             kept.insert(name);
         }
     }
     Ok(kept)
+}
+
+/// Returns until when the retention times of its commits keep a group.
+pub(super) fn until(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &GroupFacts,
+) -> Result<Option<Timestamp>, Error> {
+    let has_members = group.known().is_some_and(|known| !known.members.is_empty());
+    if has_members || !may_have_deadline(group) {
+        return Ok(None);
+    }
+    match snapshots::read_commits(
+        session,
+        cluster,
+        &[group.group.clone()].into(),
+        snapshots::DEADLINES_TIMEOUT,
+    )? {
+        Ok(ledger) => Ok(ledger.commits(&group.group).filter_map(|commit| commit.expires).max()),
+        Err(reason) => {
+            note_unknown(session, &reason);
+            Ok(None)
+        }
+    }
 }
 
 fn find_by_setting(

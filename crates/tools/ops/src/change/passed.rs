@@ -31,7 +31,7 @@ pub(super) struct PassedRecords {
     pub(super) corrupt_batch: Option<Vec<u8>>,
     /// Whether a transaction was open among the records, so that `good` may lack some.
     pub(super) has_open_transaction: bool,
-    /// The partition to which the good records may be sent; `None` if its topic may be compacted.
+    /// The partition to which the good records may be sent; `None` if its topic is compacted.
     pub(super) resend_partition: Option<PartitionIndex>,
     /// A message of NATS that no undo brings back.
     pub(super) deleted: Option<DeletedMessage>,

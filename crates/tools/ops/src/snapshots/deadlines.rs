@@ -8,12 +8,12 @@ use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
-use milepost_kafka_admin::snapshot::{Captured, Row, Snapshot};
+use milepost_kafka_admin::snapshot::{Row, Snapshot};
 
 use crate::{Error, Session, ledger};
 
-/// How long a snapshot waits for `__consumer_offsets`.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a backup, a copy or a deletion waits for `__consumer_offsets`, which alone has the deadlines.
+pub(crate) const DEADLINES_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Reads the whole partitions of `__consumer_offsets` that have these groups. The outer error is only a signal
 /// to stop, and the inner one says why the log cannot be read.
@@ -45,16 +45,16 @@ pub(crate) fn add_deadlines(
     session: &Session,
     cluster: &mut Cluster,
     snapshot: &mut Snapshot,
+    timeout: Duration,
 ) -> Result<(), Error> {
     let rows: Vec<&mut Row> = snapshot.rows.iter_mut().filter(|row| may_have_deadline(row)).collect();
     let groups = rows.iter().map(|row| row.group.clone()).collect();
-    let ledger = match read_commits(session, cluster, &groups, TIMEOUT)? {
+    let ledger = match read_commits(session, cluster, &groups, timeout)? {
         Ok(ledger) => ledger,
         Err(reason) => {
-            // The plan of a move has a warning of its own.
-            if rows.iter().any(|row| row.captured == Captured::Group) {
-                session.note(&format!("a retention from `milepost group retention` is not saved ({reason})"));
-            }
+            session.note(&format!(
+                "if `milepost group retention` has set a retention, it is not saved ({reason})"
+            ));
             return Ok(());
         }
     };

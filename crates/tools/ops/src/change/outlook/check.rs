@@ -103,7 +103,7 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
         outlook.warnings.extend(deleted_offsets(facts, in_topic));
         outlook.warnings.extend(unusable_offsets(facts, topic, in_topic));
         outlook.warnings.extend(expiring_offsets(facts, in_topic));
-        outlook.warnings.extend(expiring_records(facts, topic, in_topic));
+        check_expiring_records(facts, topic, in_topic, &mut outlook);
     }
     outlook.warnings.extend(streams_state(facts));
     outlook.refusals.extend(open_transaction(facts));
@@ -185,9 +185,9 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
 
     if let Some(interruption) = &facts.interruption {
         unusable.retain(|start| !interruption.committed.contains(&start.before.partition));
+        let place = place(&unusable)?;
         let message = format!(
-            "{group} has no usable offset in {}; with auto.offset.reset=latest, it skips the records that wait or arrive there",
-            place(&unusable)?
+            "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips the records that wait or arrive there"
         );
         if interruption.can_choose_begin && unusable.iter().all(|start| start.offset().is_none()) {
             return Some(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
@@ -202,13 +202,17 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
     if has_members || only_deletes || facts.kind == Kind::DeleteOffsets || facts.group.elsewhere().is_some() {
         return None;
     }
-    unusable.retain(|start| start.waiting() > 0);
+    // The plan fails for the partitions that it leaves out, and their right offset may be far from the start.
+    let failed: BTreeSet<_> =
+        facts.plan.iter().flat_map(|plan| &plan.left_out).map(|left_out| &left_out.partition).collect();
+    unusable.retain(|start| start.waiting() > 0 && !failed.contains(&start.before.partition));
+    let place = place(&unusable)?;
     let message = format!(
-        "{group} has no usable offset in {}; with auto.offset.reset=latest, it skips up to {} there; to read them all, then run",
-        place(&unusable)?,
+        "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips up to {} there; to read them all, then run",
         counted(waiting_in(unusable.iter().copied()), "record")
     );
-    let flags = format!("{} --if-at invalid{}", quote::flag("--topic", topic), facts.cluster_flags);
+    let filter = if unusable.len() > PARTITIONS_SHOWN_MAX { topic } else { &place };
+    let flags = format!("{} --if-at invalid{}", quote::flag("--topic", filter), facts.cluster_flags);
     let command = quote::command("group reset", [name, "earliest"], &flags);
     Some(Remark::new(Code::NoOffset, message, Remedy::Command(command)))
 }
@@ -243,35 +247,41 @@ fn near_expiry(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<String> {
         }
     }
 
+    let place = place(&near)?;
     let which = if near.iter().any(|start| is_written(start)) { "new" } else { "unchanged" };
     let left = format_ms((first.0 - expiries.now.0).max(0));
-    Some(format!("the {which} offsets expire at {}, in {left} ({})", moment(first), place(&near)?))
+    Some(format!("the {which} offsets expire at {}, in {left} ({place})", moment(first)))
 }
 
-/// Warns if the topic deletes the group's next record before the promised time is over.
-fn expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
-    let promised_ms = facts.promised_ms?;
-    let retention_ms = *facts.record_retentions_ms.get(topic)?;
+/// Checks whether the topic deletes the group's next record before the promised time is over.
+fn check_expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], outlook: &mut Outlook) {
+    let Some(promised_ms) = facts.promised_ms else { return };
+    let Some(&retention_ms) = facts.record_retentions_ms.get(topic) else { return };
     let waited_ms = starts.iter().filter_map(|start| start.before.time_lag_ms()).max().unwrap_or(0);
-    let needed_ms = promised_ms.saturating_add(waited_ms);
-    if retention_ms >= needed_ms {
-        return None;
+    let left_ms = retention_ms.saturating_sub(waited_ms).max(0);
+    if left_ms >= promised_ms {
+        return;
     }
 
     let message = format!(
         "{}: {topic} deletes records after {}, so unread ones may be gone in {}, before the offsets; to keep them too, run",
         shown_name(&facts.group.group),
         format_ms(retention_ms),
-        format_ms((retention_ms - waited_ms).max(0))
+        format_ms(left_ms)
     );
     // A spare day lets the same change pass when it is repeated after the command.
+    let needed_ms = promised_ms.saturating_add(waited_ms);
     let enough_ms = if needed_ms >= FOREVER_MS { -1 } else { (needed_ms / DAY_MS + 2) * DAY_MS };
     let flags = format!(" --set retention.ms={enough_ms}{}", facts.cluster_flags);
-    Some(Remark::new(
-        Code::Retention,
-        message,
-        Remedy::Command(quote::command("topic config", [topic], &flags)),
-    ))
+    let command = quote::command("topic config", [topic], &flags);
+    let remark = Remark::new(Code::Retention, message, Remedy::Command(command));
+
+    // With Kafka's defaults, every renewal outlasts the waiting records. So it warns only of a near loss.
+    if facts.kind == Kind::Retention || left_ms < promised_ms / NEAR_PART {
+        outlook.warnings.push(remark);
+    } else {
+        outlook.notes.push(remark.to_string());
+    }
 }
 
 /// A stopped application has no assignor that would show Kafka Streams, but the metadata of its offsets does.
@@ -286,9 +296,13 @@ fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
         plan.presence == Presence::Absent && matches!(facts.kind, Kind::Copy | Kind::Create | Kind::Import);
     if is_new_copy && plan.moves.iter().any(|planned| is_from_streams(&planned.new)) {
         let message = format!(
-            "{group} gets the offsets of a Kafka Streams application, but not its state stores, which start empty under another application.id"
+            "{group} gets the offsets of a Kafka Streams application, but not the state that belongs to them"
         );
-        return Some(Remark::manual(Code::StreamsState, message, "keep the name if it has state"));
+        return Some(Remark::manual(
+            Code::StreamsState,
+            message,
+            "check its state stores, which start empty under a new name",
+        ));
     }
 
     let is_streams = facts
@@ -335,6 +349,6 @@ fn open_transaction(facts: &Facts<'_>) -> Option<Remark> {
     Some(Remark::manual(
         Code::OpenTransaction,
         message,
-        "check that producer, and wait until its transaction has ended",
+        "check that producer; only if the consumer reads uncommitted records, pass the record with `milepost group reset`",
     ))
 }

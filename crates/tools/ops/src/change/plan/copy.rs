@@ -9,13 +9,14 @@ use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::gather::{self, Origin, Places};
 use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
 use milepost_kafka_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
+use milepost_model::Timestamp;
 use milepost_positions::{Activity, Effort, Known};
 use milepost_systems::kafka::logs;
 
 use super::{by_record, check_new_name, copy_reader};
 use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
 use crate::change::groups::GroupChange;
-use crate::change::{Mapping, Options, Prepared};
+use crate::change::{Mapping, Options, Prepared, kept};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller, resolve_groups};
 use crate::{Error, Session};
@@ -26,6 +27,8 @@ struct SourceOffsets {
     committed: BTreeMap<TopicPartition, Committed>,
     /// The partitions in which the source has a position that cannot be copied, each with the reason.
     unknown: BTreeMap<TopicPartition, Reason>,
+    /// Until when a retention of its own keeps the source.
+    kept_until: Option<Timestamp>,
 }
 
 /// Plans `group copy`. `names` has the source and then the target.
@@ -71,9 +74,9 @@ pub(super) fn plan(
         None => Origin::SameCluster,
     };
     let source_cluster = other_cluster.as_mut().unwrap_or(&mut cluster);
-    let SourceOffsets { mut committed, mut unknown } = match reader_offsets {
+    let SourceOffsets { mut committed, mut unknown, kept_until } = match reader_offsets {
         Some(offsets) => offsets,
-        None => read_group_offsets(source_cluster, &from)?,
+        None => read_group_offsets(session, source_cluster, &from)?,
     };
 
     TopicFilter::check_used(&options.topics, &committed.keys().chain(unknown.keys()).collect())
@@ -102,6 +105,7 @@ pub(super) fn plan(
     let group = gather::group_to_write(&mut cluster, &to)??;
     let mut plan = plan_for_target(session, &mut cluster, &group, &groups[&to], &map, mapping, origin)?;
     if let Some(plan) = &mut plan {
+        plan.kept_until = kept_until;
         for (partition, why) in unknown {
             plan.left_out.push(LeftOut { partition: map.apply(&partition), why });
         }
@@ -162,12 +166,16 @@ fn origin(source: &mut Cluster, target: &mut Cluster) -> Result<Origin, Error> {
     })
 }
 
-fn read_group_offsets(cluster: &mut Cluster, name: &str) -> Result<SourceOffsets, Error> {
+fn read_group_offsets(session: &Session, cluster: &mut Cluster, name: &str) -> Result<SourceOffsets, Error> {
     let group = gather::group(cluster, name)?;
     if let Some(reason) = group.unknown.clone().or_else(|| group.absence()) {
         return Err(reason.into());
     }
-    Ok(SourceOffsets { committed: gather::committed(&group), unknown: gather::unknown(&group, []) })
+    Ok(SourceOffsets {
+        committed: gather::committed(&group),
+        unknown: gather::unknown(&group, []),
+        kept_until: kept::until(session, cluster, &group)?,
+    })
 }
 
 /// Reads the offsets of the pipeline's first reader, which is in another system. Its lanes must be partitions of Kafka.

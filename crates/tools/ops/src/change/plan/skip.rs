@@ -231,31 +231,34 @@ fn collect_good(
         offsets.end.plus(-1)
     );
     let remedy = if passed.has_open_transaction {
-        "a transaction is open among them, so read them with `milepost consume --isolation read-committed` when it has ended".to_owned()
-    } else if let Some(obstacle) = resend_obstacle(cluster, &partition.topic)? {
-        format!("milepost only saves them, because {obstacle}, where old values would replace newer ones")
+        "a transaction is open among them, so read them with `milepost consume --isolation read-committed` when it has ended"
+    } else if is_compacted(session, cluster, &partition.topic)? {
+        "milepost only saves them, because in this compacted topic old values would replace newer ones"
     } else {
         passed.resend_partition = Some(partition.partition);
-        "the result has a command that sends them to a topic; run it only once".to_owned()
+        "the result has a command that sends them to a topic; run it only once"
     };
     session.warn(Remark::manual(Code::SkipsRecords, message, remedy));
     Ok(())
 }
 
-/// Says why old records must not be sent to this topic. Returns `None` if the topic is known not to be compacted.
-fn resend_obstacle(cluster: &mut Cluster, topic: &str) -> Result<Option<String>, Error> {
+/// Whether a topic is known to be compacted. A user who may not read its settings is told to check.
+fn is_compacted(session: &Session, cluster: &mut Cluster, topic: &str) -> Result<bool, Error> {
     let answer =
         topics::settings_of_topics(cluster, &[topic]).and_then(|mut found| found.remove(topic).transpose());
-    let settings = match answer {
-        Ok(settings) => settings.unwrap_or_default(),
-        Err(ClientError::Stopped) => return Err(Error::Stopped),
-        Err(error) => return Ok(Some(format!("{topic} may be a compacted topic ({error})"))),
-    };
-    Ok(match settings.get("cleanup.policy") {
-        Some(policy) if policy.contains("compact") => Some(format!("{topic} is a compacted topic")),
-        Some(_) => None,
-        None => Some(format!("{topic} may be a compacted topic")),
-    })
+    match answer {
+        Ok(settings) => Ok(settings
+            .unwrap_or_default()
+            .get("cleanup.policy")
+            .is_some_and(|policy| policy.contains("compact"))),
+        Err(ClientError::Stopped) => Err(Error::Stopped),
+        Err(error) => {
+            session.note(&format!(
+                "{topic} may be compacted, so send skipped records only to another topic ({error})"
+            ));
+            Ok(false)
+        }
+    }
 }
 
 fn parse_offset(text: &str) -> Result<Offset, Error> {
