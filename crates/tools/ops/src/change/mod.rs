@@ -4,14 +4,17 @@
 //! `keepers`, `members`, `protection` and `retention` each implement those steps.
 
 mod collector;
+mod condition;
 mod deletion;
 mod expiry;
 mod group_warnings;
 mod groups;
 mod kafka_view;
 mod keepers;
+mod kept;
 mod live;
 mod members;
+mod outlook;
 mod outside;
 mod passed;
 mod plan;
@@ -29,6 +32,8 @@ mod stopped;
 mod tests;
 mod unread;
 
+pub use condition::IfAt;
+pub(crate) use kept::FOREVER_MS;
 pub use plan::plan;
 pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
 pub use request::{Begin, Import, Live, Mapping, MissingMembers, Options, Protect, Request, Reset};

@@ -8,7 +8,7 @@ use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use milepost_client::groups::Committed;
-use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition};
+use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition, topics};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::time::write_time;
@@ -231,12 +231,34 @@ fn collect_good(
         offsets.end.plus(-1)
     );
     let remedy = if passed.has_open_transaction {
-        "a transaction is open among them, so copy them with `milepost consume --isolation read-committed` when it has ended"
+        "a transaction is open among them, so read them with `milepost consume --isolation read-committed` when it has ended"
+    } else if is_compacted(session, cluster, &partition.topic)? {
+        "milepost only saves them, because in this compacted topic old values would replace newer ones"
     } else {
-        "the result has a command that sends them to a topic"
+        passed.resend_partition = Some(partition.partition);
+        "the result has a command that sends them to a topic; run it only once"
     };
     session.warn(Remark::manual(Code::SkipsRecords, message, remedy));
     Ok(())
+}
+
+/// Whether a topic is known to be compacted. A user who may not read its settings is told to check.
+fn is_compacted(session: &Session, cluster: &mut Cluster, topic: &str) -> Result<bool, Error> {
+    let answer =
+        topics::settings_of_topics(cluster, &[topic]).and_then(|mut found| found.remove(topic).transpose());
+    match answer {
+        Ok(settings) => Ok(settings
+            .unwrap_or_default()
+            .get("cleanup.policy")
+            .is_some_and(|policy| policy.contains("compact"))),
+        Err(ClientError::Stopped) => Err(Error::Stopped),
+        Err(error) => {
+            session.note(&format!(
+                "{topic} may be compacted, so send skipped records only to another topic ({error})"
+            ));
+            Ok(false)
+        }
+    }
 }
 
 fn parse_offset(text: &str) -> Result<Offset, Error> {
