@@ -124,7 +124,8 @@ def test_an_expiry_is_prevented_or_announced(kafka, long_run):
                 time.sleep(RETENTION_SECONDS * 0.85)
                 service.ask(wire_admin.delete_group)
             time.sleep(RETENTION_SECONDS * (0.6 if is_deleted else 1.6))
-            assert service.offsets() == [None, None] and not alerts(service) and not service.findings("lost-offsets")
+            assert service.offsets() == [None, None] and not alerts(service)
+            assert [finding["severity"] for finding in service.findings("lost-offsets")] == (["warning"] if is_deleted else [])
 
         def quiet_partition():
             service = Service(*kafka, "kept-quiet", "kip-848")

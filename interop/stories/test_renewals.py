@@ -125,7 +125,7 @@ def test_a_kept_group_without_an_offset_in_some_partition_is_a_warning(proxy):
 def test_a_deletion_is_critical_only_when_a_consumer_is_back(proxy):
     service = stopped(proxy)
     service.ask(wire_admin.delete_group)
-    assert service.findings("lost-offsets") == []
+    assert [finding["severity"] for finding in service.findings("lost-offsets")] == ["warning"]
     with service.running() as step, stepping(step):
         [finding] = service.findings("lost-offsets")
         assert finding["severity"] == "critical" and "up to 20 records; a consumer is back" in finding["says"]

@@ -35,11 +35,11 @@ fn impossible_offsets_are_critical() {
     assert_eq!(
         found.stdout,
         "critical  the committed offset is 25, but the log ends at 10; a reset to earliest reads what the log has now (10 records), latest would skip it  \
-         milepost group reset beyond earliest --topic t:0\n"
+         milepost group reset beyond earliest --topic t:0 --if-at 25\n"
     );
     // The recommended command solves the problem.
     mend(&server, "beyond");
-    mend(&server, "epoch");
+    server.run(&["group", "reset", "epoch", "+0", "--keep-metadata", "--all-topics", "--yes"]).ok();
     assert_eq!(rules(&server, &[]), (0, Vec::new()));
     let at = |group: &str| partitions(&server, group)[0].clone();
     assert_eq!(at("beyond")["offset"], 0);

@@ -163,11 +163,9 @@ fn undo_a_reset(server: &Server) {
         "{found:?}"
     );
     let planned = run_printed(server, found[0]["fix"].as_str().unwrap(), &["--dry-run", "--format", "json"]);
-    assert_says(
-        &planned,
-        0,
-        &["brings back 7 skipped records", "WARNING: t:1 had no offset", "the 3 records"],
-    );
+    assert_says(&planned, 0, &["brings back 7 skipped records"]);
+    assert_eq!(planned.json()["groups"][0]["partitions"][1], Value::Null, "a fix deletes no offset");
+    let planned = server.run(&["group", "undo", "g", "--dry-run", "--format", "json"]);
     assert_eq!(planned.json()["groups"][0]["partitions"][1]["change"], "deletes");
 
     let undone = server.run(&["group", "undo", "g", "--yes"]).ok();
@@ -205,7 +203,7 @@ fn the_fixes_of_two_skips_in_any_order_lose_no_record() {
             history["events"][index]["id"].as_str().unwrap(),
         ])
     };
-    assert_says(&undo(2), 1, &["would skip 3 records again", "leave out --yes"]);
+    assert_says(&undo(2), 0, &["that is done already"]);
     assert_eq!(committed(&server, "g"), at(1));
     assert_says(&undo(3), 0, &["WARNING: t:0: the undo skips 6 records"]);
 }
@@ -294,7 +292,7 @@ fn explain_a_missing_group(server: &Server) {
     consume(server, &[(0, 3)]);
     delete(server);
     let parts = ["g: the group went with the deletion", "does not exist [GROUP_ID_NOT_FOUND]"];
-    assert_says(&server.run(&["doctor", "g"]), 1, &parts);
+    assert_says(&server.run(&["doctor", "g"]), 11, &parts[..1]);
     let described = server.run(&["group", "describe", "g"]);
     assert_says(&described, 1, &parts);
     run_printed(server, line_with(&described.stderr, "group undo"), &["--yes"]).ok();

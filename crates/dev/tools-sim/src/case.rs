@@ -420,7 +420,9 @@ impl Case {
         if self.needs_acknowledgement {
             self.acknowledged_ms = Some(self.now_ms());
             self.recipe("group acknowledge GROUP --reason accepted", Risk::MayWarn).await;
-            limit_ms = ENDING_MS;
+            // A check from before the acknowledgement may still send its alert, which belongs to this story.
+            self.wait(MINUTE).await;
+            limit_ms = ENDING_MS - MINUTE;
         }
         self.wait_until(limit_ms, |case| alerts::open(&case.alerts()).is_empty()).await;
         for alert in alerts::open(&self.alerts()) {

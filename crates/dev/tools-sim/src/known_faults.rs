@@ -2,8 +2,8 @@
 
 use crate::case::WITH_ASSIGN;
 use crate::oracle::Symptom::{
-    Accused, FalselyVerified, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords,
-    FixSpoiledRecords, Missed, NeverEnded, RecipeFailed, Repeated, Unannounced,
+    Accused, FalselyVerified, FixFailed, FixMovedTwice, FixRepeatedRecords, FixSpoiledRecords, Missed,
+    NeverEnded, RecipeFailed, Repeated, Unannounced,
 };
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
@@ -99,22 +99,10 @@ const LOST_PLACES: &[&str] = &[
 const LOSSES: &[&str] = &["stop_until_loss", "dead_listener_until_loss"];
 /// A consumer without an offset misses records with `latest`, and repeats them with `earliest`.
 const MISPLACED: &[Symptom] = &[Missed, Repeated];
-const MISPLACED_BY_FIX: &[Symptom] = &[FixLostRecords, FixRepeatedRecords];
 
 pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     // Without members, a partition that stands goes unnoticed while the others work off a backlog.
     fault(Waiting, &[Unannounced], "waiting", &["bad_record_in_backlog"]).saying(WITH_ASSIGN),
-    // Nobody hears that a group with waiting records was deleted, until its consumer is back.
-    fault(Waiting, &[Unannounced], "lost place", &["foreign_deletion"]),
-    // Nobody hears that a consumer has lost its offsets and reads everything again.
-    fault(Waiting, &[Unannounced], "needless replay", &["return_after_expiry", "return_after_deletion"]),
-    // Records count as skipped although the consumer has processed them before its first commit.
-    fault(Waiting, &[Accused], "skipped offsets", &["staggered_expiry"])
-        .saying("with the deletion or expiry")
-        .rare(),
-    fault(Waiting, &[Accused], "skipped offsets", LOSSES).saying("the loss to retention"),
-    // The undo takes back the last commit of a consumer without membership, and not the reset before it.
-    fault(Advice, &[Missed], "undo", &["foreign_reset", "quick_foreign_reset"]).saying(WITH_ASSIGN),
     // A skip into an open transaction has no warning.
     fault(Advice, &[Missed], "skip", &["open_transaction"]),
     // The resend after a skip hashes the keys again, and puts old values over new ones.
@@ -122,12 +110,6 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Advice, &[FixSpoiledRecords], "newer value", &["bad_batch"]),
     // The plan does not warn before it deletes offsets at which records wait.
     fault(Advice, MISPLACED, "delete-offsets", &["delete_waiting_offsets"]),
-    // The undo of an expiry restores only the offsets that have expired together.
-    fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),
-    fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]).rare(),
-    fault(Advice, MISPLACED_BY_FIX, "near-expiry: reset", &["staggered_expiry"]).rare(),
-    fault(Advice, &[FalselyVerified], "undo", &["staggered_expiry", "listener_expiry"]),
-    fault(Advice, &[FalselyVerified], "reset", &["staggered_expiry"]).rare(),
     // Plans ignore partitions without an offset, and records that expire before the kept offsets.
     fault(Advice, &[Missed], "retention", &["keep_partly_committed", "keep_beyond_records"]),
     fault(Advice, &[Missed, FalselyVerified], "copy", &["rename_partly_committed"]),
@@ -141,15 +123,6 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Advice, &[FixRepeatedRecords, FixMovedTwice], "expires-at-stop: reset", &["renew_and_run"]),
     // A refused import advises `--live`, which rewinds a healthy group.
     fault(Advice, &[FixRepeatedRecords], "refusal: import", &["restore_neighbour"]),
-    // These fixes lack `--live` for a running group.
-    fault(Advice, &[FixFailed], "skipped-records: undo", UNDOS).saying("NON_EMPTY_GROUP"),
-    fault(Advice, &[FixFailed], "below-log-start: reset", &["dead_listener_until_loss"])
-        .saying("NON_EMPTY_GROUP"),
-    // These fixes rewind the group when somebody runs them again.
-    fault(Advice, &[FixMovedTwice], "skipped-records: undo", UNDOS),
-    fault(Advice, &[FixMovedTwice], "lost-offsets: undo", UNDOS),
-    fault(Advice, &[FixMovedTwice], "below-log-start: reset", LOSSES),
-    fault(Advice, &[FixMovedTwice], "partly-committed: reset", &["partly_committed"]),
     // A move ends the retention that `group retention` has set.
     fault(Rights, MISPLACED, "reset", &["keep_and_move"]),
     // Polls take a reset for reading, and the undo then reports success for an older event, or finds none.

@@ -391,8 +391,8 @@ pub struct SkipFacts {
     pub records_left: Option<i64>,
     /// Whether the cause is that retention deleted them.
     pub is_overtaken: bool,
-    /// Whether `group undo` takes the event back.
-    pub is_undoable: bool,
+    /// Whether the event gave partitions their first offsets, which its whole undo would delete.
+    pub has_first_commits: bool,
     /// When the group passed over them.
     pub time: Timestamp,
     /// The id of the event that caused it.

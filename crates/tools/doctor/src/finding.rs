@@ -1,6 +1,6 @@
 //! The findings of rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::{PartitionIndex, Timestamp};
 
@@ -99,11 +99,6 @@ impl Fix {
         Self::Milepost(Command::new(name, operands))
     }
 
-    /// Commits the current offsets again, with their metadata. Offsets whose leader epoch does not change also need `--renew`.
-    pub(crate) fn commit_again(group: &str) -> Command {
-        Command::new("group reset", &[group, "+0"]).flag("--keep-metadata")
-    }
-
     /// Changes a setting of a topic.
     pub(crate) fn topic_setting(topic: &str, setting: &str) -> Self {
         Command::new("topic config", &[topic]).with("--set", setting).into()
@@ -117,9 +112,11 @@ impl Fix {
 
 /// The flag with which commands select topics.
 const TOPIC: &str = "--topic";
+/// The flag with the offsets from which a reset may move a partition.
+pub(crate) const IF_AT: &str = "--if-at";
 
 impl Fix {
-    /// Merges the fixes for several findings of a rule. `None` if they differ in more than `--topic`.
+    /// Merges the fixes for several findings of a rule. `None` if they differ in more than their partitions.
     ///
     /// For example, the same command with `--topic t:0` and with `--topic t:2` becomes one command with `--topic t:0,2`.
     #[must_use]
@@ -136,6 +133,11 @@ impl Fix {
         }
 
         let topics = take_topics(&mut commands);
+        let mut conditions = BTreeSet::new();
+        for command in &mut commands {
+            let flags = command.flags.extract_if(.., |(flag, _)| *flag == IF_AT);
+            conditions.extend(flags.filter_map(|(_, value)| value));
+        }
         let mut merged = commands.pop()?;
         if commands.iter().any(|command| *command != merged) {
             return None;
@@ -145,6 +147,9 @@ impl Fix {
             let is_whole_topic = partitions.iter().any(String::is_empty);
             let selection = if is_whole_topic { topic } else { format!("{topic}:{}", partitions.join(",")) };
             merged = merged.with(TOPIC, selection);
+        }
+        if !conditions.is_empty() {
+            merged = merged.with(IF_AT, Vec::from_iter(conditions).join(","));
         }
         Some(merged.into())
     }

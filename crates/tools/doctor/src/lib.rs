@@ -9,6 +9,7 @@ mod expiry;
 mod facts;
 mod finding;
 mod info;
+mod moves;
 pub mod over_time;
 mod removed;
 mod rules;

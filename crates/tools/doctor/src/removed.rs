@@ -15,9 +15,13 @@ pub struct RemovedFacts {
     pub waiting_records: i64,
     /// How many of these retention has deleted.
     pub deleted_records: i64,
+    /// How far the group is below that offset, if it has begun again there. No records count as waiting then.
+    pub repeated_records: i64,
+    /// Whether somebody has deleted the offset.
+    pub is_deletion: bool,
     /// Whether a member has the partition now.
     pub has_reader: bool,
-    /// Whether the removal was meant: somebody deleted the offset, or the group has long run without the topic.
+    /// Whether the removal was meant: somebody confirmed it in a plan, or the group has long left the topic unread.
     pub is_intended: bool,
     /// Whether the group was made for one run.
     pub is_throw_away: bool,

@@ -103,6 +103,8 @@ pub(crate) fn removed(index: i32) -> crate::RemovedFacts {
         offset: Offset(5),
         waiting_records: 5,
         deleted_records: 0,
+        repeated_records: 0,
+        is_deletion: false,
         has_reader: false,
         is_intended: false,
         is_throw_away: false,

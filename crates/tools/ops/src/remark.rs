@@ -68,6 +68,8 @@ pub enum Code {
     UncertainCopy,
     /// The history may lack the position of the target's time.
     HistoryGap,
+    /// An undo may take back another event than the one that has skipped records.
+    UncertainEvent,
     /// The first offset of a partition lies after records that the group may not have read.
     FirstOffset,
     /// Retention has deleted records, or will delete records or offsets.
@@ -127,6 +129,7 @@ impl Code {
                 | Self::Irreversible
                 | Self::UncertainCopy
                 | Self::HistoryGap
+                | Self::UncertainEvent
                 | Self::FirstOffset
                 | Self::Retention
                 | Self::NoOffset

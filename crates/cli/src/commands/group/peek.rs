@@ -31,6 +31,8 @@ TRANSACTION, if consumers with isolation.level=read_committed do not get a recor
   aborted  its transaction was aborted; these consumers skip the record
   open     an open transaction began at or before the record; these consumers wait
 
+A note names a record among the next 500 whose value does not decode like its neighbours. A partition without a commit shows its first records.
+
 --before and --after count offsets. Compacted logs and logs with transactions have fewer records than offsets. Tables \
 shorten long keys and values; --format json does not.
 
@@ -90,8 +92,7 @@ pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
     };
     let (document, errors) = peek::peek(&session, &query)?;
     let rows = document
-        .partitions
-        .iter()
+        .all_partitions()
         .flat_map(|partition| partition.records.iter().map(move |record| RecordRow { partition, record }));
     let if_empty =
         if errors.is_empty() { IfEmpty::Say("no records at these offsets") } else { IfEmpty::Reported };

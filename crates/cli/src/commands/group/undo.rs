@@ -20,9 +20,10 @@ the group reads twice. `milepost group history` shows the events.
 The events come from the history. A milepost server keeps one by itself; on any other cluster, run `milepost record`. Without a history, \
 the command finds only what Kafka has not yet compacted in __consumer_offsets.
 
-An undo is an event too, so a second undo takes back the first. For example, a reset skips 50 records, and an undo brings them back: a \
-second undo would skip them again. To protect scripts that run twice, the command then refuses --yes, unless --event names the event. \
-If the undo would skip records that a different event has brought back, it always refuses --yes: leave it out, and confirm the plan.
+The undo of an expiry restores all offsets that expired during that stop. An event that was undone already is left as it is.
+
+The undo of a reset is an event too, so a second undo without --event takes back the first. If that would skip records again, the command \
+refuses --yes.
 
 The command does not change topics that were deleted and created again.";
 

@@ -4,8 +4,9 @@ use milepost_model::words::counted;
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
-use crate::finding::{Command, Fix, Severity};
+use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
+use crate::moves;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -18,7 +19,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "the next record to read is already deleted",
         why: "the records in between are lost; when the group next starts, auto.offset.reset applies, which may skip or repeat many more",
-        fix: "move the group to `earliest` in this partition with `milepost group reset`",
+        fix: "move the group to `earliest` in this partition with `milepost group reset`, and start its consumer before retention deletes more",
     },
     check,
 };
@@ -59,8 +60,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
     let message = format!(
         "retention deleted up to {deleted}: the committed offset is {offset}, but the log starts at {start}"
     );
-    let reset = Command::new("group reset", &[&group.group, "earliest"]).with_topic(partition.name());
-    Some((message, super::fix_to_move(group, reset)))
+    Some((message, moves::begin_at_start(&group.group, partition.name()).into()))
 }
 
 #[cfg(test)]

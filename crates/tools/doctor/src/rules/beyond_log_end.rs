@@ -4,8 +4,9 @@ use milepost_model::words::counted;
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts};
-use crate::finding::{Command, Fix, Severity};
+use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
+use crate::moves;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -38,8 +39,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
             counted(left, "record")
         ),
     };
-    let reset = Command::new("group reset", &[&group.group, "earliest"]).with_topic(partition.name());
-    Some((message, super::fix_to_move(group, reset)))
+    Some((message, moves::reset(&group.group, partition.name(), offset, "earliest").into()))
 }
 
 #[cfg(test)]

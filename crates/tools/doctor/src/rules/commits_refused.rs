@@ -13,7 +13,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::MilepostServer),
         finds: "the disk of a milepost server is full",
         why: "no group can commit, so each one reads its records again after a restart",
-        fix: "free space on the disk, or delete a topic; the server then continues by itself",
+        fix: "free space on the disk, or enlarge it; the server then continues by itself",
     },
     check,
 };

@@ -16,7 +16,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "a tool has left ten or more empty groups behind, one for each run: `console-consumer-N` or `perf-consumer-N`",
         why: "groups that a tool created for a single run stay until they expire, and clutter lists and metrics",
-        fix: "delete them with `milepost group delete`",
+        fix: "let these groups expire, and run the tool with enable.auto.commit=false",
     },
     check,
 };
@@ -35,7 +35,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         leftovers.len(),
         leftovers[0]
     );
-    let fix = Fix::milepost("group delete", &leftovers);
+    let fix = Fix::ByHand(RULE.info.fix.to_owned());
     vec![Hit::cluster(message, fix)]
 }
 

@@ -13,7 +13,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "the committed leader epoch is newer than the latest one in the log",
         why: "the log has no leader with that epoch: the topic was recreated, or restored from an older copy",
-        fix: "commit the offset again with the command in the finding",
+        fix: "check with `milepost group peek` whether the group has processed the records before its offset; reset it to `+0` with `--keep-metadata` if it has, and to `earliest` if the topic is new",
     },
     check,
 };
@@ -22,7 +22,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+fn hit(_: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
     let Position::Committed { leader_epoch: Some(epoch), .. } = partition.position else { return None };
     let Log::Ends { leader_epoch: Some(current), .. } = partition.log else { return None };
     if epoch <= current {
@@ -34,7 +34,8 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
         epoch.0,
         current.0
     );
-    Some((message, Fix::commit_again(&group.group).with_topic(partition.name()).into()))
+    // To commit the offset again would hide that it lies after unread records of a new topic.
+    Some((message, Fix::ByHand(RULE.info.fix.replace('`', ""))))
 }
 
 #[cfg(test)]

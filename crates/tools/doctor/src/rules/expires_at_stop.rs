@@ -5,6 +5,7 @@ use crate::expiry::{expires_after_stop, is_near};
 use crate::facts::{Facts, GroupFacts, Log};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
+use crate::moves;
 use crate::time::moment;
 
 /// The id of the rule.
@@ -57,7 +58,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
         );
         return Some(Hit::group(&group.group, message, Fix::ByHand(fix)));
     }
-    let commit = Fix::commit_again(&group.group).flag("--all-topics").flag("--renew").flag("--live");
+    let commit = moves::renew(&group.group);
     Some(Hit::group(&group.group, message, commit.into()).with_severity(Severity::Warning))
 }
 

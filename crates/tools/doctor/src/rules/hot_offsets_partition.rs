@@ -23,7 +23,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::OffsetsTopic),
         finds: "of ten or more groups that have members or committed in the last hour, more than half share one partition of `__consumer_offsets`, which has at least four",
         why: "one broker coordinates all of these groups, so its load or failure affects them all at once; the group's name determines the partition",
-        fix: "rename some of the groups; `milepost group copy` copies their offsets",
+        fix: "if their coordinator is overloaded, let these groups commit less often",
     },
     check,
 };
@@ -54,8 +54,7 @@ fn check(facts: &Facts) -> Vec<Hit> {
         busy.len(),
         groups[0]
     );
-    let fix = "rename some of them (milepost group copy copies their offsets)";
-    vec![Hit::offsets_topic(message, Fix::ByHand(fix.to_owned()))]
+    vec![Hit::offsets_topic(message, Fix::ByHand(RULE.info.fix.to_owned()))]
 }
 
 /// Whether the group has members or has committed within the last hour.

@@ -4,8 +4,9 @@ use milepost_model::words::counted;
 
 use super::{Hit, Rule};
 use crate::facts::Facts;
-use crate::finding::{Command, Extent, Severity};
+use crate::finding::{Extent, Severity};
 use crate::info::{Need, RuleInfo};
+use crate::moves;
 use crate::removed::RemovedFacts;
 
 /// The id of the rule.
@@ -17,38 +18,50 @@ pub(super) const RULE: Rule = Rule {
         severity: Severity::Critical,
         exceptions: &[(
             Severity::Warning,
-            "if no consumer is back, and it may have been a deletion or a dropped topic, or only a marker may wait",
+            "if no consumer is back, and it may have been a deletion or a dropped topic, or only a marker may wait; or if records only repeat",
         )],
         needs: Some(Need::History),
-        finds: "records wait, and the [offsets of the group have expired](../expiry.md#after-an-expiry); or they were deleted, and a consumer is back",
+        finds: "the [offsets of the group have expired](../expiry.md#after-an-expiry) or were deleted, and records wait or the group reads old ones again",
         why: "without an offset, auto.offset.reset applies: the group reads everything again, or skips the records that wait",
-        fix: "restore the offsets with the command in the finding; if the group is retired, run `milepost group acknowledge`",
+        fix: "restore the offsets with the command in the finding; if the group is retired or should read again, run `milepost group acknowledge`",
     },
     check,
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    facts.removed.iter().filter_map(|(group, removed)| hit(facts, group, removed)).collect()
+    facts.removed.iter().filter_map(|(group, removed)| hit(group, removed)).collect()
 }
 
 /// Whether somebody must restore this offset.
 pub(super) fn is_needed(removed: &RemovedFacts) -> bool {
     let may_return = !removed.is_intended && !removed.is_throw_away;
+    if removed.repeated_records > 0 {
+        return may_return;
+    }
     removed.waiting_records > 0 && (removed.has_reader || may_return)
 }
 
-fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
+fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     let needed: Vec<&RemovedFacts> = removed.iter().filter(|removed| is_needed(removed)).collect();
     let first = *needed.iter().min_by_key(|removed| removed.time)?;
     let waiting: i64 = needed.iter().map(|removed| removed.waiting_records).sum();
     let deleted: i64 = needed.iter().map(|removed| removed.deleted_records).sum();
-    let is_back = needed.iter().any(|removed| removed.has_reader);
+    let repeated: i64 = needed.iter().map(|removed| removed.repeated_records).sum();
+    let mut lacking = needed.iter().filter(|removed| removed.repeated_records == 0);
+    let is_back = lacking.clone().any(|removed| removed.has_reader);
 
     let mut message = format!("lost its offset {} of {}:{}", first.offset, first.topic, first.partition);
     if needed.len() > 1 {
         message += &format!(" and {} more", needed.len() - 1);
     }
-    message += &format!(" with {}; it has yet to read up to {}", first.cause, counted(waiting, "record"));
+    message += &format!(" with {}", first.cause);
+    if repeated > 0 {
+        message +=
+            &format!("; it has begun again, and has yet to repeat up to {}", counted(repeated, "record"));
+    }
+    if waiting > 0 {
+        message += &format!("; it has yet to read up to {}", counted(waiting, "record"));
+    }
     if deleted > 0 {
         message += &format!(", of which retention has deleted {deleted}");
     }
@@ -56,18 +69,16 @@ fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
         message += "; a consumer is back, and has not committed yet";
     }
 
-    // Each partition of a group can expire at its own time, and an undo takes back only one event.
-    let mut fix = if removed.iter().all(|other| other.event == first.event) {
-        Command::new("group undo", &[group]).with("--event", &first.event)
+    // An undo covers all expiries of one stop, but only one deletion.
+    let named = needed.iter().copied().find(|removed| removed.is_deletion).unwrap_or(first);
+    let has_other_deletion = needed.iter().any(|other| other.is_deletion && other.event != named.event);
+    let fix = if has_other_deletion && waiting > 0 {
+        moves::undelete(group)
     } else {
-        Command::new("group undelete", &[group])
+        moves::undo(group, &named.event)
     };
-    let is_running = facts.groups.iter().any(|other| other.group == group && other.has_members());
-    if is_running || removed.iter().any(|removed| removed.has_reader) {
-        fix = fix.flag("--live");
-    }
 
-    let is_certain = is_back || needed.iter().any(|removed| !removed.is_in_doubt);
+    let is_certain = is_back || lacking.any(|removed| !removed.is_in_doubt);
     Some(Hit {
         severity: if is_certain { None } else { Some(Severity::Warning) },
         extent: Extent { since: Some(first.time), ..Extent::default() },
@@ -78,7 +89,7 @@ fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::finding::Finding;
+    use crate::finding::{Command, Finding};
     use crate::testing::{removed, well};
 
     fn found(group: &str, all: Vec<RemovedFacts>) -> Option<Finding> {
@@ -109,11 +120,9 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_and_a_throw_away_group_count_only_when_a_consumer_is_back() {
+    fn a_confirmed_deletion_and_a_throw_away_group_count_only_when_a_consumer_is_back() {
         let deleted = RemovedFacts { is_intended: true, ..removed(0) };
-        for (group, removed) in
-            [("g", deleted), ("cache", RemovedFacts { is_throw_away: true, ..removed(0) })]
-        {
+        for (group, removed) in [("g", deleted), ("g", RemovedFacts { is_throw_away: true, ..removed(0) })] {
             assert_eq!(found(group, vec![removed.clone()]), None);
             let finding = found(group, vec![RemovedFacts { has_reader: true, ..removed }]).unwrap();
             assert_eq!(
@@ -130,10 +139,10 @@ mod tests {
     }
 
     #[test]
-    fn one_command_restores_the_offsets_of_several_expiries() {
-        let later = RemovedFacts { event: "2".to_owned(), ..removed(1) };
+    fn one_command_restores_the_offsets_of_several_deletions() {
+        let later = RemovedFacts { event: "2".to_owned(), is_deletion: true, ..removed(1) };
         assert_eq!(
-            found("gone", vec![removed(0), later]).unwrap().fix,
+            found("gone", vec![RemovedFacts { is_deletion: true, ..removed(0) }, later]).unwrap().fix,
             Command::new("group undelete", &["gone"]).into()
         );
     }

@@ -55,15 +55,15 @@ mod undecodable_records;
 mod unmoved_between_looks;
 mod unread_topic;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::PartitionIndex;
 
 use crate::facts::{Facts, GroupFacts, PartitionFacts, SuspectFacts};
 use crate::finding::{Command, Extent, Finding, Fix, Severity, Subject};
 use crate::info::RuleInfo;
-use crate::over_time;
 use crate::time::DAY_MS;
+use crate::{moves, over_time};
 
 pub use constant_lag_of_one::CONSTANT_LAG_OF_ONE;
 pub use expires_at_stop::EXPIRES_AT_STOP;
@@ -214,7 +214,18 @@ pub fn repeats(notice_rule: &str, warning_rule: &str) -> bool {
 impl Rule {
     /// Applies this rule, and completes each of its hits to a finding.
     pub(crate) fn find(&self, facts: &Facts) -> Vec<Finding> {
+        let hits = (self.check)(facts);
+        if hits.is_empty() {
+            return Vec::new();
+        }
+        let groups: BTreeMap<&String, &GroupFacts> =
+            facts.groups.iter().map(|group| (&group.group, group)).collect();
+
         let finding = |hit: Hit| {
+            let fix = match hit.subject.group.as_ref().and_then(|name| groups.get(name)) {
+                Some(group) => moves::fit(hit.fix, group),
+                None => hit.fix,
+            };
             // Nobody returns to a group that a tool has made for one run.
             let is_for_one_run = hit.subject.group.as_deref().is_some_and(GroupFacts::is_name_for_one_run);
             let severity = hit.severity.unwrap_or(self.info.severity);
@@ -224,12 +235,12 @@ impl Rule {
                 subject: hit.subject,
                 message: hit.message,
                 why: self.info.why,
-                fix: hit.fix,
+                fix,
                 read: hit.read,
                 extent: hit.extent,
             }
         };
-        (self.check)(facts).into_iter().map(finding).collect()
+        hits.into_iter().map(finding).collect()
     }
 }
 
@@ -276,14 +287,6 @@ impl Hit {
 
     fn with_severity(self, severity: Severity) -> Self {
         Self { severity: Some(severity), ..self }
-    }
-}
-
-/// Returns the fix that moves the consumers of a group. That is the reset, unless the committed offsets are only a copy.
-fn fix_to_move(group: &GroupFacts, reset: Command) -> Fix {
-    match &group.elsewhere {
-        Some(elsewhere) => Fix::ByHand(elsewhere.how_to_move()),
-        None => reset.into(),
     }
 }
 
@@ -363,7 +366,12 @@ mod tests {
         assert_eq!(found[0].subject.group.as_deref(), Some("g"));
         assert_eq!(
             found[0].fix,
-            Fix::from(Command::new("group reset", &["g", "earliest"]).with_topic("t:2"))
+            Fix::from(
+                Command::new("group reset", &["g", "earliest"])
+                    .with_topic("t:2")
+                    .with("--if-at", "invalid")
+                    .flag("--live")
+            )
         );
     }
 

@@ -8,6 +8,7 @@ use crate::expiry::{expires, is_near};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::{Need, RuleInfo};
+use crate::moves;
 use crate::time::{DAY_MS, moment};
 
 /// The id of the rule.
@@ -24,7 +25,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::OffsetsTopic),
         finds: "committed offsets are in the last quarter of their retention time",
         why: "once offsets have expired, auto.offset.reset applies: the group reads everything again, or skips records written in the meantime",
-        fix: "start a member, or [renew the offsets](../expiry.md#keep-the-offsets-of-a-stopped-group) with the command in the finding; delete a group that is retired",
+        fix: "start a member, or [renew the offsets](../expiry.md#keep-the-offsets-of-a-stopped-group) with the command in the finding",
     },
     check,
 };
@@ -74,7 +75,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
 
 fn fix(group: &GroupFacts) -> Fix {
     if group.members == Some(0) {
-        return Fix::commit_again(&group.group).flag("--all-topics").flag("--renew").into();
+        return moves::renew(&group.group).into();
     }
     Fix::ByHand(format!(
         "start a member of {} that reads these topics, or save its offsets with milepost group snapshot create",

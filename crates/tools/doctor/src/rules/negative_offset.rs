@@ -2,8 +2,9 @@
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
-use crate::finding::{Command, Fix, Severity};
+use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
+use crate::moves;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -26,7 +27,7 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
     if partition.position != Position::Negative {
         return None;
     }
-    let fix = Command::new("group reset", &[&group.group, "earliest"]).with_topic(partition.name());
+    let fix = moves::begin_at_start(&group.group, partition.name());
     Some((format!("{} has a negative committed offset", partition.name()), fix.into()))
 }
 

@@ -2,8 +2,9 @@
 
 use super::{Hit, Rule, lost_offsets};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
-use crate::finding::{Command, Fix, Severity};
+use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
+use crate::moves;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -13,7 +14,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "a member reads a partition that has no committed offset",
         why: "auto.offset.reset applies to a partition without a commit at every restart; with latest, the group skips records written in the meantime",
-        fix: "make sure that the members commit, or set `auto.offset.reset=earliest` for them",
+        fix: "make sure that the members commit, or set `auto.offset.reset=earliest` for them; if the offset was lost, restore it with the command in the finding",
     },
     check,
 };
@@ -33,7 +34,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
         }
         let message =
             format!("{} lost its offset with {}; no record waits there", partition.name(), removed.cause);
-        return Some((message, Command::new("group undelete", &[&group.group]).flag("--live").into()));
+        return Some((message, moves::undelete(&group.group).with_topic(partition.name()).into()));
     }
 
     let mut fix = format!(

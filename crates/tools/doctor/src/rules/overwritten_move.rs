@@ -2,8 +2,9 @@
 
 use super::{Hit, Rule};
 use crate::facts::Facts;
-use crate::finding::{Command, Extent, Severity};
+use crate::finding::{Extent, Fix, Severity};
 use crate::info::{Need, RuleInfo};
+use crate::moves;
 use crate::removed::OverwrittenFacts;
 use crate::time::moment;
 
@@ -18,7 +19,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::History),
         finds: "somebody moved or deleted an offset in the moment in which milepost [renewed it](../expiry.md#a-renewal-beside-a-move)",
         why: "the renewal took that change back, so the group does not start where somebody wanted it to",
-        fix: "make the change again with the command in the finding; `milepost group acknowledge` accepts the present offset",
+        fix: "make the move again with the command in the finding; `milepost group acknowledge` accepts the present offset",
     },
     check,
 };
@@ -38,12 +39,16 @@ fn hit(overwritten: &OverwrittenFacts) -> Hit {
         format!("the renewal at {} wrote the offset {renewed} of {name} over {change}", moment(*time));
 
     let fix = match (wanted, event) {
-        (Some(_), Some(event)) => Command::new("group undo", &[group]).with("--event", event),
-        (Some(wanted), None) => Command::new("group reset", &[group, &wanted.to_string()]).with_topic(name),
-        (None, _) => Command::new("group delete-offsets", &[group]).with_topic(name),
+        (Some(_), Some(event)) => moves::undo(group, event).into(),
+        (Some(wanted), None) => moves::reset(group, name, *renewed, &wanted.to_string()).into(),
+        // The removal may have been an expiry, and records may wait at the offset.
+        (None, _) => Fix::ByHand(
+            "find out whether somebody meant to remove this offset; milepost group acknowledge keeps it"
+                .to_owned(),
+        ),
     };
     Hit {
         extent: Extent { since: Some(*time), ..Extent::default() },
-        ..Hit::partition(group, topic, *partition, message, fix.into())
+        ..Hit::partition(group, topic, *partition, message, fix)
     }
 }

@@ -2,8 +2,9 @@
 
 use super::{Hit, Rule, lost_offsets};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
-use crate::finding::{Command, Severity, Subject};
+use crate::finding::{Severity, Subject};
 use crate::info::RuleInfo;
+use crate::moves;
 
 /// The id of the rule.
 pub const PARTLY_COMMITTED: &str = "partly-committed";
@@ -63,9 +64,9 @@ fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Opti
     // If the history knows an offset that the group has lost, restoring it avoids reading the partition again from its start.
     let has_lost_offset = uncommitted.iter().any(|partition| facts.removed_in(group, partition).is_some());
     let fix = if has_lost_offset {
-        Command::new("group undelete", &[&group.group]).with_topic(topic).into()
+        moves::undelete(&group.group).with_topic(topic).into()
     } else {
-        Command::new("group reset", &[&group.group, "earliest"]).with_topic(names).into()
+        moves::begin_at_start(&group.group, names).into()
     };
     Some(Hit::new(subject, message, fix))
 }

@@ -13,16 +13,16 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "`milepost group pause` or a live move keeps the partitions from the consumers",
         why: "a paused group reads nothing, and retention goes on",
-        fix: "end that command, or remove its member with `milepost group remove-members`",
+        fix: "end that command; if it was killed, the pause ends when its session times out",
     },
     check,
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
     super::groups(facts, |group| {
-        let (member_id, host) = group.guest.as_ref()?;
+        let (_, host) = group.guest.as_ref()?;
         let message = format!("a command of milepost on {host} pauses the group");
-        Some((message, Fix::milepost("group remove-members", &[&group.group, member_id])))
+        Some((message, Fix::ByHand(RULE.info.fix.to_owned())))
     })
 }
 

@@ -13,7 +13,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "an open transaction is about to change a committed offset",
         why: "until the transaction ends, consumers with isolation.level=read_committed cannot fetch this offset, and it does not expire",
-        fix: "if the transaction hangs, end it with `milepost cluster abort-hanging`",
+        fix: "check whether the transaction hangs with `milepost cluster abort-hanging --dry-run`",
     },
     check,
 };
@@ -26,7 +26,9 @@ fn hit(_: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
     if partition.position != Position::Pending {
         return None;
     }
-    let fix = Fix::Milepost(Command::new("cluster abort-hanging", &[]).with_topic("__consumer_offsets"));
+    let fix = Fix::Milepost(
+        Command::new("cluster abort-hanging", &[]).with_topic("__consumer_offsets").flag("--dry-run"),
+    );
     Some((format!("an open transaction has a pending offset for {}", partition.name()), fix))
 }
 

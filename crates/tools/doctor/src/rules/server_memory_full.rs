@@ -14,7 +14,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::MilepostServer),
         finds: "the [memory of a milepost server is full](../operations.md#full-memory)",
         why: "it refuses new groups, offsets, topics, producers and transactional ids",
-        fix: "delete unused groups or topics, or raise `milepost.memory.max.bytes`",
+        fix: "raise `milepost.memory.max.bytes`, or find out which groups and topics nobody needs",
     },
     check,
 };

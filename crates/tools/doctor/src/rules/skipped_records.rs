@@ -9,6 +9,7 @@ use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
 use crate::finding::{Command, Extent, Fix, Severity};
 use crate::info::{Need, RuleInfo};
+use crate::moves;
 use crate::time::moment;
 
 pub(super) const RULE: Rule = Rule {
@@ -19,7 +20,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::History),
         finds: "the group [skipped records](../history.md#skipped-records), or may have, after a reset, a deletion, an expiry, retention or a jump of its consumer; [some skips leave no finding](../history.md#skips-that-milepost-does-not-notice)",
         why: "the group continues after these records and will not read them; its lag does not show that",
-        fix: "if the records still exist, go back with the `group undo` or `group reset` in the finding; otherwise produce them again from their source; `milepost group acknowledge` accepts the loss",
+        fix: "if the records still exist, go back with the command in the finding; otherwise produce them again from their source; `milepost group acknowledge` accepts the loss",
     },
     check,
 };
@@ -29,6 +30,8 @@ struct Skip<'a> {
     /// The skip, without any offsets beyond the end of the log.
     facts: SkipFacts,
     partition: Option<&'a PartitionFacts>,
+    /// Where the log began, if a loss to retention goes on with offsets that the consumer may have read.
+    doubtful_from: Option<Offset>,
 }
 
 /// What one event has made a group skip in all partitions together.
@@ -46,7 +49,22 @@ impl<'a> Skip<'a> {
         if let Some((_, log_end)) = partition.and_then(PartitionFacts::ends) {
             facts.offsets.end = facts.offsets.end.min(log_end);
         }
-        Self { facts, partition }
+        Self { facts, partition, doubtful_from: None }
+    }
+
+    /// Extends a loss to retention by the offsets up to the next commit, if it is unknown whether the consumer
+    /// has read those. They are no second loss, but the upper bound of this one. Returns whether it did.
+    fn absorb(&mut self, later: &Self) -> bool {
+        let continues = self.facts.event == later.facts.event
+            && self.partition_key() == later.partition_key()
+            && self.facts.offsets.end == later.facts.offsets.start;
+        if !continues || !self.facts.is_overtaken || later.facts.is_certain {
+            return false;
+        }
+        self.doubtful_from = Some(later.facts.offsets.start);
+        self.facts.offsets.end = later.facts.offsets.end;
+        self.facts.records_left = later.facts.records_left;
+        true
     }
 
     fn partition_key(&self) -> (&str, PartitionIndex) {
@@ -62,7 +80,7 @@ impl<'a> Skip<'a> {
     /// `None` if the start of the log is unknown.
     fn first_remaining(&self) -> Option<Offset> {
         let offsets = &self.facts.offsets;
-        if self.facts.is_overtaken {
+        if self.facts.is_overtaken && self.doubtful_from.is_none() {
             return Some(offsets.end);
         }
         let (log_start, _) = self.partition?.ends()?;
@@ -100,8 +118,9 @@ fn check(facts: &Facts) -> Vec<Hit> {
 /// Returns a hit for each open skip of a group, except that repeated losses to retention in a partition become one hit.
 fn hits_in_group(group: &GroupFacts) -> Vec<Hit> {
     let all_skips = group.skips.iter().map(|recorded| Skip::new(group, recorded));
-    let skips: Vec<Skip<'_>> =
+    let mut skips: Vec<Skip<'_>> =
         all_skips.filter(|skip| skip.record_count() > 0 && skip.is_open(group)).collect();
+    skips.dedup_by(|later, earlier| earlier.absorb(later));
 
     let mut totals: BTreeMap<(&str, bool), EventTotal> = BTreeMap::new();
     for skip in &skips {
@@ -173,26 +192,24 @@ fn continuing_loss(mut steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
 /// Returns for each partition the command that goes back to the oldest skip whose records may still exist.
 /// That command brings back the later skips too, whereas the undo of a later skip would pass over the oldest again.
 fn fixes<'a>(group: &str, skips: &'a [Skip<'_>]) -> BTreeMap<(&'a str, PartitionIndex), Command> {
-    let mut recoverable: Vec<(&SkipFacts, Offset)> = Vec::new();
+    let mut recoverable: Vec<&SkipFacts> = Vec::new();
     for skip in skips {
         let first = skip.first_remaining().unwrap_or(skip.facts.offsets.start);
         if first < skip.facts.offsets.end {
-            recoverable.push((&skip.facts, first));
+            recoverable.push(&skip.facts);
         }
     }
-    let events: BTreeSet<&str> = recoverable.iter().map(|(skip, _)| skip.event.as_str()).collect();
+    let events: BTreeSet<&str> = recoverable.iter().map(|skip| skip.event.as_str()).collect();
     let is_single_event = events.len() == 1;
 
     let mut fixes = BTreeMap::new();
-    for (skip, first) in recoverable {
+    for skip in recoverable {
         let name = format!("{}:{}", skip.topic, skip.partition);
-        let undo = Command::new("group undo", &[group]).with("--event", &skip.event);
-        let command = if !skip.is_undoable {
-            Command::new("group reset", &[group, &first.to_string()]).with_topic(name)
-        } else if is_single_event {
+        let undo = moves::undo(group, &skip.event);
+        let command = if is_single_event && !skip.has_first_commits {
             undo
         } else {
-            // The event may also have moved other partitions, whose fix is the undo of another event.
+            // The event may also have moved other partitions, which need another fix or none.
             undo.with_topic(name)
         };
         // The skips of a partition are ordered by time, so the first command is that of the oldest skip.
@@ -246,12 +263,15 @@ fn message(skip: &Skip<'_>, total: EventTotal) -> String {
     let end = facts.offsets.end;
     let first_remaining = skip.first_remaining();
 
-    let state = match first_remaining {
+    let mut state = match first_remaining {
         None => "whether they still exist is unknown".to_owned(),
         Some(remaining) if remaining == first => "they still exist".to_owned(),
         Some(remaining) if remaining == end => "retention has deleted them".to_owned(),
         Some(remaining) => format!("retention has deleted {} of them", remaining.0 - first.0),
     };
+    if let Some(offset) = skip.doubtful_from {
+        state += &format!("; with auto.offset.reset=earliest, it has read those from {offset} on");
+    }
 
     // The count is exact only if the records were counted in the log, none was deleted, and the group has read none of them.
     let has_deleted_offsets = first_remaining.is_some_and(|remaining| remaining != first);
@@ -292,7 +312,7 @@ mod tests {
             is_bound: false,
             records_left: None,
             is_overtaken: false,
-            is_undoable: true,
+            has_first_commits: false,
             time: NOW,
             event: "1".to_owned(),
             cause: "the reset".to_owned(),
@@ -327,7 +347,10 @@ mod tests {
         let found = RULE.find(&facts);
         assert!(found[0].message.contains("(offsets 1 to 4; 10 in all 2 partitions)"), "{found:?}");
         assert!(found[1].message.ends_with("whether they still exist is unknown"), "{found:?}");
-        assert_eq!(found[0].fix, Command::new("group undo", &["g"]).with("--event", "1").into());
+        assert_eq!(
+            found[0].fix,
+            Command::new("group undo", &["g"]).with("--event", "1").flag("--live").into()
+        );
         let read =
             Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--until", "5");
         assert_eq!(found[0].read, Some(read.with("--isolation", "read-committed")));
@@ -358,7 +381,9 @@ mod tests {
             RULE.find(&facts).into_iter().map(|finding| finding.fix).collect::<Vec<_>>()
         };
         let undo = |event, name| {
-            Fix::from(Command::new("group undo", &["g"]).with("--event", event).with_topic(name))
+            Fix::from(
+                Command::new("group undo", &["g"]).with("--event", event).with_topic(name).flag("--live"),
+            )
         };
         let later = SkipFacts { event: "2".to_owned(), ..skip(6, 9) };
         let other = SkipFacts { partition: PartitionIndex(1), ..later.clone() };
@@ -366,11 +391,7 @@ mod tests {
             fixes(vec![skip(2, 5), later.clone(), other]),
             [undo("1", "t:0"), undo("1", "t:0"), undo("2", "t:1")]
         );
-        let reset = Fix::from(Command::new("group reset", &["g", "2"]).with_topic("t:0"));
-        assert_eq!(
-            fixes(vec![SkipFacts { is_undoable: false, ..skip(1, 5) }, later]),
-            [reset.clone(), reset]
-        );
+        assert_eq!(fixes(vec![SkipFacts { has_first_commits: true, ..later }]), [undo("2", "t:0")]);
     }
 
     #[test]

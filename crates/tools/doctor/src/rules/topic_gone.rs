@@ -2,7 +2,7 @@
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts};
-use crate::finding::{Command, Fix, Severity};
+use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
 
 pub(super) const RULE: Rule = Rule {
@@ -13,7 +13,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "the group has committed offsets for a topic that does not exist",
         why: "offsets of a deleted topic distort totals, and a new topic with the same name may inherit them",
-        fix: "delete the offsets with `milepost group delete-offsets GROUP --gone --rebuild`",
+        fix: "if the topic is created again, check where the group stands before its consumers start; unused offsets expire by themselves",
     },
     check,
 };
@@ -22,13 +22,12 @@ fn check(facts: &Facts) -> Vec<Hit> {
     super::partitions(facts, hit)
 }
 
-fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+fn hit(_: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
     if partition.log != Log::Gone {
         return None;
     }
     let message = format!("{} does not exist", partition.name());
-    let delete = Command::new("group delete-offsets", &[&group.group]).flag("--gone").flag("--rebuild");
-    Some((message, delete.into()))
+    Some((message, Fix::ByHand(RULE.info.fix.to_owned())))
 }
 
 #[cfg(test)]

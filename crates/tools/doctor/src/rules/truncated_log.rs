@@ -4,8 +4,9 @@ use milepost_model::words::counted;
 
 use super::{Hit, Rule};
 use crate::facts::Facts;
-use crate::finding::{Command, Severity};
+use crate::finding::Severity;
 use crate::info::RuleInfo;
+use crate::moves;
 
 pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
@@ -34,8 +35,6 @@ fn check(facts: &Facts) -> Vec<Hit> {
             "may skip up to {records} of {}: the offset {offset} was committed with a leader epoch that ends at {epoch_end}",
             partition.name()
         );
-        let reset =
-            Command::new("group reset", &[&group.group, &epoch_end.to_string()]).with_topic(partition.name());
-        Some((message, super::fix_to_move(group, reset)))
+        Some((message, moves::reset(&group.group, partition.name(), offset, &epoch_end.to_string()).into()))
     })
 }

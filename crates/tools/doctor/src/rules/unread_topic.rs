@@ -15,7 +15,7 @@ pub(super) const RULE: Rule = Rule {
         needs: None,
         finds: "an active group has committed offsets and lag for a topic that none of its members reads",
         why: "nobody processes these records: a listener has died, or the group no longer needs the topic",
-        fix: "start the consumer of this topic; only if nobody needs its records, remove the offsets with `milepost group delete-offsets`",
+        fix: "start the consumer of this topic; if nobody needs its records, let the offsets expire",
     },
     check,
 };
@@ -39,7 +39,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
         partition.topic,
         growth.unwrap_or_default()
     );
-    Some((message, Fix::ByHand(RULE.info.fix.replace('`', ""))))
+    Some((message, Fix::ByHand(RULE.info.fix.to_owned())))
 }
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
 //! What a recorded [`History`] means for an administrator: earlier positions, skips, progress, and events in words. Only
-//! [`Earlier::check_topics`] and the counting of skipped records ask a cluster. Everything else is pure.
+//! the checks for recreated topics and the counting of skipped records ask a cluster. Everything else is pure.
 //!
 //! An *event* is a change of a group's offsets that is no ordinary progress, such as a reset. It has a *move* for each partition that it
 //! changed. A *place* is the history's name for a partition.
 
+pub mod choice;
 pub mod event_finder;
 pub mod past;
 pub mod progress;
 mod reading;
 pub mod removed;
+pub mod scope;
 pub mod skips;
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use milepost_history::{Event, EventKind, Place};
+use milepost_history::{Delivery, Event, EventKind, Members, Move, Place, is_tool};
 use milepost_model::Offset;
 
 use super::next_position;
@@ -110,6 +110,26 @@ impl ReadOffsets {
         unread.retain(|range| !range.is_empty());
         Split { read, unread }
     }
+}
+
+/// Whether a reset has the signs of an ordinary commit of a consumer that uses `assign()`.
+pub(super) fn looks_like_progress(event: &Event) -> bool {
+    let is_by_tool = event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id));
+    if event.kind != EventKind::Reset || event.members == Members::Active || is_by_tool {
+        return false;
+    }
+
+    let is_read = |moved: &Move| {
+        // A consumer takes the leader epoch from its records, while Kafka's tool commits none.
+        let has_epoch = moved.after.as_ref().is_some_and(|after| after.leader_epoch.is_some());
+        let had_epoch = moved.before.as_ref().is_some_and(|before| before.leader_epoch.is_some());
+        match moved.delivery {
+            Delivery::All => has_epoch || (!had_epoch && event.members == Members::Never),
+            Delivery::Unknown => has_epoch && event.members == Members::Never,
+            Delivery::Nothing | Delivery::Part | Delivery::ToOthers => false,
+        }
+    };
+    event.moves.iter().all(|moved| !moved.is_backward() && is_read(moved))
 }
 
 /// Returns the offsets that are in both ranges.

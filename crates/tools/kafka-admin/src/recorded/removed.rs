@@ -5,12 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use milepost_history::{Event, EventKind, History, Move, Place, Skip};
-use milepost_model::Timestamp;
+use milepost_client::offsets::{self, Moment};
+use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_history::{Event, EventKind, History, Move, Place, RemovedOffset, SKIP_LASTS_MS, Skip};
+use milepost_model::{Offset, Timestamp};
 
-use super::reading::count;
+use super::reading::{ReadOffsets, count, looks_like_progress};
 use super::{Earlier, is_selected, partition, words};
-use crate::facts::{GroupFacts, Position};
+use crate::facts::{GroupFacts, Logs, Position};
 use crate::reason::Reason;
 use crate::time::write_time;
 use crate::topic_filter::TopicFilter;
@@ -126,4 +128,93 @@ pub fn departure<'a>(history: &'a History, group: &'a str) -> Option<&'a Event> 
     let last = history.events_of(group).rfind(|event| event.kind != EventKind::Overtaken)?;
     let has_resumed = last.moves.iter().any(|moved| moved.resumed.is_some());
     if last.kind.is_removal() && !has_resumed { Some(last) } else { None }
+}
+
+pub(super) fn removed_offset<'a>(event: &'a Event, moved: &'a Move) -> Option<RemovedOffset<'a>> {
+    if !event.kind.is_removal() || event.kind == EventKind::TopicDeletion {
+        return None;
+    }
+    Some(RemovedOffset { event, place: &moved.place, position: moved.before.as_ref()? })
+}
+
+/// Whether the group has begun again below its removed offset, and nobody has moved it since.
+pub(super) fn is_replaying(events: &[&Event], removal: &Event, moved: &Move) -> bool {
+    let (Some(before), Some(resumed)) = (&moved.before, &moved.resumed) else { return false };
+    if resumed.position.offset >= before.offset || before.is_of_other_topic(&resumed.position) {
+        return false;
+    }
+    let later = events.iter().rev().take_while(|event| !std::ptr::eq(**event, removal));
+    later.filter(|event| event.kind == EventKind::Reset || event.kind.is_removal()).all(|event| {
+        event.move_in(&moved.place).is_none() || event.is_renewal() || looks_like_progress(event)
+    })
+}
+
+/// Returns the removed offsets below which a group has lately begun again, although it had read all that.
+/// The group may have passed them since.
+#[must_use]
+pub fn needless_replays(history: &History, now: Timestamp) -> Vec<RemovedOffset<'_>> {
+    let mut by_group: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
+    for event in history.events.iter().filter(|event| !looks_like_progress(event)) {
+        by_group.entry(&event.group).or_default().push(event);
+    }
+
+    let mut replays = Vec::new();
+    for event in history.events.iter().filter(|event| event.kind.is_removal()) {
+        let events = &by_group[&*event.group];
+        for moved in event.moves.iter().filter(|moved| is_replaying(events, event, moved)) {
+            let (Some(removed), Some(resumed)) = (removed_offset(event, moved), &moved.resumed) else {
+                continue;
+            };
+            // A replay that brings back an earlier skip is of use.
+            let read = ReadOffsets::from_events(events, &moved.place, None);
+            let repeated = resumed.position.offset.max(read.first)..removed.position.offset;
+            let is_needless = read.split(&repeated).unread.is_empty();
+            if is_needless && now < resumed.time.plus_ms(SKIP_LASTS_MS) && !is_accepted(history, &removed) {
+                replays.push(removed);
+            }
+        }
+    }
+    replays
+}
+
+/// Whether somebody has acknowledged the partition since the removal, or has confirmed a plan for it.
+fn is_accepted(history: &History, removed: &RemovedOffset<'_>) -> bool {
+    history.acknowledgements.iter().any(|acknowledgement| {
+        acknowledgement.group == removed.event.group
+            && acknowledgement.until.unwrap_or(acknowledgement.time) >= removed.event.time
+            && acknowledgement.ranges.iter().any(|range| range.place == *removed.place)
+    })
+}
+
+/// Finds the removed offsets before which the log has only records from after the removal. Kafka removes
+/// offsets with their topic, and without a topic id only this tells a new topic from the old one.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn find_recreated<'a>(
+    cluster: &mut Cluster,
+    removed: impl Iterator<Item = RemovedOffset<'a>>,
+    logs: &Logs,
+) -> Result<BTreeMap<TopicPartition, Reason>, ClientError> {
+    let mut starts_by_time: BTreeMap<Timestamp, BTreeMap<TopicPartition, Offset>> = BTreeMap::new();
+    for RemovedOffset { event, place, position } in removed {
+        let Some(Ok(log)) = logs.get(&partition(place)) else { continue };
+        let is_cause_known = event.kind == EventKind::Expiry || event.actor.is_some();
+        if !is_cause_known && position.topic_id.is_none() && log.start.offset < position.offset {
+            starts_by_time.entry(event.time).or_default().insert(partition(place), log.start.offset);
+        }
+    }
+
+    let mut recreated = BTreeMap::new();
+    for (time, starts) in starts_by_time {
+        for (partition, found) in offsets::look_up_all(cluster, starts.keys().cloned(), Moment::Time(time))? {
+            if matches!(found, Ok(Some(first)) if first.offset == starts[&partition]) {
+                let why = format!(
+                    "{partition}: the first record is newer than the offset, so the topic was probably recreated since"
+                );
+                recreated.insert(partition, Reason::other(why));
+            }
+        }
+    }
+    Ok(recreated)
 }

@@ -21,10 +21,8 @@ const COUNTED_OFFSETS_MAX: i64 = 100_000;
 const COUNTING_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_WAIT: Duration = Duration::from_millis(100);
 
-/// Whether `group undo` would bring the skipped records back. The records must still exist, and the offset before the event must not
-/// lie after the first of them.
-#[must_use]
-pub fn is_undoable(skip: &Skip<'_>) -> bool {
+/// Whether the skipped records follow the offset that the event has replaced or removed.
+fn follows_old_offset(skip: &Skip<'_>) -> bool {
     if matches!(skip.event.kind, EventKind::Overtaken | EventKind::TopicDeletion) {
         return false;
     }
@@ -42,10 +40,10 @@ pub fn unread(history: &History, skip: &Skip<'_>, committed: Option<Offset>) -> 
 /// Converts a skip to the facts that `doctor` judges.
 #[must_use]
 pub fn facts(skip: &Skip<'_>) -> SkipFacts {
-    let is_undoable = is_undoable(skip);
     // In the other cases the event only left the group without a usable position, and the group's next commit made the skip.
-    let is_caused_by_event =
-        is_undoable || skip.is_deleted || matches!(skip.event.kind, EventKind::Start | EventKind::Reset);
+    let is_caused_by_event = follows_old_offset(skip)
+        || skip.is_deleted
+        || matches!(skip.event.kind, EventKind::Start | EventKind::Reset);
     let cause_prefix = if is_caused_by_event { "" } else { "the first commit after " };
 
     SkipFacts {
@@ -56,7 +54,7 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
         is_bound: skip.is_bound,
         records_left: None,
         is_overtaken: skip.is_deleted,
-        is_undoable,
+        has_first_commits: skip.event.moves.iter().any(|moved| moved.before.is_none()),
         time: skip.time,
         event: skip.event.id().to_string(),
         cause: format!("{cause_prefix}{}", words::headline(skip.event)),

@@ -6,7 +6,9 @@ use milepost_history::{
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
+use super::choice::{Author, choose};
 use super::past::{self, Density};
+use super::scope::Scope;
 use super::undo::{self, Effects};
 use super::{committed, partition, progress, removed, skips, words};
 use crate::facts::{self, GroupFacts, PartitionFacts};
@@ -66,9 +68,18 @@ fn group(now: Option<i64>) -> GroupFacts {
 }
 
 /// Plans the undo of the last event, for a group at this offset in a log with these ends.
-fn undone(history: &History, now: i64, (start, end): (i64, i64)) -> (OffsetPlan, Effects) {
-    let event = undo::choose(history, "g", None, &[], Event::is_own).unwrap();
-    let earlier = undo::before(history, event, &[]);
+fn undone(history: &History, now: i64, ends: (i64, i64)) -> (OffsetPlan, Effects) {
+    undone_event(history, choose(history, "g", None, &[], |_| Author::Other).unwrap(), now, ends)
+}
+
+fn undone_event(
+    history: &History,
+    event: &Event,
+    now: i64,
+    (start, end): (i64, i64),
+) -> (OffsetPlan, Effects) {
+    let scope = Scope::new(history, event, &[], |_| Author::Other);
+    let earlier = scope.earlier();
     let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
     let log = Bounds { start: found(start), end: found(end), stable_end: None };
     let facts = reset::Facts {
@@ -79,8 +90,9 @@ fn undone(history: &History, now: i64, (start, end): (i64, i64)) -> (OffsetPlan,
         left_out: earlier.left_out,
         logs: BTreeMap::from([(partition(&place()), Ok(log))]),
     };
-    let plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
-    let effects = undo::effects(history, event, &plan, &facts.logs);
+    let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    scope.leave_settled(&mut plan);
+    let effects = undo::effects(history, event, &plan);
     (plan, effects)
 }
 
@@ -133,14 +145,14 @@ fn an_event_that_is_not_exact_deletes_no_offset() {
 #[test]
 fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     let overtaken = history([moved(1, 10, 20), event(9, EventKind::Overtaken, Some(20), Some(30))]);
-    assert_eq!(undo::choose(&overtaken, "g", None, &[], Event::is_own).unwrap().kind, EventKind::Reset);
-    assert!(undo::choose(&overtaken, "g", Some(overtaken.events[1].id()), &[], Event::is_own).is_err());
+    assert_eq!(choose(&overtaken, "g", None, &[], |_| Author::Other).unwrap().kind, EventKind::Reset);
+    assert!(choose(&overtaken, "g", Some(overtaken.events[1].id()), &[], |_| Author::Other).is_err());
     assert_eq!(
         words::what(&overtaken.events[1]),
         "t:0: retention deleted 10 unread records (offsets 20 to 29)"
     );
     let deleted = history([moved(1, 10, 20), event(9, EventKind::TopicDeletion, Some(20), None)]);
-    assert!(undo::before(&deleted, &deleted.events[0], &[]).positions.is_empty());
+    assert!(Scope::new(&deleted, &deleted.events[0], &[], |_| Author::Other).earlier().positions.is_empty());
     assert!(removed::removed_offsets(&deleted, &group(None), &[]).earlier.positions.is_empty());
 }
 
@@ -217,7 +229,31 @@ fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
     let found: Vec<_> =
         facts.iter().map(|skip| (skip.offsets.end.0, skip.is_certain, skip.is_overtaken)).collect();
     assert_eq!(found, [(50, true, true), (100, false, false)]);
-    assert!(!facts[1].is_undoable && facts[1].cause.starts_with("the first commit after the loss"));
+    assert!(facts[1].cause.starts_with("the first commit after the loss"));
     let steps = progress::steps(&history, "g", Timestamp(0), Some((&group(Some(105)), Timestamp(30_000))));
     assert_eq!(steps.iter().map(|step| step.consumed).sum::<u64>(), 5);
+}
+
+/// Where the undo of the first of these events moves a group that is at this offset.
+fn target(events: &[Event], now: i64) -> Option<i64> {
+    let history = history(events.to_vec());
+    let (plan, _) = undone_event(&history, &history.events[0], now, (0, 200));
+    plan.moves.first().map(|planned| planned.new.offset.0)
+}
+
+#[test]
+fn an_undo_is_done_until_the_records_are_skipped_again() {
+    let events = [moved(1, 10, 100), moved(9, 120, 10), moved(19, 20, 120)];
+    assert_eq!([1, 2, 3].map(|count| target(&events[..count], 130)), [Some(10), None, Some(10)]);
+}
+
+#[test]
+fn after_an_expiry_only_a_skip_or_a_needless_replay_is_undone() {
+    let expiry = || event(1, EventKind::Expiry, Some(50), None);
+    let resumed = |offset| event(9, EventKind::Start, None, Some(offset));
+    assert_eq!(target(&[expiry(), resumed(80)], 90), Some(50));
+    assert_eq!(target(&[expiry(), resumed(5)], 20), Some(50));
+    assert_eq!(target(&[expiry(), resumed(5)], 90), None);
+    assert_eq!(target(&[expiry(), resumed(50)], 90), None);
+    assert_eq!(target(&[expiry(), resumed(5), moved(19, 60, 20)], 20), None);
 }

@@ -1,14 +1,11 @@
-//! Undoes an event of a group's history: finds the event, finds the positions before it, and says what the group then reads twice or
-//! not at all.
+//! Says what a group reads twice or not at all after an undo.
 //!
 //! The history lists the events of a group. An event has a move for each partition that it changed, with the offsets before and after.
 //! Ordinary progress is no event. An undo has four steps:
 //!
-//! 1. [`choose`] finds the event. The user may name it. Otherwise it is the newest event in the selected partitions that moved or
-//!    removed offsets. The search passes over renewals, which move nothing, over losses to retention, which no commit can undo, and over
-//!    the first commits of consumers.
-//! 2. [`before`] takes the offset before each move of that event. The caller plans an ordinary reset to these offsets.
-//! 3. [`leave_reread`] drops the partitions in which the event went back and the group has caught up since.
+//! 1. `choice.rs` finds the event.
+//! 2. `scope.rs` takes the offset before each move of that event. The caller plans an ordinary reset to these offsets.
+//! 3. `scope.rs` drops the partitions that need no undo any more.
 //! 4. [`effects`] compares the plan with what the group has read. The group has read the offsets between the end of each event and the
 //!    beginning of the next, and from the end of the last event to its committed offset.
 //!
@@ -33,113 +30,13 @@
 //! caller uses [`Effects::skipped_again`] to refuse an undo that would skip the same records again.
 
 use milepost_client::TopicPartition;
-use milepost_history::{Event, EventId, EventKind, History, Skip};
+use milepost_history::{Event, EventKind, History, Skip};
 use milepost_model::{Offset, Timestamp};
 
-use super::reading::{Ranges, ReadOffsets, Split, count, intersection};
-use super::{Earlier, is_selected, partition, place, words};
-use crate::facts::Logs;
+use super::reading::{Ranges, ReadOffsets, Split, count, intersection, looks_like_progress};
+use super::{place, words};
 use crate::plan::{Move, OffsetPlan};
-use crate::reason::Reason;
-use crate::topic_filter::TopicFilter;
 use crate::words::{counted, shown_name};
-
-/// Finds the event to undo: the event with this id or, without an id, the newest event that can be undone in the selected partitions.
-/// `is_ours` tells whether one of our commands caused an event.
-///
-/// # Errors
-/// If there is no such event, or if the id names a loss to retention.
-pub fn choose<'a>(
-    history: &'a History,
-    group: &'a str,
-    id: Option<EventId>,
-    topics: &[TopicFilter],
-    is_ours: impl Fn(&Event) -> bool,
-) -> Result<&'a Event, Reason> {
-    let refused = |why: String| Reason::other(format!("{}: {why}", shown_name(group)));
-    let mut newest_first = history.events_of(group).rev();
-
-    if let Some(id) = id {
-        let Some(event) = newest_first.find(|event| event.id() == id) else {
-            return Err(refused(format!("the history has no event {id} of this group")));
-        };
-        if event.kind == EventKind::Overtaken {
-            return Err(refused(format!("event {id} cannot be undone: retention has deleted the records")));
-        }
-        return Ok(event);
-    }
-
-    newest_first.find(|event| is_default_candidate(event, topics, &is_ours)).ok_or_else(|| {
-        let scope = if topics.is_empty() { "" } else { " of these topics" };
-        refused(format!("the history has no reset, rewind, deletion or expiry{scope} to undo"))
-    })
-}
-
-/// Whether an undo that names no event may choose this one.
-fn is_default_candidate(event: &Event, topics: &[TopicFilter], is_ours: impl Fn(&Event) -> bool) -> bool {
-    // No commit brings back what retention has deleted, and a renewal moves no offset.
-    if event.kind == EventKind::Overtaken || event.is_renewal() {
-        return false;
-    }
-
-    // A first commit is usually a consumer's progress. It counts only if one of our commands added partitions to a group that had offsets.
-    if event.kind == EventKind::Start {
-        let is_our_addition = event.previous.is_some() && is_ours(event);
-        if !is_our_addition {
-            return false;
-        }
-    }
-
-    event.moves.iter().any(|moved| is_selected(topics, &moved.place))
-}
-
-/// Returns the positions that the group had before an event, in the selected partitions that the event changed.
-#[must_use]
-pub fn before(history: &History, event: &Event, topics: &[TopicFilter]) -> Earlier {
-    let mut earlier = Earlier::default();
-    for moved in event.moves.iter().filter(|moved| is_selected(topics, &moved.place)) {
-        let partition = partition(&moved.place);
-
-        // A missing position means "no offset" only in an exact event. A removal always removes an offset, so there it means "unknown".
-        if moved.before.is_none() && (!event.is_exact || event.kind.is_removal()) {
-            let why = format!("{partition}: the history does not have the offset before the event");
-            earlier.leave_out(partition, Reason::other(why));
-            continue;
-        }
-
-        // If the partition had no offset, only the position after the event has the id of the topic.
-        if let Some(topic_id) = moved.after.as_ref().and_then(|after| after.topic_id) {
-            earlier.topic_ids.insert(partition, topic_id);
-        }
-        earlier.set(&moved.place, moved.before.as_ref());
-    }
-
-    earlier.leave_out_deleted(history, &event.group, event.time);
-    earlier
-}
-
-/// Removes from the plan the partitions in which the event went back and the group has since read past its old offset. An undo would
-/// only repeat records there. Returns the number of removed partitions.
-pub fn leave_reread(history: &History, event: &Event, plan: &mut OffsetPlan) -> usize {
-    let events: Vec<&Event> = history.events_of(&event.group).collect();
-    let planned_count = plan.moves.len();
-    plan.moves.retain(|planned| !has_caught_up(&events, event, planned));
-    planned_count - plan.moves.len()
-}
-
-/// Whether `event` went back in the partition of `planned`, and the group has since passed its old offset and left nothing unread.
-fn has_caught_up(events: &[&Event], event: &Event, planned: &Move) -> bool {
-    let place = place(&planned.partition);
-    let Some(committed) = &planned.old else { return false };
-    let went_back = event.move_in(&place).is_some_and(milepost_history::Move::is_backward);
-    if !went_back || committed.offset <= planned.new.offset {
-        return false;
-    }
-
-    // A later event may have skipped records, which the undo would bring back.
-    let read = ReadOffsets::from_events(events, &place, Some(committed.offset));
-    read.split(&(planned.new.offset..committed.offset)).unread.is_empty()
-}
 
 /// What an undo means for the consumers, in sentences.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -152,8 +49,6 @@ pub struct Effects {
     pub gone: Vec<String>,
     /// A sentence for each partition in which the undo passes records that the group may never have read.
     pub skips: Vec<String>,
-    /// A sentence for each partition whose offset the undo deletes.
-    pub deletions: Vec<String>,
     /// The number of unread offsets that the plan jumps over, and that an event has skipped before.
     pub skipped_again: u64,
     /// The part of `skipped_again` that was brought back by another event than the one that is undone.
@@ -173,8 +68,11 @@ struct ReplayCounts {
 
 /// Describes what the consumers will notice if `plan`, the undo of `event`, is applied.
 #[must_use]
-pub fn effects(history: &History, event: &Event, plan: &OffsetPlan, logs: &Logs) -> Effects {
-    let events: Vec<&Event> = history.events_of(&event.group).collect();
+pub fn effects(history: &History, event: &Event, plan: &OffsetPlan) -> Effects {
+    let mut events: Vec<&Event> = history.events_of(&event.group).collect();
+    if event.kind.is_removal() {
+        events.retain(|other| !looks_like_progress(other));
+    }
     // `History::skips` leaves out skips that are too old at the given time. At time 0, none is.
     let mut certain_skips = history.skips(Timestamp(0));
     certain_skips.retain(|skip| skip.event.group == event.group && !skip.is_bound);
@@ -194,16 +92,16 @@ pub fn effects(history: &History, event: &Event, plan: &OffsetPlan, logs: &Logs)
                 let counts = effects.note_replay(&planned.partition, &replayed, &certain_skips);
                 total.add(&counts);
             }
+            // The consumer has read the records before its first commit, or has chosen to begin after them.
+            Some(committed) if event.kind.is_removal() => {
+                effects.note_jump(event, planned, committed.max(read.first), &read);
+            }
             Some(committed) => effects.note_jump(event, planned, committed, &read),
             None => {
                 let from = jump_start_without_offset(event, planned, &read);
                 effects.note_jump(event, planned, from, &read);
             }
         }
-    }
-
-    for (partition, _) in &plan.forgets {
-        effects.deletions.push(deletion_in_words(partition, logs));
     }
 
     let group = shown_name(&event.group);
@@ -332,16 +230,4 @@ impl ReplayCounts {
             format!("{back}; the group reads none twice")
         }
     }
-}
-
-/// Explains what consumers do after the undo has deleted the offset of a partition.
-fn deletion_in_words(partition: &TopicPartition, logs: &Logs) -> String {
-    let records = match logs.get(partition) {
-        Some(Ok(log)) => counted(count(&[log.start.offset..log.end.offset]), "record"),
-        Some(Err(_)) | None => "records".to_owned(),
-    };
-    format!(
-        "{partition} had no offset, so the undo deletes it; a consumer then reads the {records} in the log with \
-         auto.offset.reset=earliest, and skips them with latest"
-    )
 }

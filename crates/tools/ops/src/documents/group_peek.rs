@@ -16,6 +16,9 @@ pub struct GroupPeek {
     group: String,
     /// Its partitions that have a committed offset.
     pub partitions: Vec<Partition>,
+    /// Its partitions with records and without a committed offset; only if there are any. Their `position` is the log start offset.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub uncommitted: Optional<Vec<Partition>>,
     /// What could not be read.
     errors: Vec<Problem>,
 }
@@ -37,6 +40,9 @@ pub struct Partition {
     pub log_end: i64,
     /// The records, by offset. Compaction and transaction markers leave gaps.
     pub records: Vec<Record>,
+    /// The offset of a record among the next 500 whose value does not decode like its neighbours; only if there is one.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub unusual_offset: Optional<i64>,
 }
 
 /// A record.
@@ -98,14 +104,25 @@ pub enum Hidden {
 }
 
 impl GroupPeek {
+    /// Returns the partitions with and without a committed offset.
+    pub fn all_partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.partitions.iter().chain(self.uncommitted.0.iter().flatten())
+    }
+
     /// Returns the size of all keys, values and headers.
     pub fn size_bytes(&self) -> usize {
-        self.partitions.iter().flat_map(|partition| &partition.records).map(Record::size_bytes).sum()
+        self.all_partitions().flat_map(|partition| &partition.records).map(Record::size_bytes).sum()
     }
 
     /// The document with these partitions.
     pub fn new(group: &str, partitions: Vec<Partition>, errors: &[Reason]) -> Self {
-        Self { version: VERSION, group: group.to_owned(), partitions, errors: Problem::from_reasons(errors) }
+        Self {
+            version: VERSION,
+            group: group.to_owned(),
+            partitions,
+            uncommitted: Optional(None),
+            errors: Problem::from_reasons(errors),
+        }
     }
 }
 

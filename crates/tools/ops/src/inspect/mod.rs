@@ -5,6 +5,7 @@ pub mod describe;
 pub mod history;
 pub mod peek;
 pub mod peek_reader;
+mod peek_shapes;
 pub mod protection;
 
 use milepost_kafka_admin::Reason;

@@ -9,10 +9,12 @@ use milepost_kafka_admin::peek::{Window, window};
 use milepost_kafka_admin::{GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
+use super::peek_shapes::{Shape, first_unusual};
 use crate::decoding::{Decoder, Side};
+use crate::documents::content::Content;
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
 use crate::documents::record::Header;
-use crate::documents::text_or_base64;
+use crate::documents::{Optional, text_or_base64};
 use crate::pipeline::resolve_group;
 use crate::{Error, Session};
 
@@ -22,6 +24,11 @@ const WAIT: Duration = Duration::from_millis(500);
 const DECODED_BYTES_MAX: usize = 16 << 20;
 /// The most headers of one record that are kept. Each takes a hundred bytes here, but may take as few as two in the log.
 const HEADERS_MAX: usize = 1000;
+/// How far ahead values are compared. A consumer fails on a whole poll, which has 500 records by default.
+const COMPARED_AHEAD_MAX: i64 = 500;
+const COMPARED_BEFORE: i64 = 10;
+/// The most offsets ahead that are compared in all partitions together.
+const COMPARED_TOTAL_MAX: i64 = 50_000;
 
 /// How many offsets before the committed one are shown by default.
 pub const BEFORE: i64 = 2;
@@ -44,7 +51,9 @@ pub struct Query<'a> {
 
 /// The records around the committed offset of one partition.
 struct Excerpt {
+    /// The committed offset, or else the start of the log.
     position: Offset,
+    is_committed: bool,
     standing: PositionStatus,
     log: LogFacts,
     window: Window,
@@ -89,23 +98,66 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
     })?;
     mark_hidden_records(&mut cluster, &mut excerpts)?;
 
-    if query.is_for_people {
-        for (partition, excerpt) in &excerpts {
-            if let Some(note) = excerpt.outside_log_note(partition) {
-                session.note(&note);
-            }
-        }
-    }
+    let shapes = read_shapes(&session, &mut cluster, &excerpts)?;
 
     let mut decoder = Decoder::with_budget(&session, DECODED_BYTES_MAX);
-    let partitions = excerpts
-        .into_iter()
-        .map(|(partition, excerpt)| excerpt.into_document(&partition, &mut decoder))
-        .collect();
-    Ok((GroupPeek::new(&name, partitions, &errors), errors))
+    let mut document = GroupPeek::new(&name, Vec::new(), &errors);
+    for (partition, excerpt) in excerpts {
+        let unusual = shapes.get(&partition).and_then(|values| first_unusual(values, excerpt.position));
+        if query.is_for_people {
+            if let Some(note) = excerpt.outside_log_note(&partition) {
+                session.note(&note);
+            }
+            if let Some((offset, difference)) = &unusual {
+                session.note(&format!(
+                    "{partition}: offset {offset} is unusual: {difference}; check whether the consumer's error fits that"
+                ));
+            }
+        }
+
+        let partitions = if excerpt.is_committed {
+            &mut document.partitions
+        } else {
+            document.uncommitted.0.get_or_insert_default()
+        };
+        partitions.push(excerpt.into_document(&partition, unusual.map(|(offset, _)| offset), &mut decoder));
+    }
+    Ok((document, errors))
 }
 
-/// Returns an excerpt without records for each selected partition that has an offset, and why the logs of others could not be read.
+/// Reads how the committed values around each position decode, wherever records wait.
+fn read_shapes(
+    session: &Session,
+    cluster: &mut Cluster,
+    excerpts: &BTreeMap<TopicPartition, Excerpt>,
+) -> Result<BTreeMap<TopicPartition, Vec<(Offset, Shape)>>, Error> {
+    let waiting = excerpts.iter().filter(|(_, excerpt)| excerpt.position < excerpt.log.end.offset);
+    let count = i64::try_from(waiting.clone().count()).unwrap_or(i64::MAX);
+    let ahead = COMPARED_AHEAD_MAX.min(COMPARED_TOTAL_MAX / count.max(1));
+    let mut windows = BTreeMap::new();
+    for (partition, Excerpt { position, log, .. }) in waiting {
+        let Window { from, to } = window(*position, log, COMPARED_BEFORE, ahead);
+        windows.insert(partition.clone(), Window { from, to: to.min(log.stable_end.unwrap_or(from)) });
+    }
+
+    // Only the records that are shown get notes about their decoding.
+    let mut decoder = Decoder::new(&session.with_notes().0);
+    let mut shapes: BTreeMap<TopicPartition, Vec<_>> = BTreeMap::new();
+    let result = read_windows(cluster, windows, Isolation::ReadCommitted, |record| {
+        let decoded = decoder.decode(&record.partition.topic, Side::Value, record.value);
+        let shape = Shape::classify(record.value.map(|value| Content::new(value).with_decoded(&decoded)));
+        shapes.entry(record.partition.clone()).or_default().push((record.offset, shape));
+    });
+    match result {
+        Ok(()) => {}
+        Err(Error::Stopped) => return Err(Error::Stopped),
+        // A corrupt batch further on may be just what blocks the consumer.
+        Err(error) => session.note(&format!("cannot read the records further ahead: {error}")),
+    }
+    Ok(shapes)
+}
+
+/// Returns an excerpt without records for each selected partition that has an offset or records, and why the logs of others could not be read.
 fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicPartition, Excerpt>, Vec<Reason>) {
     let mut excerpts = BTreeMap::new();
     let mut errors = Vec::new();
@@ -115,13 +167,23 @@ fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicParti
         if !is_selected {
             continue;
         }
-        let Some(position) = facts.position.next() else { continue };
+        let is_committed = facts.position.next().is_some();
+        if !is_committed && !facts.is_unbegun() {
+            continue;
+        }
 
         match &facts.log {
             Ok(log) => {
+                let position = facts.position.next().unwrap_or(log.start.offset);
                 let window = window(position, log, query.before, query.after);
-                let excerpt =
-                    Excerpt { position, standing: facts.standing(), log: *log, window, records: Vec::new() };
+                let excerpt = Excerpt {
+                    position,
+                    is_committed,
+                    standing: facts.standing(),
+                    log: *log,
+                    window,
+                    records: Vec::new(),
+                };
                 excerpts.insert(facts.partition.clone(), excerpt);
             }
             Err(reason) => errors.push(reason.clone()),
@@ -200,6 +262,11 @@ fn mark_hidden_records(
 impl Excerpt {
     /// Returns a note if the committed offset is not in the log. The excerpt then has the nearest records.
     fn outside_log_note(&self, partition: &TopicPartition) -> Option<String> {
+        if !self.is_committed {
+            return Some(format!(
+                "{partition}: no offset is committed, so the consumer may be further on; showing the first records"
+            ));
+        }
         let position = self.position;
         match self.standing {
             PositionStatus::BeyondEnd => Some(format!(
@@ -215,7 +282,12 @@ impl Excerpt {
     }
 
     /// Returns the excerpt as the document has it, with decoded keys and values.
-    fn into_document(self, partition: &TopicPartition, decoder: &mut Decoder) -> Partition {
+    fn into_document(
+        self,
+        partition: &TopicPartition,
+        unusual: Option<Offset>,
+        decoder: &mut Decoder,
+    ) -> Partition {
         // The committed offset itself may have no record, as after compaction.
         let next_offset =
             self.records.iter().map(|record| record.offset).find(|offset| *offset >= self.position);
@@ -254,6 +326,7 @@ impl Excerpt {
             log_start: self.log.start.offset.0,
             log_end: self.log.end.offset.0,
             records,
+            unusual_offset: Optional(unusual.map(|offset| offset.0)),
         }
     }
 }

@@ -7,11 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_client::Cluster;
-use milepost_history::{CONFIRMED_WITHIN_MS, Confirmation, Event, EventId, History, Place, Position, Skip};
+use milepost_history::{
+    CONFIRMED_WITHIN_MS, Confirmation, Event, EventId, History, OWN_CLIENT_ID, Place, Position, Skip,
+};
+use milepost_kafka_admin::recorded::choice::Author;
 use milepost_model::{Offset, Timestamp};
 use milepost_systems::kafka::logs;
 
-use super::{LaneChange, Log, Operation, State, Subject};
+use super::{Kind, LaneChange, Log, Operation, State, Subject};
 use crate::{Error, Session};
 
 /// Returns the skips of a history that nobody has confirmed in a plan. An operation that cannot be read confirms nothing.
@@ -87,6 +90,17 @@ impl Causes {
             }
         }
         Ok(causes)
+    }
+
+    /// Returns what has caused an event, by the log or by the client that our server has seen.
+    pub(crate) fn author(&self, event: &Event) -> Author {
+        let has_own_client = event.actor.as_ref().is_some_and(|actor| actor.client_id == OWN_CLIENT_ID);
+        match self.operation_behind(event).map(|operation| operation.kind) {
+            Some(Kind::Undo | Kind::Undelete) => Author::Undo,
+            Some(_) => Author::Command,
+            None if event.is_own() || (has_own_client && event.kind.is_removal()) => Author::Command,
+            None => Author::Other,
+        }
     }
 
     /// Returns the operation that has caused an event, if the log has one.

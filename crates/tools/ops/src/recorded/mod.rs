@@ -5,6 +5,7 @@
 
 pub mod acknowledge;
 mod blindness;
+mod completion;
 mod freshness;
 mod news;
 pub mod overwritten;
@@ -12,6 +13,7 @@ pub mod past;
 pub mod readers;
 mod recorder;
 pub mod removed;
+mod retired;
 mod server;
 pub mod skipped;
 
@@ -118,6 +120,21 @@ struct Loading<'a> {
 /// It tries the sources in this order, until the history is current: a milepost server, a recorder's folder or topic, and then
 /// `__consumer_offsets` if `wanted` allows that.
 pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
+    let mut found = load_recorded(session, cluster, wanted)?;
+    // The search for news runs at every poll, and shows nothing to anybody.
+    if wanted.groups.is_none() && wanted.offsets_log == OffsetsLog::Never {
+        return Ok(found);
+    }
+    completion::extend_losses(cluster, &mut found.history)?;
+    if found.sources.iter().any(|source| *source != HistoryOrigin::OffsetsLog) {
+        let read_samples =
+            |cluster: &mut Cluster, wanted: &Wanted| Ok(load_recorded(session, cluster, wanted)?.history);
+        completion::find_starts(cluster, &mut found.history, session.clock.now(), read_samples)?;
+    }
+    Ok(found)
+}
+
+fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let named = session.named_history()?;
     let cluster_id = offsets_log::cluster_id(&cluster.metadata(Some(&[]))?).to_owned();
     let reader = wanted.reader(&cluster_id);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_client::Cluster;
+use milepost_kafka_admin::recorded::removed::needless_replays;
 
 use super::{Wanted, load};
 use crate::state::stable_hash;
@@ -36,7 +37,8 @@ impl SkipNews {
             let text = format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence);
             *hash = stable_hash([text.as_str()]);
         }
-        for removed in found.history.removed_offsets() {
+        let replays = needless_replays(&found.history, session.clock.now());
+        for removed in found.history.removed_offsets().into_iter().chain(replays) {
             if !session.is_throw_away(&removed.event.group) {
                 let hash = hashes.entry(removed.event.group.to_string()).or_default();
                 let text = format!("{hash} {} {}", removed.place, removed.event.id());

@@ -173,7 +173,7 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
         let had_offsets = event.moves.iter().any(|moved| moved.before.is_some());
         // The offsets of a deleted topic cannot be restored.
         let advice = if had_offsets && event.kind != EventKind::TopicDeletion {
-            format!("; to get its offsets back: {}", undo_command(session, event))
+            format!("; to get its offsets back: {}", undo_command(session, event, false))
         } else {
             String::new()
         };
@@ -187,8 +187,9 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
 }
 
 /// Returns the command line that undoes an event.
-pub(crate) fn undo_command(session: &Session, event: &Event) -> String {
-    let flags = format!(" --event {}{}{}", event.id(), session.history_flag(), session.cluster_flags());
+pub(crate) fn undo_command(session: &Session, event: &Event, has_members: bool) -> String {
+    let live = if has_members { " --live" } else { "" };
+    let flags = format!(" --event {}{live}{}{}", event.id(), session.history_flag(), session.cluster_flags());
     quote::command("group undo", [&*event.group], &flags)
 }
 

@@ -1,16 +1,20 @@
 //! Compares the offsets that a history shows as removed with the cluster as it is now.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_doctor::RemovedFacts;
 use milepost_history::{EventKind, History, Members, RemovedOffset};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::recorded::choice::Author;
+use milepost_kafka_admin::recorded::removed::{find_recreated, needless_replays};
 use milepost_kafka_admin::recorded::{committed, partition, skips, words};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, commit_metadata, same_topic};
 
-use crate::assess::ABANDONED_MS;
-use crate::log::events::Causes;
+use super::retired;
+use crate::log::Log;
+use crate::log::events::{self, Causes};
 use crate::{Error, Session};
 
 /// The offsets that groups still lack.
@@ -30,16 +34,21 @@ pub fn find(
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Removed, Error> {
     let mut by_group: BTreeMap<&str, Vec<RemovedOffset<'_>>> = BTreeMap::new();
-    for removed in history.removed_offsets() {
+    let replays = unplanned_replays(session, cluster, history)?;
+    for removed in history.removed_offsets().into_iter().chain(replays) {
         // Such an offset is only a copy of a position that is stored elsewhere, and its consumer does not start from the copy.
         let is_copy = commit_metadata::elsewhere([&committed(removed.position)]).is_some();
         if is_wanted(&removed.event.group) && !is_copy {
             by_group.entry(&removed.event.group).or_default().push(removed);
         }
     }
-    // The records do not always tell a deletion from an expiry, but our own log does.
-    let may_be_ours = by_group.values().flatten().any(|removed| removed.event.kind != EventKind::Deletion);
-    let causes = if may_be_ours { Causes::read(session, cluster, history)? } else { Causes::default() };
+    if by_group.is_empty() {
+        return Ok(Removed::default());
+    }
+    for offsets in by_group.values_mut() {
+        offsets.sort_by_key(|removed| removed.place);
+    }
+    let causes = Causes::read(session, cluster, history)?;
 
     let mut found = Removed::default();
     let names: Vec<&str> = by_group.keys().copied().collect();
@@ -49,22 +58,45 @@ pub fn find(
         for group in &groups {
             lacking.extend(found.still_lacking(group, &by_group[group.group.as_str()]));
         }
-        found.add(session, cluster, &lacking, &causes)?;
+        found.add(session, cluster, history, &lacking, &causes)?;
     }
     found.leave_out_markers(cluster)?;
     Ok(found)
 }
 
-/// A removed offset that its group has not committed again.
+/// Returns the replays after removals, except in groups that one of our commands has moved since.
+fn unplanned_replays<'a>(
+    session: &Session,
+    cluster: &mut Cluster,
+    history: &'a History,
+) -> Result<Vec<RemovedOffset<'a>>, Error> {
+    let mut replays = needless_replays(history, session.clock.now());
+    let Some(since) = replays.iter().map(|removed| removed.event.time).min() else { return Ok(replays) };
+    // `Causes` reports a log that cannot be read.
+    let log = Log::read_or_note(&session.with_notes().0, Some(since));
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
+        let moved = subject.lanes.iter().filter(|lane| lane.from != lane.to);
+        let places: BTreeSet<_> = moved.filter_map(events::offsets).map(|(place, _)| place).collect();
+        replays.retain(|RemovedOffset { event, place, .. }| {
+            *event.group != *subject.name || operation.time_ms < event.time.0 || !places.contains(*place)
+        });
+    }
+    Ok(replays)
+}
+
+/// A removed offset that its group has not reached again.
 struct Lacking<'a> {
     removed: RemovedOffset<'a>,
     partition: TopicPartition,
     /// Whether a member of the group has the partition.
     has_reader: bool,
+    /// How far the group is below the removed offset, or 0 if it has no offset.
+    repeated_records: i64,
 }
 
 impl Removed {
-    /// Returns the removed offsets that the group has not committed again. It asks the group's facts, because the history may lack the
+    /// Returns the removed offsets that the group has not reached again. It asks the group's facts, because the history may lack the
     /// newest commits. If the group's offsets could not be read, it notes that in `unseen`.
     fn still_lacking<'a>(&mut self, group: &GroupFacts, removed: &[RemovedOffset<'a>]) -> Vec<Lacking<'a>> {
         if let Some(reason) = &group.unknown {
@@ -80,10 +112,17 @@ impl Removed {
             let partition = partition(removed.place);
             let index = group.partitions.binary_search_by(|facts| facts.partition.cmp(&partition));
             let facts = index.ok().map(|index| &group.partitions[index]);
-            if facts.is_none_or(|facts| facts.position == Position::Never) {
-                let has_reader = facts.is_some_and(|facts| facts.member.is_some());
-                lacking.push(Lacking { removed: *removed, partition, has_reader });
-            }
+            let has_resumed =
+                removed.event.move_in(removed.place).is_some_and(|moved| moved.resumed.is_some());
+            let repeated_records = match facts.map(|facts| &facts.position) {
+                None | Some(Position::Never) if !has_resumed => 0,
+                Some(Position::Committed(now)) if has_resumed && now.offset < removed.position.offset => {
+                    removed.position.offset.0 - now.offset.0
+                }
+                _ => continue,
+            };
+            let has_reader = facts.is_some_and(|facts| facts.member.is_some());
+            lacking.push(Lacking { removed: *removed, partition, has_reader, repeated_records });
         }
         lacking
     }
@@ -93,6 +132,7 @@ impl Removed {
         &mut self,
         session: &Session,
         cluster: &mut Cluster,
+        history: &History,
         lacking: &[Lacking<'_>],
         causes: &Causes,
     ) -> Result<(), ClientError> {
@@ -104,8 +144,14 @@ impl Removed {
         let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
         let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
         let logs = collect::logs(cluster, partitions)?;
+        let offsets: Vec<_> = lacking.iter().map(|lacking| lacking.removed).collect();
+        let is_retired = retired::find(session, cluster, history, &offsets, &logs)?;
 
-        for Lacking { removed, partition, has_reader } in lacking {
+        // The search for recreated topics takes a request for each event, so the event shares its result.
+        let mut recreated = BTreeMap::new();
+        for (Lacking { removed, partition, has_reader, repeated_records }, is_retired) in
+            lacking.iter().zip(is_retired)
+        {
             let RemovedOffset { event, position, .. } = *removed;
             let log = match logs.get(partition) {
                 Some(Ok(log)) => log,
@@ -123,23 +169,35 @@ impl Removed {
                 continue;
             }
 
-            // A running group loses the offsets of a topic that it has dropped, but also those of a dead listener.
-            // On a quiet topic they expire at once, so the listener may have run until this event.
-            let was_unsubscribed = event.members == Members::Active;
-            let is_long_ago = session.clock.now() >= event.time.plus_ms(ABANDONED_MS);
-            let has_left_topic = was_unsubscribed && is_long_ago && !session.keeps_offsets_of(&event.group);
+            let is_replay = *repeated_records > 0;
+            let is_ours = causes.author(event) != Author::Other;
+            let is_intended = is_retired || is_ours;
+            if !is_intended || *has_reader {
+                let partitions = match recreated.entry(event.id()) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(unknown) => {
+                        let of_event =
+                            offsets.iter().copied().filter(|other| std::ptr::eq(other.event, event));
+                        unknown.insert(find_recreated(cluster, of_event, &logs)?)
+                    }
+                };
+                if partitions.contains_key(partition) {
+                    continue;
+                }
+            }
+
             self.by_group.entry(event.group.to_string()).or_default().push(RemovedFacts {
                 topic: partition.topic.to_string(),
                 partition: partition.partition,
                 offset: position.offset,
-                waiting_records: log.end.offset.0 - position.offset.0,
+                waiting_records: if is_replay { 0 } else { log.end.offset.0 - position.offset.0 },
+                repeated_records: *repeated_records,
                 deleted_records: (log.start.offset.0 - position.offset.0).max(0),
                 has_reader: *has_reader,
-                is_intended: event.kind == EventKind::Deletion
-                    || has_left_topic
-                    || causes.operation_behind(event).is_some(),
+                is_intended,
+                is_deletion: event.kind == EventKind::Deletion || is_ours,
                 is_throw_away: session.is_throw_away(&event.group),
-                is_in_doubt: event.kind == EventKind::Removal || was_unsubscribed,
+                is_in_doubt: event.kind != EventKind::Expiry || event.members == Members::Active,
                 time: event.time,
                 event: event.id().to_string(),
                 cause: words::headline(event),

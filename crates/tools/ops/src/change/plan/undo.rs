@@ -3,8 +3,8 @@
 //! An undo is an ordinary reset whose targets are the positions before the event. So it can take back the move of any tool, not only
 //! ours. For a Kafka group, the plan takes these steps:
 //!
-//! 1. **Choose the event:** the one that `--event` names, or else the group's last. `recorded/undo.rs` in `kafka-admin` explains how it is
-//!    found, and how the history tells read records from skipped ones.
+//! 1. **Choose the event:** the one that `--event` names, or else the group's last. `recorded/undo.rs` in `kafka-admin` explains how
+//!    the history tells read records from skipped ones.
 //! 2. **Ask the log of operations** whether one of our commands has caused the event, and whether it has a later change that the history
 //!    lacks. In that case the undo would take back the wrong move, so it is refused.
 //! 3. **Plan the reset** from the group's present offsets to those before the event. A partition that had no offset loses its offset.
@@ -30,10 +30,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Event, EventId, EventKind, Evidence, History};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
+use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Presence, Unchanged};
+use milepost_kafka_admin::recorded::choice::{self, Author};
+use milepost_kafka_admin::recorded::scope::Scope;
 use milepost_kafka_admin::recorded::undo::{self, Effects};
-use milepost_kafka_admin::recorded::{partition, removed, skips, words};
-use milepost_kafka_admin::{Logs, TopicFilter, counted, gather, shown_name};
+use milepost_kafka_admin::recorded::{partition, removed, words};
+use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
 use milepost_model::Timestamp;
 use milepost_systems::kafka::logs::partition_of;
 
@@ -42,7 +44,7 @@ use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::{Options, Prepared, passed};
 use crate::log::events::{self, Causes};
-use crate::log::{Kind, Log, Operation};
+use crate::log::{Kind, Log, Operation, State};
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{past, readers};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
@@ -177,8 +179,8 @@ fn plan_for_group(
     // Step 1: choose the event.
     let history = load_history(session, &mut cluster, name, id)?;
     let causes = Causes::read(session, &mut cluster, &history)?;
-    let is_ours = |event: &Event| event.is_own() || causes.operation_behind(event).is_some();
-    let chosen = undo::choose(&history, name, id, &options.topics, is_ours);
+    let author = |event: &Event| causes.author(event);
+    let chosen = choice::choose(&history, name, id, &options.topics, author);
     past::note_gap_after(session, &history, name, chosen.as_ref().ok().map(|event| event.time));
     // If the group itself cannot be read, that explains more than a missing event.
     let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
@@ -190,7 +192,8 @@ fn plan_for_group(
     }
 
     // Step 3: plan the reset.
-    let mut earlier = undo::before(&history, event, &options.topics);
+    let scope = Scope::new(&history, event, &options.topics, author);
+    let mut earlier = scope.earlier();
     if let Some(operation) = cause
         && id.is_none()
         && options.topics.is_empty()
@@ -203,17 +206,33 @@ fn plan_for_group(
     TopicFilter::check_used(&options.topics, &earlier.partitions().collect()).map_err(Error::Usage)?;
     earlier.check_topics(&mut cluster)?;
     let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
+    facts.left_out.extend(scope.recreated(&mut cluster, &facts.logs)?);
     facts.left_out.extend(earlier.left_out);
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+    // If a consumer has overwritten our last undo, the history takes that commit for reading.
+    let last_operation = history.events_of(name).rev().find_map(|event| causes.operation_behind(event));
+    let is_retry =
+        last_operation.is_some_and(|last| last.kind == Kind::Undo && last.state == State::Incomplete);
+    let settled_count = if is_retry { 0 } else { scope.leave_settled(&mut plan) };
 
     // Step 4: report the effects.
-    let effects = report_effects(session, &history, event, &mut plan, &facts.logs);
+    let effects = report_effects(session, &history, event, &plan);
+    if settled_count > 0 {
+        session.note(&format!(
+            "{}: nothing to undo in {}, because that is done already, or the group has read those records again",
+            shown_name(name),
+            counted(settled_count, "partition")
+        ));
+    }
     let open_skip = if id.is_none() {
         note_open_skip(session, &mut cluster, &history, event, &plan, options)?
     } else {
         None
     };
     note_undo_of_undo(session, &shown_name(name), cause);
+    if id.is_none() && author(event) == Author::Other {
+        warn_of_uncertain_event(session, &history, event, open_skip);
+    }
 
     // Step 5: guard scripts.
     if options.is_unattended {
@@ -292,32 +311,33 @@ fn partitions_changed_by(operation: &Operation, group: &str) -> BTreeSet<TopicPa
     subjects.flat_map(|subject| &subject.lanes).filter_map(|change| partition_of(&change.lane)).collect()
 }
 
-/// Takes the partitions that need no undo out of the plan, and reports what the rest means for the consumers.
-fn report_effects(
-    session: &Session,
-    history: &History,
-    event: &Event,
-    plan: &mut OffsetPlan,
-    logs: &Logs,
-) -> Effects {
-    let reread_count = undo::leave_reread(history, event, plan);
-    let effects = undo::effects(history, event, plan, logs);
+/// Warns if the last event may not be the one that the user means, so that skipped records would stay unread.
+fn warn_of_uncertain_event(session: &Session, history: &History, event: &Event, open_skip: Option<EventId>) {
+    let group = shown_name(&event.group);
+    if let Some(skip) = open_skip {
+        let message = format!("{group}: the records that the event {skip} has skipped stay unread");
+        session.warn(Remark::manual(Code::UncertainEvent, message, "undo that event instead"));
+    } else if choice::may_be_progress(history, event) {
+        let message = format!(
+            "{group}: the event {} may be an ordinary commit of a consumer without membership",
+            event.id()
+        );
+        let remedy = "find the reset in `milepost group history`, and name it with --event";
+        session.warn(Remark::manual(Code::UncertainEvent, message, remedy));
+    }
+}
+
+/// Reports what the plan means for the consumers.
+fn report_effects(session: &Session, history: &History, event: &Event, plan: &OffsetPlan) -> Effects {
+    let effects = undo::effects(history, event, plan);
     let replays = if effects.replays.len() <= REPLAYS_SHOWN_MAX { &effects.replays[..] } else { &[] };
     for sentence in effects.summary.iter().chain(replays) {
         session.note(sentence);
-    }
-    if reread_count > 0 {
-        let partitions = counted(reread_count, "partition");
-        session.note(&format!(
-            "{}: nothing to undo in {partitions}, because the group has read those records again",
-            shown_name(&event.group)
-        ));
     }
 
     let warnings = [
         (Code::Retention, &effects.gone, "get them from their source"),
         (Code::SkipsRecords, &effects.skips, CHECK),
-        (Code::NoOffset, &effects.deletions, "to keep the offset, choose the other partitions with --topic"),
     ];
     for (code, messages, remedy) in warnings {
         for message in messages {
@@ -347,7 +367,7 @@ fn note_open_skip(
         let partition = partition(skip.place);
         let is_brought_back = targets.get(&partition).is_some_and(|target| *target <= skip.offsets.start);
         skip.evidence != Evidence::Unverified
-            && skips::is_undoable(skip)
+            && !skip.is_deleted
             && skip.event.id() != last.id()
             && options.takes(&partition)
             && !is_brought_back
@@ -357,7 +377,7 @@ fn note_open_skip(
         return Ok(None);
     };
     let group = shown_name(&event.group);
-    let command = past::undo_command(session, event);
+    let command = past::undo_command(session, event, matches!(plan.presence, Presence::Members { .. }));
     session.note(&format!(
         "{group}: this does not bring back the records that {} passed over; for those, run: {command}",
         words::headline(event)
@@ -410,10 +430,9 @@ pub(super) fn plan_undelete(
     session.note_few(&removed.skipped);
     // The group has committed again since the removal, and has skipped records with that. Only an undo moves it back.
     if let Some(event) = removed.to_undo {
-        let command = past::undo_command(session, event);
-        session.note(&format!(
-            "{name}: to bring the skipped records back, stop the consumers or add --live, and run: {command}"
-        ));
+        let has_members = group.known().is_some_and(|known| !known.members.is_empty());
+        let command = past::undo_command(session, event, has_members);
+        session.note(&format!("{name}: to bring the skipped records back, run: {command}"));
     }
     if removed.earlier.partitions().next().is_none() {
         past::note_gap_after(session, &found.history, &group.group, None);
@@ -431,6 +450,9 @@ pub(super) fn plan_undelete(
     session.note_few(&removed.times);
 
     let mut facts = gather::reset(&mut cluster, &group, removed.earlier.partitions().cloned().collect())?;
+    let lacking =
+        found.history.removed_offsets().into_iter().filter(|removed| *removed.event.group == *group.group);
+    facts.left_out.extend(removed::find_recreated(&mut cluster, lacking, &facts.logs)?);
     facts.left_out.extend(removed.earlier.left_out);
     let restored = removed
         .earlier

@@ -1,0 +1,64 @@
+//! The fixes that move a group. Each is safe to run late or twice, and follows from the state of the group.
+
+use milepost_model::Offset;
+
+use crate::facts::GroupFacts;
+use crate::finding::{Command, Fix, IF_AT};
+
+const RESET: &str = "group reset";
+const UNDO: &str = "group undo";
+const UNDELETE: &str = "group undelete";
+const RENEW: &str = "--renew";
+
+/// Takes an event back, unless that is done.
+pub(crate) fn undo(group: &str, event: &str) -> Command {
+    Command::new(UNDO, &[group]).with("--event", event)
+}
+
+/// Restores removed offsets where the group still has none.
+pub(crate) fn undelete(group: &str) -> Command {
+    Command::new(UNDELETE, &[group])
+}
+
+/// Moves a group that is still at the offset `from`.
+pub(crate) fn reset(group: &str, partition: String, from: Offset, target: &str) -> Command {
+    Command::new(RESET, &[group, target]).with_topic(partition).with(IF_AT, from.to_string())
+}
+
+/// Moves a group to the first record of the partitions in which it still has no valid offset.
+pub(crate) fn begin_at_start(group: &str, partitions: String) -> Command {
+    Command::new(RESET, &[group, "earliest"]).with_topic(partitions).with(IF_AT, "invalid")
+}
+
+/// Commits the present offsets again, so that they expire later.
+pub(crate) fn renew(group: &str) -> Command {
+    Command::new(RESET, &[group, "+0"]).flag("--keep-metadata").flag("--all-topics").flag(RENEW)
+}
+
+/// Adapts a move to the state of its group, and leaves any other fix as it is.
+pub(crate) fn fit(fix: Fix, group: &GroupFacts) -> Fix {
+    let command = match fix {
+        Fix::Milepost(command) if [RESET, UNDO, UNDELETE].contains(&command.name) => command,
+        other => return other,
+    };
+    // A move of offsets that are only a copy would end the finding, and not reach the consumer.
+    if let Some(elsewhere) = &group.elsewhere
+        && command.flags.iter().all(|(flag, _)| *flag != RENEW)
+    {
+        return Fix::ByHand(elsewhere.how_to_move());
+    }
+    if group.has_members() { command.flag("--live").into() } else { command.into() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_command_has_the_conditions_of_all_partitions() {
+        let fix =
+            |partition: &str, from| Fix::from(reset("g", partition.to_owned(), Offset(from), "earliest"));
+        let merged = Command::new(RESET, &["g", "earliest"]).with_topic("t:0,1").with(IF_AT, "25,31");
+        assert_eq!(Fix::merged(&[&fix("t:0", 25), &fix("t:1", 31)]), Some(merged.into()));
+    }
+}
