@@ -267,6 +267,8 @@ pub(super) async fn live_reset_and_undo(case: &mut Case) {
 
 pub(super) async fn delete_and_undo(case: &mut Case) {
     stop_with_lag(case).await;
+    // The result of a deletion has no rows from which the oracle could learn of it.
+    case.loss_since_ms = Some(case.now_ms());
     change_and_undo(case, "group delete GROUP").await;
 }
 

@@ -4,7 +4,7 @@ use milepost_model::words::counted;
 
 use super::{Hit, Rule};
 use crate::facts::Facts;
-use crate::finding::{Extent, Severity};
+use crate::finding::{Extent, Fix, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::moves;
 use crate::removed::RemovedFacts;
@@ -72,17 +72,21 @@ fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     // An undo covers all expiries of one stop, but only one deletion.
     let named = needed.iter().copied().find(|removed| removed.is_deletion).unwrap_or(first);
     let has_other_deletion = needed.iter().any(|other| other.is_deletion && other.event != named.event);
-    let fix = if has_other_deletion && waiting > 0 {
-        moves::undelete(group)
+    let fix = if named.is_deletion && repeated > 0 {
+        let advice = "find out whether somebody has deleted the offsets in order to read again; \
+            if so, run milepost group acknowledge, and otherwise milepost group undo";
+        Fix::ByHand(advice.to_owned())
+    } else if has_other_deletion {
+        moves::undelete(group).into()
     } else {
-        moves::undo(group, &named.event)
+        moves::undo(group, &named.event).into()
     };
 
     let is_certain = is_back || lacking.any(|removed| !removed.is_in_doubt);
     Some(Hit {
         severity: if is_certain { None } else { Some(Severity::Warning) },
         extent: Extent { since: Some(first.time), ..Extent::default() },
-        ..Hit::group(group, message, fix.into())
+        ..Hit::group(group, message, fix)
     })
 }
 

@@ -34,7 +34,10 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
         }
         let message =
             format!("{} lost its offset with {}; no record waits there", partition.name(), removed.cause);
-        return Some((message, moves::undelete(&group.group).with_topic(partition.name()).into()));
+        return Some((
+            message,
+            moves::undo(&group.group, &removed.event).with_topic(partition.name()).into(),
+        ));
     }
 
     let mut fix = format!(

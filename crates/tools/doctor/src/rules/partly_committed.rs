@@ -62,11 +62,14 @@ fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Opti
     };
 
     // If the history knows an offset that the group has lost, restoring it avoids reading the partition again from its start.
-    let has_lost_offset = uncommitted.iter().any(|partition| facts.removed_in(group, partition).is_some());
-    let fix = if has_lost_offset {
-        moves::undelete(&group.group).with_topic(topic).into()
-    } else {
+    let lost: Vec<_> =
+        uncommitted.iter().filter_map(|partition| facts.removed_in(group, partition)).collect();
+    let fix = if lost.is_empty() {
         moves::begin_at_start(&group.group, names).into()
+    } else if lost.iter().all(|removed| removed.event == lost[0].event) {
+        moves::undo(&group.group, &lost[0].event).with_topic(topic).into()
+    } else {
+        moves::undelete(&group.group).with_topic(topic).into()
     };
     Some(Hit::new(subject, message, fix))
 }

@@ -55,12 +55,16 @@ impl<'a> Skip<'a> {
     /// Extends a loss to retention by the offsets up to the next commit, if it is unknown whether the consumer
     /// has read those. They are no second loss, but the upper bound of this one. Returns whether it did.
     fn absorb(&mut self, later: &Self) -> bool {
-        let continues = self.facts.event == later.facts.event
+        let continues = self.doubtful_from.is_none()
+            && !later.facts.is_overtaken
             && self.partition_key() == later.partition_key()
             && self.facts.offsets.end == later.facts.offsets.start;
         if !continues || !self.facts.is_overtaken || later.facts.is_certain {
             return false;
         }
+        // Without membership, the next commit is an event of its own, whose undo brings the records back.
+        self.facts.event.clone_from(&later.facts.event);
+        self.facts.has_first_commits = later.facts.has_first_commits;
         self.doubtful_from = Some(later.facts.offsets.start);
         self.facts.offsets.end = later.facts.offsets.end;
         self.facts.records_left = later.facts.records_left;
@@ -270,7 +274,7 @@ fn message(skip: &Skip<'_>, total: EventTotal) -> String {
         Some(remaining) => format!("retention has deleted {} of them", remaining.0 - first.0),
     };
     if let Some(offset) = skip.doubtful_from {
-        state += &format!("; with auto.offset.reset=earliest, it has read those from {offset} on");
+        state += &format!("; the group may have read those from {offset} on");
     }
 
     // The count is exact only if the records were counted in the log, none was deleted, and the group has read none of them.

@@ -208,7 +208,7 @@ pub fn find_recreated<'a>(
     let mut recreated = BTreeMap::new();
     for (time, starts) in starts_by_time {
         for (partition, found) in offsets::look_up_all(cluster, starts.keys().cloned(), Moment::Time(time))? {
-            if matches!(found, Ok(Some(first)) if first.offset == starts[&partition]) {
+            if found?.is_some_and(|first| first.offset == starts[&partition]) {
                 let why = format!(
                     "{partition}: the first record is newer than the offset, so the topic was probably recreated since"
                 );

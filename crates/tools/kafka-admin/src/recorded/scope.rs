@@ -60,16 +60,29 @@ impl<'a> Scope<'a> {
         let is_foreign = author(chosen) == Author::Other;
         for event in history.events_of(&chosen.group) {
             let is_chosen = std::ptr::eq(event, chosen);
-            let is_related = is_foreign && author(event) == Author::Other && is_same_stop(event, chosen);
+            let is_related = is_foreign && author(event) == Author::Other && may_expire_with(event, chosen);
             if !is_chosen && !is_related {
                 continue;
             }
+            // The history joins a tool's reset with a commit that follows within seconds. Only the consumer
+            // sends leader epochs, and its progress needs no undo.
+            let has_tool = is_foreign
+                && event.kind == EventKind::Reset
+                && event
+                    .moves
+                    .iter()
+                    .any(|moved| has_epoch(moved.before.as_ref()) && !has_epoch(moved.after.as_ref()));
             for moved in event.moves.iter().filter(|moved| is_selected(topics, &moved.place)) {
+                let is_progress =
+                    has_tool && event.members == Members::Never && has_epoch(moved.after.as_ref());
+                if is_progress && !moved.is_backward() && !scope.skips.contains_key(&moved.place) {
+                    continue;
+                }
                 let partition = partition(&moved.place);
                 // The oldest skip has the lowest offset, from which the group gets the later ones too.
                 let has_older_skip =
                     scope.parts.get(&partition).is_some_and(|older| scope.has_skipped(older, Offset::ZERO));
-                if !has_older_skip && (is_chosen || moved.before.is_some()) {
+                if !has_older_skip && (is_chosen || is_same_stop(event, moved, chosen)) {
                     let log_start = if is_foreign { missed_log_start(event, moved) } else { None };
                     scope.parts.insert(partition, Part { event, moved, log_start });
                 }
@@ -153,6 +166,7 @@ impl<'a> Scope<'a> {
         if self.has_skipped(part, target) || is_skipped_again {
             return true;
         }
+        // A move to the start of a log has no other purpose than to bring back a skip.
         if log_start.is_some() {
             return false;
         }
@@ -163,16 +177,18 @@ impl<'a> Scope<'a> {
                 || (is_below && removed::is_replaying(&self.events, event, moved));
         }
 
+        // A move is undone once the group has been taken back to its old offset.
         let mut later_offsets = self.later_moves(part).filter_map(next_position).map(|next| next.offset);
         if !passed.is_empty() {
             return !later_offsets.any(|offset| offset <= target);
         }
 
-        // The event has skipped nothing that the log still has, so only a later skip is a reason to go back.
+        !later_offsets.any(|offset| offset == target) && self.is_rewind_in_effect(moved, committed, target)
+    }
+
+    /// Whether the group is still below its old offset, or has passed unread records after it.
+    fn is_rewind_in_effect(&self, moved: &Move, committed: Option<Offset>, target: Offset) -> bool {
         let Some(committed) = committed.filter(|committed| *committed > target) else { return true };
-        if later_offsets.any(|offset| offset == target) {
-            return false;
-        }
         let read = ReadOffsets::from_events(&self.events, &moved.place, Some(committed));
         !read.split(&(target..committed)).unread.is_empty()
     }
@@ -195,18 +211,27 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Whether `expiry` may be an expiry, and the group lacked its offsets and those of `chosen` at the same time.
-fn is_same_stop(expiry: &Event, chosen: &Event) -> bool {
-    let may_be_expiry = matches!(expiry.kind, EventKind::Expiry | EventKind::Removal);
-    if !may_be_expiry || !chosen.kind.is_removal() || chosen.kind == EventKind::TopicDeletion {
-        return false;
-    }
-    let (first, second) = if expiry.time < chosen.time { (expiry, chosen) } else { (chosen, expiry) };
+fn has_epoch(position: Option<&Position>) -> bool {
+    position.is_some_and(|position| position.leader_epoch.is_some())
+}
+
+/// Whether `event` may be an expiry that belongs to the undo of `chosen`.
+fn may_expire_with(event: &Event, chosen: &Event) -> bool {
     // A group that has long run without a topic has retired it.
-    if first.members == Members::Active && first.time.plus_ms(SKIP_LASTS_MS) < second.time {
+    let is_retired = event.members == Members::Active && event.time.plus_ms(SKIP_LASTS_MS) < chosen.time;
+    matches!(event.kind, EventKind::Expiry | EventKind::Removal)
+        && matches!(chosen.kind, EventKind::Expiry | EventKind::Removal | EventKind::Deletion)
+        && !is_retired
+}
+
+/// Whether the group still lacks an expired offset, or has lacked it together with those of `chosen`.
+fn is_same_stop(expiry: &Event, moved: &Move, chosen: &Event) -> bool {
+    if moved.before.is_none() {
         return false;
     }
-    first.moves.iter().any(|moved| moved.resumed.as_ref().is_none_or(|resumed| resumed.time >= second.time))
+    let Some(resumed) = &moved.resumed else { return true };
+    let mut returns = chosen.moves.iter().filter_map(|moved| moved.resumed.as_ref());
+    resumed.time >= chosen.time && returns.all(|back| back.time >= expiry.time)
 }
 
 /// Returns the start of the log if retention has passed the group's offset, or if the log is newer than that.

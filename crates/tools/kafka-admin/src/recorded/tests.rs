@@ -257,3 +257,14 @@ fn after_an_expiry_only_a_skip_or_a_needless_replay_is_undone() {
     assert_eq!(target(&[expiry(), resumed(50)], 90), None);
     assert_eq!(target(&[expiry(), resumed(5), moved(19, 60, 20)], 20), None);
 }
+
+#[test]
+fn the_undo_of_an_expiry_ignores_an_earlier_stop() {
+    let mut old = event(1, EventKind::Expiry, Some(5), None);
+    let quiet = Move { place: Place::new("t", PartitionIndex(1)), ..old.moves[0].clone() };
+    old.moves.push(quiet);
+    let resumed = event(9, EventKind::Start, None, Some(20));
+    let history = history([old, resumed, event(99, EventKind::Expiry, Some(70), None)]);
+    let earlier = Scope::new(&history, &history.events[1], &[], |_| Author::Other).earlier();
+    assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(70));
+}

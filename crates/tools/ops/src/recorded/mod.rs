@@ -5,8 +5,8 @@
 
 pub mod acknowledge;
 mod blindness;
-mod completion;
 mod freshness;
+mod losses;
 mod news;
 pub mod overwritten;
 pub mod past;
@@ -121,16 +121,7 @@ struct Loading<'a> {
 /// `__consumer_offsets` if `wanted` allows that.
 pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let mut found = load_recorded(session, cluster, wanted)?;
-    // The search for news runs at every poll, and shows nothing to anybody.
-    if wanted.groups.is_none() && wanted.offsets_log == OffsetsLog::Never {
-        return Ok(found);
-    }
-    completion::extend_losses(cluster, &mut found.history)?;
-    if found.sources.iter().any(|source| *source != HistoryOrigin::OffsetsLog) {
-        let read_samples =
-            |cluster: &mut Cluster, wanted: &Wanted| Ok(load_recorded(session, cluster, wanted)?.history);
-        completion::find_starts(cluster, &mut found.history, session.clock.now(), read_samples)?;
-    }
+    losses::extend(cluster, &mut found.history)?;
     Ok(found)
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use milepost_client::Cluster;
 use milepost_kafka_admin::recorded::removed::needless_replays;
 
-use super::{Wanted, load};
+use super::{Wanted, load_recorded};
 use crate::state::stable_hash;
 use crate::{Error, Session};
 
@@ -24,7 +24,7 @@ impl SkipNews {
         session: &Session,
         cluster: &mut Cluster,
     ) -> Result<Option<Vec<String>>, Error> {
-        let found = load(session, cluster, &Wanted::default())?;
+        let found = load_recorded(session, cluster, &Wanted::default())?;
         if found.sources.is_empty() {
             // All skips of a history that begins later are news.
             self.last_hashes = Some(BTreeMap::new());

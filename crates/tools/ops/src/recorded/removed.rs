@@ -147,7 +147,7 @@ impl Removed {
         let offsets: Vec<_> = lacking.iter().map(|lacking| lacking.removed).collect();
         let is_retired = retired::find(session, cluster, history, &offsets, &logs)?;
 
-        // The search for recreated topics takes a request for each event, so the event shares its result.
+        // The search for recreated topics takes a request, so the partitions of an event share one.
         let mut recreated = BTreeMap::new();
         for (Lacking { removed, partition, has_reader, repeated_records }, is_retired) in
             lacking.iter().zip(is_retired)
@@ -172,7 +172,9 @@ impl Removed {
             let is_replay = *repeated_records > 0;
             let is_ours = causes.author(event) != Author::Other;
             let is_intended = is_retired || is_ours;
-            if !is_intended || *has_reader {
+            let has_records = is_replay || position.offset < log.end.offset;
+            let is_missed = has_records && !is_intended && !session.is_throw_away(&event.group);
+            if is_missed || *has_reader {
                 let partitions = match recreated.entry(event.id()) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(unknown) => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_client::{ClientError, Cluster, stamps};
-use milepost_history::{EventKind, History, Members, RemovedOffset};
+use milepost_history::{Event, EventKind, History, Members, RemovedOffset};
 use milepost_kafka_admin::Logs;
 use milepost_kafka_admin::recorded::partition;
 use milepost_model::Timestamp;
@@ -24,6 +24,8 @@ pub(super) fn find(
     logs: &Logs,
 ) -> Result<Vec<bool>, ClientError> {
     let now = session.clock.now();
+    let losses: Vec<&Event> =
+        history.events.iter().filter(|event| event.kind == EventKind::Overtaken).collect();
     let mut retired = Vec::new();
     for of_event in offsets.chunk_by(|left, right| std::ptr::eq(left.event, right.event)) {
         let event = of_event[0].event;
@@ -31,8 +33,11 @@ pub(super) fn find(
         let may_be_dropped = event.members == Members::Active && !session.keeps_offsets_of(&event.group);
         if !may_be_dropped {
             let last_used = event.previous.unwrap_or(event.time);
-            let is_retired = event.kind == EventKind::Deletion && is_long_ago(last_used, now);
-            retired.extend(of_event.iter().map(|_| is_retired));
+            for removed in of_event {
+                // A group that retention has overtaken has had its finding, which the deletion answers.
+                let is_unused = is_long_ago(last_used, now) || overtaken_at(&losses, removed).is_some();
+                retired.push(event.kind == EventKind::Deletion && is_unused);
+            }
             continue;
         }
 
@@ -51,7 +56,7 @@ pub(super) fn find(
                 Some(Ok(Some(stamp))) => stamp.timestamp,
                 _ => None,
             };
-            let since = unread_since(event.time, written, overtaken_at(history, removed), now);
+            let since = unread_since(event.time, written, overtaken_at(&losses, removed), now);
             retired.push(is_long_ago(since, now));
         }
     }
@@ -63,10 +68,8 @@ fn is_long_ago(time: Timestamp, now: Timestamp) -> bool {
 }
 
 /// Returns when retention has deleted the record at the removed offset, if the history has seen that.
-fn overtaken_at(history: &History, removed: &RemovedOffset<'_>) -> Option<Timestamp> {
-    let mut losses =
-        history.events_of(&removed.event.group).filter(|event| event.kind == EventKind::Overtaken);
-    let loss = losses.rfind(|event| {
+fn overtaken_at(losses: &[&Event], removed: &RemovedOffset<'_>) -> Option<Timestamp> {
+    let loss = losses.iter().filter(|event| event.group == removed.event.group).rfind(|event| {
         event.move_in(removed.place).is_some_and(|moved| moved.before.as_ref() == Some(removed.position))
     })?;
     Some(loss.time)

@@ -3,8 +3,8 @@
 //! An undo is an ordinary reset whose targets are the positions before the event. So it can take back the move of any tool, not only
 //! ours. For a Kafka group, the plan takes these steps:
 //!
-//! 1. **Choose the event:** the one that `--event` names, or else the group's last. `recorded/undo.rs` in `kafka-admin` explains how
-//!    the history tells read records from skipped ones.
+//! 1. **Choose the event:** the one that `--event` names, or else the group's last. In `kafka-admin`, `recorded/choice.rs` finds it,
+//!    and `recorded/undo.rs` explains how the history tells read records from skipped ones.
 //! 2. **Ask the log of operations** whether one of our commands has caused the event, and whether it has a later change that the history
 //!    lacks. In that case the undo would take back the wrong move, so it is refused.
 //! 3. **Plan the reset** from the group's present offsets to those before the event. A partition that had no offset loses its offset.
@@ -209,10 +209,12 @@ fn plan_for_group(
     facts.left_out.extend(scope.recreated(&mut cluster, &facts.logs)?);
     facts.left_out.extend(earlier.left_out);
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
+
+    let undoes = cause.map_or_else(|| event.id().to_string(), |operation| operation.id.clone());
     // If a consumer has overwritten our last undo, the history takes that commit for reading.
     let last_operation = history.events_of(name).rev().find_map(|event| causes.operation_behind(event));
-    let is_retry =
-        last_operation.is_some_and(|last| last.kind == Kind::Undo && last.state == State::Incomplete);
+    let is_retry = last_operation
+        .is_some_and(|last| last.undoes.as_ref() == Some(&undoes) && last.state == State::Incomplete);
     let settled_count = if is_retry { 0 } else { scope.leave_settled(&mut plan) };
 
     // Step 4: report the effects.
@@ -233,6 +235,9 @@ fn plan_for_group(
     if id.is_none() && author(event) == Author::Other {
         warn_of_uncertain_event(session, &history, event, open_skip);
     }
+    if id.is_some() && event.kind == EventKind::Deletion {
+        warn_of_ended_replay(session, &plan);
+    }
 
     // Step 5: guard scripts.
     if options.is_unattended {
@@ -242,10 +247,7 @@ fn plan_for_group(
     let change = GroupChange::new(session, cluster, vec![plan])?;
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.open_skip = open_skip;
-    prepared.undoes = Some(match cause {
-        Some(operation) => operation.id.clone(),
-        None => event.id().to_string(),
-    });
+    prepared.undoes = Some(undoes);
     Ok(prepared)
 }
 
@@ -324,6 +326,17 @@ fn warn_of_uncertain_event(session: &Session, history: &History, event: &Event, 
         );
         let remedy = "find the reset in `milepost group history`, and name it with --event";
         session.warn(Remark::manual(Code::UncertainEvent, message, remedy));
+    }
+}
+
+/// Warns if the undo of a deletion moves forward. The command may stem from an alert that is older than the
+/// replay, and people delete groups in order to fill a sink again.
+fn warn_of_ended_replay(session: &Session, plan: &OffsetPlan) {
+    let (_, passed_records) = plan.records();
+    if passed_records > 0 {
+        let records = counted(passed_records, "record");
+        let message = format!("{}: the undo ends a replay that has {records} left", shown_name(&plan.group));
+        session.warn(Remark::manual(Code::SkipsRecords, message, CHECK));
     }
 }
 

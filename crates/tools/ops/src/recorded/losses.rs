@@ -1,0 +1,41 @@
+//! Compares the losses to retention in a history with the logs as they are now.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use milepost_client::Cluster;
+use milepost_history::{EventKind, History, Move, Position};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::recorded::partition;
+
+use crate::Error;
+
+/// Gives each loss to retention its present size. A recorder writes it only when it begins and when it ends.
+pub(super) fn extend(cluster: &mut Cluster, history: &mut History) -> Result<(), Error> {
+    let mut open: BTreeMap<Arc<str>, BTreeMap<_, &mut Move>> = BTreeMap::new();
+    for event in history.events.iter_mut().filter(|event| !event.is_renewal()) {
+        for moved in &mut event.moves {
+            if event.kind == EventKind::Overtaken && moved.resumed.is_none() {
+                open.entry(Arc::clone(&event.group)).or_default().insert(partition(&moved.place), moved);
+            } else if let Some(losses) = open.get_mut(&event.group) {
+                losses.remove(&partition(&moved.place));
+            }
+        }
+    }
+
+    let mut open: Vec<_> = open.into_iter().filter(|(_, losses)| !losses.is_empty()).collect();
+    for part in open.chunks_mut(GROUPS_AT_ONCE) {
+        let names: Vec<&str> = part.iter().map(|(name, _)| &**name).collect();
+        let groups = collect::groups(cluster, &names, Detail::Members)?;
+        for (group, (_, losses)) in groups.iter().zip(part) {
+            for facts in &group.partitions {
+                let (Some(moved), Ok(log)) = (losses.get_mut(&facts.partition), &facts.log) else { continue };
+                let Some((offset, recorded_start)) = moved.offsets() else { continue };
+                if facts.position.next() == Some(offset) && log.start.offset > recorded_start {
+                    moved.after = Some(Position::at(log.start.offset));
+                }
+            }
+        }
+    }
+    Ok(())
+}
