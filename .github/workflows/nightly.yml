@@ -22,6 +22,7 @@ jobs:
           - clusters
           - commands
           - history
+          - fixes
           - monitoring
           - live
           - systems

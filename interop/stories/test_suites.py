@@ -30,6 +30,7 @@ def test_each_story_has_one_place_and_each_pattern_names_a_story(pytestconfig: p
     assert not misplaced, "give each of these stories one place in interop/suites.toml"
 
     files = {str(path.relative_to(pytestconfig.rootpath)) for path in pytestconfig.rootpath.glob("stories/**/*.py")}
+    files = {file for file in files if not file.startswith("stories/system_fixes/")}
     assert files - {story.partition("::")[0] for story in stories} == {"stories/__init__.py"}, "these files have no story"
 
     patterns = [pattern for suite in SUITES.values() for pattern in suite["stories"] + suite.get("repeats", [])]
