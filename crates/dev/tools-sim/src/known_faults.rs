@@ -1,32 +1,25 @@
 //! The failures that the product still has. Any other failure fails the test.
 
-use crate::case::WITH_ASSIGN;
 use crate::oracle::Symptom::{
-    Accused, FalselyVerified, FixFailed, FixLostRecords, FixMovedTwice, FixRepeatedRecords, Missed,
-    NeverEnded, RecipeFailed, Repeated, Unannounced,
+    Accused, FixFailed, FixMovedTwice, FixRepeatedRecords, Missed, NeverEnded, RecipeFailed, Repeated,
+    Unannounced,
 };
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
-use Area::{Advice, Rights, Waiting};
+use Area::Rights;
 
 /// The part of the product that must be repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Area {
-    /// Alerts that are missing or untrue.
-    Waiting,
-    /// Plans and printed fixes.
-    Advice,
     /// Working with a consumer's rights, and on hosted Kafka. These faults are known only on such clusters.
     Rights,
 }
 
 impl Area {
-    pub(crate) const ALL: &[Self] = &[Self::Waiting, Self::Advice, Self::Rights];
+    pub(crate) const ALL: &[Self] = &[Self::Rights];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Waiting => "waiting",
-            Self::Advice => "advice",
             Self::Rights => "rights",
         }
     }
@@ -99,31 +92,8 @@ const LOST_PLACES: &[&str] = &[
 const LOSSES: &[&str] = &["stop_until_loss", "dead_listener_until_loss"];
 /// A consumer without an offset misses records with `latest`, and repeats them with `earliest`.
 const MISPLACED: &[Symptom] = &[Missed, Repeated];
-const MISPLACED_BY_FIX: &[Symptom] = &[FixLostRecords, FixRepeatedRecords];
 
 pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
-    // Nobody hears that a group with waiting records was deleted, until its consumer is back.
-    fault(Waiting, &[Unannounced], "lost place", &["foreign_deletion"]),
-    // Nobody hears that a consumer has lost its offsets and reads everything again.
-    fault(Waiting, &[Unannounced], "needless replay", &["return_after_expiry", "return_after_deletion"]),
-    // Records count as skipped although the consumer has processed them before its first commit.
-    fault(Waiting, &[Accused], "skipped offsets", &["staggered_expiry"])
-        .saying("with the deletion or expiry")
-        .rare(),
-    fault(Waiting, &[Accused], "skipped offsets", LOSSES).saying("the loss to retention"),
-    // The undo takes back the last commit of a consumer without membership, and not the reset before it.
-    fault(Advice, &[Missed], "undo", &["foreign_reset", "quick_foreign_reset"]).saying(WITH_ASSIGN),
-    // The undo of an expiry restores only the offsets that have expired together.
-    fault(Advice, MISPLACED, "undo", &["staggered_expiry", "listener_expiry"]),
-    fault(Advice, MISPLACED_BY_FIX, "lost-offsets: undo", &["staggered_expiry"]).rare(),
-    fault(Advice, &[FalselyVerified], "undo", &["staggered_expiry", "listener_expiry"]),
-    // These fixes lack `--live` for a running group.
-    fault(Advice, &[FixFailed], "skipped-records: undo", UNDOS).saying("NON_EMPTY_GROUP"),
-    // These fixes rewind the group when somebody runs them again.
-    fault(Advice, &[FixMovedTwice], "skipped-records: undo", UNDOS),
-    fault(Advice, &[FixMovedTwice], "lost-offsets: undo", UNDOS),
-    fault(Advice, &[FixMovedTwice], "below-log-start: reset", LOSSES),
-    fault(Advice, &[FixMovedTwice], "partly-committed: reset", &["partly_committed"]),
     // A move ends the retention that `group retention` has set.
     fault(Rights, MISPLACED, "reset", &["keep_and_move"]),
     // Polls take a reset for reading, and the undo then reports success for an older event, or finds none.

@@ -6,12 +6,14 @@
 pub mod acknowledge;
 mod blindness;
 mod freshness;
+mod losses;
 mod news;
 pub mod overwritten;
 pub mod past;
 pub mod readers;
 mod recorder;
 pub mod removed;
+mod retired;
 mod server;
 pub mod skipped;
 
@@ -118,6 +120,12 @@ struct Loading<'a> {
 /// It tries the sources in this order, until the history is current: a milepost server, a recorder's folder or topic, and then
 /// `__consumer_offsets` if `wanted` allows that.
 pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
+    let mut found = load_recorded(session, cluster, wanted)?;
+    losses::extend(cluster, &mut found.history)?;
+    Ok(found)
+}
+
+fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let named = session.named_history()?;
     let cluster_id = offsets_log::cluster_id(&cluster.metadata(Some(&[]))?).to_owned();
     let reader = wanted.reader(&cluster_id);
