@@ -31,6 +31,11 @@ def config(folder, bootstrap, mechanism, password, **more):
     return str(file)
 
 
+def test_tls_to_a_plain_port_is_named(cli, server, tmp_path):
+    ran = cli.run("topic", "list", "--client-config", config(tmp_path, server.bootstrap, "PLAIN", PLAIN_PASSWORD))
+    assert ran.code == 4 and "check that this port uses TLS" in ran.err, ran
+
+
 def test_every_mechanism_is_spoken_over_tls(secure, pytestconfig, tmp_path, name):
     bootstrap = secure.bootstrap
     cli = Cli(pytestconfig.getoption("--cli"), secure.server)

@@ -168,7 +168,7 @@ fn invalid_flags_and_unreachable_clusters_have_their_own_exit_codes() {
     // A port that was free a moment ago, so no program listens on it.
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let cases: [(&[&str], i32, &str); 8] = [
-        (&["topic", "list", "--bootstrap", &closed], 4, "; start a server with `milepost serve`, or"),
+        (&["topic", "list", "--bootstrap", &closed], 4, "; check the address, and that the broker runs"),
         (&["topic", "list", "--bootstrap", &silent, "--timeout", "0.2"], 4, "did not answer within 0.2s"),
         (
             &["topic", "list", "--bootstrap", "host:port"],

@@ -123,6 +123,12 @@ fn tls_handshake(
                     return Err(ClientError::TimedOut { address: address.clone(), after: deadline.whole() });
                 }
             }
+            // A port without TLS takes the greeting for an oversized request, and hangs up.
+            Err(error) if is_closed_by_peer(&error) && connection.protocol_version().is_none() => {
+                let words = "the broker closed the connection instead of starting TLS; check that this port uses \
+                             TLS, as security.protocol says";
+                return Err(failed(io::Error::new(error.kind(), words)));
+            }
             Err(error) => {
                 return Err(
                     client_certificate_refusal(address, &error).unwrap_or_else(|| failed(in_words(error)))
@@ -160,6 +166,10 @@ pub(crate) fn client_certificate_refusal(address: &Address, error: &io::Error) -
          ssl.key.location, or ssl.keystore.location [{alert:?}]"
     );
     Some(ClientError::Authentication { address: address.clone(), why })
+}
+
+fn is_closed_by_peer(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset)
 }
 
 /// Whether a read or write only reached the end of its time slice.

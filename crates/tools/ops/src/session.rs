@@ -1,7 +1,6 @@
 //! What every operation gets from its caller: the cluster or profile, who acts, the folders, and the signal to stop.
 
 use std::io::ErrorKind;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,7 +159,27 @@ impl Session {
 
     /// Connects like [`Session::connect`]. `timeout` limits each step, unless the session has a timeout of its own.
     pub fn connect_with_default_timeout(&self, timeout: Duration) -> Result<Cluster, Error> {
-        self.try_to_connect(timeout)?.map_err(explain_failed_connection)
+        self.try_to_connect(timeout)?.map_err(|error| self.explain_failed_connection(error))
+    }
+
+    /// Converts the error of a connection, and adds what to do next if no server listens at the address.
+    fn explain_failed_connection(&self, error: ClientError) -> Error {
+        let ClientError::Connect { address, source } = &error else { return error.into() };
+        if source.kind() != ErrorKind::ConnectionRefused {
+            return error.into();
+        }
+
+        // An empty server in the place of the user's own cluster would take its producers' records.
+        let names_cluster = self.bootstrap.is_some()
+            || self.client_config.is_some()
+            || self.named_profile().is_some()
+            || self.environment.text(BOOTSTRAP_VARIABLE).is_some();
+        let advice = if names_cluster || address.to_string() != DEFAULT_BOOTSTRAP {
+            "check the address, and that the broker runs"
+        } else {
+            "start a server with `milepost serve`, or specify the address of another with --bootstrap"
+        };
+        Error::Unreachable(format!("{error}; {advice}"))
     }
 
     /// Connects with `timeout` as the default for each step. The outer error is about the settings, and the inner one about the connection.
@@ -457,21 +476,6 @@ pub(crate) fn log_in<T>(
             connect(options)
         }
         result => result,
-    }
-}
-
-/// Converts the error of a connection, and adds what to do next if no server listens on an address of this machine.
-fn explain_failed_connection(error: ClientError) -> Error {
-    let is_local = |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    match &error {
-        ClientError::Connect { address, source }
-            if source.kind() == ErrorKind::ConnectionRefused && is_local(&address.host) =>
-        {
-            Error::Unreachable(format!(
-                "{error}; start a server with `milepost serve`, or specify the address of another with --bootstrap"
-            ))
-        }
-        _ => error.into(),
     }
 }
 
