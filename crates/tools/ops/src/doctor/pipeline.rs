@@ -5,10 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milepost_doctor::Finding;
+use milepost_doctor::{Finding, Fix};
 use milepost_kafka_admin::{Cause, Reason};
-use milepost_positions::rules::shared::{BELOW_LOG_START, UNMOVED_BETWEEN_LOOKS};
+use milepost_positions::rules::command_in_words;
+use milepost_positions::rules::shared::{
+    BELOW_LOG_START, READER_REPLACED, RECORDED_LOSS, UNMOVED_BETWEEN_LOOKS,
+};
 use milepost_positions::{Address, Effort, Problem};
+use milepost_systems::System;
 
 use super::kafka::{Scope, examine_cluster};
 use super::watch::{SECOND_LOOK, wait_for_next_look};
@@ -83,6 +87,21 @@ fn to_reason(problem: Problem) -> Reason {
     Reason { message: problem.message, cause }
 }
 
+fn is_nats(address: &Address) -> bool {
+    System::for_address(address).is_ok_and(|system| system.name == "nats")
+}
+
+/// Returns the way back for a NATS consumer that has skipped messages when it was created again. A new slot
+/// of PostgreSQL has none.
+fn undo_of_recreation(finding: &Finding) -> Option<Fix> {
+    let consumer = Address::parse(finding.subject.group.as_ref()?).ok().filter(is_nats)?;
+    Some(Fix::ByHand(format!(
+        "if the stream still has these messages, stop the clients and run {} with the id of the recreation \
+         in `milepost group history`; otherwise get them from their origin",
+        command_in_words("group undo", &consumer, &["--event", "ID"])
+    )))
+}
+
 impl Examined {
     /// Notes something that could not be checked.
     fn note_unseen(&mut self, problem: Problem) {
@@ -131,7 +150,24 @@ impl Examined {
             !present
                 .any(|finding| finding.rule == loss.recorded_rule && finding.subject == loss.finding.subject)
         });
-        self.found.extend(past_losses.into_iter().map(|loss| loss.finding));
+        for mut loss in past_losses {
+            let is_skip_by_new_reader =
+                loss.recorded_rule == READER_REPLACED.id && loss.finding.rule == RECORDED_LOSS.id;
+            if is_skip_by_new_reader && let Some(fix) = undo_of_recreation(&loss.finding) {
+                loss.finding.fix = fix;
+            }
+            self.found.push(loss.finding);
+        }
+    }
+
+    /// Notes the NATS servers that could be full without a finding.
+    fn note_unmonitored_servers(&mut self, poll: &Poll) {
+        let addresses = poll.listings.iter().map(|listing| &listing.address);
+        let unmonitored = addresses.filter(|address| is_nats(address) && address.option("monitor").is_none());
+        for server in unmonitored.map(Address::server).collect::<BTreeSet<_>>() {
+            let message = "the server's limit of storage; add ?monitor=HOST:8222 to the address";
+            self.note_unseen(Problem::other(message).about(server));
+        }
     }
 
     /// Lists the readers of a poll that pass the query's filter, and removes all that was found about the others.
@@ -199,6 +235,7 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
     examined.keep_selected_readers(query, &poll);
     examined.remove_repeated_findings();
     examined.note_problems(&poll);
+    examined.note_unmonitored_servers(&poll);
     examined.poll = Some(poll);
     Ok(examined)
 }

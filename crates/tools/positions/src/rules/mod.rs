@@ -128,6 +128,16 @@ impl Rule {
     }
 }
 
+/// Writes a command for a reader, such as `group reset` with its target, as a part of a fix in words.
+#[must_use]
+pub fn command_in_words(name: &str, reader: &Address, arguments: &[&str]) -> String {
+    // An address can have characters of the shell, such as `&`. It means the same with an encoded quote.
+    let address = format!("'{}'", reader.to_string().replace('\'', "%27"));
+    let mut words = vec!["milepost", name, &address];
+    words.extend(arguments);
+    format!("`{}`", words.join(" "))
+}
+
 /// Applies a check to each reader that is not a keeper.
 pub fn each_reader(listing: &Listing, check: impl Fn(&Reader) -> Option<Alarm>) -> Vec<Hit> {
     let mut hits = Vec::new();

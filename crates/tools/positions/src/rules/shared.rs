@@ -80,7 +80,7 @@ pub const BEYOND_LOG_END: Rule = Rule {
         needs: None,
         finds: "the position is after the newest record",
         why: "the reader may skip the records that arrive until the end reaches its position, while its lag shows 0",
-        fix: "move the reader back to the first record that it has not processed",
+        fix: "check whether the data was restored or replaced, and which of its records the reader has processed",
     },
     is_loss: true,
     check: |listing, _| each_lane(listing, |_, lane| check_beyond_end(lane)),
@@ -104,7 +104,7 @@ pub const POSITION_INVALID: Rule = Rule {
         needs: None,
         finds: "the system has invalidated the position, as PostgreSQL does with a slot that needs too much WAL; the reader can never go on from it",
         why: "the position still looks normal, but the reader can never go on from it",
-        fix: "create the reader again, and copy the whole data to its destination",
+        fix: "check which records the reader's destination lacks",
     },
     is_loss: true,
     check: |listing, _| each_lane(listing, |_, lane| check_invalid(lane)),
@@ -290,7 +290,7 @@ pub const HOLDS_STORAGE: Rule = Rule {
         needs: None,
         finds: "an idle reader makes the system keep 16 MiB or more, and no limit ends that",
         why: "the system keeps everything after this position, until its disk is full",
-        fix: "start the reader, or delete it if nobody needs it",
+        fix: "find out whose reader it is, and start it",
     },
     is_loss: false,
     check: |listing, _| each_lane(listing, check_holds_storage),
@@ -308,7 +308,7 @@ fn check_holds_storage(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     let severity = severity_of_kept(kept_bytes)?;
     let kept = Measure::exact(kept_bytes, Unit::Bytes);
     let message = format!("nothing reads it, and it holds {kept} of {}", lane.name);
-    Some(Alarm::by_hand(severity, message, "start its reader, or delete it if nobody needs it"))
+    Some(Alarm::by_hand(severity, message, HOLDS_STORAGE.info.fix))
 }
 
 /// Returns the severity of keeping this many bytes that nobody reads, or `None` if they are too few to report.

@@ -75,7 +75,7 @@ const ORPHANED_OFFSETS: Rule = Rule {
         needs: None,
         finds: "a deleted connector has left offsets, which a new one of that name inherits",
         why: "a new connector with this name inherits the offsets, and skips everything before them",
-        fix: "to remove them, create the connector with `\"initial_state\": \"STOPPED\"`, then run `milepost group delete-offsets`",
+        fix: "before you use this name again, check that the new connector should go on at these offsets",
     },
     is_loss: false,
     check: |listing, _| {
@@ -83,11 +83,10 @@ const ORPHANED_OFFSETS: Rule = Rule {
             if !reader.native.get::<Facts>()?.is_orphan {
                 return None;
             }
-            let fix = r#"to remove them, create the connector with "initial_state": "STOPPED", then run `milepost group delete-offsets` with this address"#;
             Some(Alarm::by_hand(
                 Severity::Notice,
                 "the connector is deleted, but its offsets are still stored",
-                fix,
+                ORPHANED_OFFSETS.info.fix,
             ))
         })
     },
@@ -101,7 +100,7 @@ const PARTITION_RENAMED: Rule = Rule {
         needs: None,
         finds: "Debezium has an offset for another `topic.prefix` than its present one",
         why: "Debezium finds its offset by topic.prefix; without one it starts afresh, and repeats or skips changes",
-        fix: "set `topic.prefix` back, or write the offset for the new prefix with a file; once that has one, delete the old offset",
+        fix: "set `topic.prefix` back; if the new prefix has an offset already, check its topics for missing changes",
     },
     is_loss: false,
     check: |listing, _| each_lane(listing, offset_for_old_prefix),
@@ -121,10 +120,10 @@ fn offset_for_old_prefix(reader: &Reader, lane: &Lane) -> Option<Alarm> {
         return Some(Alarm::by_hand(
             Severity::Notice,
             message,
-            "delete it with a file that has null as its offset",
+            "check that the topics of the new prefix have all changes since this offset",
         ));
     }
-    let fix = "set topic.prefix back, or write the offset for the new prefix with a file";
+    let fix = format!("set topic.prefix back to {old} before the connector runs");
     Some(Alarm::by_hand(Severity::Warning, message, fix))
 }
 

@@ -5,7 +5,7 @@
 
 use milepost_model::Timestamp;
 use milepost_positions::rules::{
-    Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
+    Alarm, Hit, Rule, RuleInfo, Severity, Survey, command_in_words, each_lane, each_reader, shared,
 };
 use milepost_positions::{Activity, Address, Lane, Listing, Reader};
 use regex::RegexSet;
@@ -69,7 +69,7 @@ pub(super) const SLOT_SHARED: Rule = Rule {
         needs: None,
         finds: "two Debezium connectors name the same slot on the same host and port",
         why: "only one of them can read at a time, and the other never gets the changes that this one confirms",
-        fix: "give each connector a slot.name of its own",
+        fix: "check which connector the slot belongs to, and whether the topics of both lack changes; another slot.name alone would skip the changes that wait",
     },
     is_loss: false,
     check: |listing, _| shared_slots(listing),
@@ -83,7 +83,7 @@ pub(super) const TABLE_UNPUBLISHED: Rule = Rule {
         needs: None,
         finds: "with the `postgres://` address of its database in the same command: Debezium's `table.include.list` has a table that its publication lacks",
         why: "PostgreSQL sends no change of that table, while the task says RUNNING and the slot has no lag",
-        fix: "add the table with ALTER PUBLICATION, and take a snapshot of it for the changes until then. First check that it has a primary key or a replica identity: without one, it refuses updates and deletes once it is published",
+        fix: "add the table with ALTER PUBLICATION. Only later changes arrive, so check whether you need an incremental snapshot. First check that it has a primary key or a replica identity: without one, it refuses updates and deletes once it is published",
     },
     is_loss: false,
     check: |listing, survey| each_reader(listing, |reader| unpublished_tables(reader, survey)),
@@ -98,13 +98,11 @@ pub(crate) const UNUSED_SLOT: Rule = Rule {
         needs: None,
         finds: "with a whole Connect cluster in the same command: a slot is idle, and no Debezium connector names it",
         why: "deleting or changing a connector leaves its slot behind, which holds all WAL from then on",
-        fix: "if no other program needs the slot, drop it with `pg_drop_replication_slot`",
+        fix: "find out whose slot it is; `milepost group peek` shows the changes that wait in it",
     },
     is_loss: false,
     check: unused_slots,
 };
-
-const RESNAPSHOT: &str = "take a new snapshot of the connector's tables";
 
 /// A listing of a PostgreSQL server that may have a connector's slot.
 struct Candidate<'a> {
@@ -126,6 +124,20 @@ impl Candidate<'_> {
         let database = self.slot.part(0);
         self.listing.address.part(0) == database
             || self.listing.readers.iter().any(|slot| slot.address.part(0) == database)
+    }
+
+    /// Returns the fix for a connector that can never get the changes after its offset from this server.
+    fn fix_for_lost_changes(&self, connector: &Reader) -> String {
+        if !self.is_certain {
+            return "check that this is the connector's server; if so, add ?alias= with the connector's HOST:PORT \
+                    to its address, and check again"
+                .to_owned();
+        }
+        format!(
+            "check that the connector's snapshot.mode takes an initial snapshot; then stop it, run {} once, and \
+             resume it. It sends all rows again, but none of the deletions since its offset",
+            command_in_words("group delete-offsets", &connector.address, &[])
+        )
     }
 
     /// Returns the condition with which the message of a finding begins. It is empty if the server is certain.
@@ -226,7 +238,17 @@ fn slot_ahead(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Al
         candidate.slot.name(),
         confirmed.distance(offset),
     );
-    let fix = format!("if milepost moved the slot, undo that; otherwise {RESNAPSHOT}");
+    let undo = command_in_words("group undo", &candidate.slot, &[]);
+    let fix = if !is_stopped {
+        "stop the connector, and check again".to_owned()
+    } else if source.driver_confirms {
+        format!("if milepost moved the slot, run {undo}; otherwise check whether the topics lack changes")
+    } else {
+        format!(
+            "if milepost moved the slot, run {undo}; otherwise {}",
+            candidate.fix_for_lost_changes(connector)
+        )
+    };
     Some(Alarm::by_hand(severity, message, fix))
 }
 
@@ -253,7 +275,7 @@ fn offset_beyond_end(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Op
         candidate.condition(&source)
     );
     let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
-    Some(Alarm::by_hand(severity, message, BEYOND_LOG_END.info.fix))
+    Some(Alarm::by_hand(severity, message, candidate.fix_for_lost_changes(connector)))
 }
 
 /// Whether a connector's offset is beyond the end of the WAL in the listing `slots`, which may then just be too old.
@@ -335,7 +357,7 @@ fn slot_missing(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<
         candidate.slot.name()
     );
     let severity = if candidate.is_certain { Severity::Critical } else { Severity::Notice };
-    Some(Alarm::by_hand(severity, message, format!("delete the connector's offset, and {RESNAPSHOT}")))
+    Some(Alarm::by_hand(severity, message, candidate.fix_for_lost_changes(connector)))
 }
 
 /// Reports the tables that a connector's lists include, and that its publication lacks.
@@ -430,7 +452,7 @@ fn unused_slots(slots: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
         if sources.iter().any(|source| could_name(source, &slot.address)) {
             return None;
         }
-        let fix = "if no other program needs it, drop it with pg_drop_replication_slot";
+        let fix = UNUSED_SLOT.info.fix;
         Some(Alarm::by_hand(
             Severity::Notice,
             "nothing reads it now, and no Debezium connector names it",

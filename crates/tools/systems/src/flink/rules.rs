@@ -16,7 +16,7 @@ pub(super) const BELOW_LOG_START: Rule = Rule {
         needs: None,
         finds: "retention has overtaken the state, so a restore fails or skips records",
         why: "a job that is restored from this state fails, or skips records without an error, as its OffsetsInitializer says",
-        fix: "restore the job from a newer state; if there is none, get the records from their origin, and raise the retention",
+        fix: "check whether the job has a newer state; if not, get the records from their origin, and raise the retention",
     },
     is_loss: true,
     check: |listing, _| each_lane(listing, |_, lane| check_below_start(lane)),
@@ -78,7 +78,7 @@ pub(super) const TWO_STORES_DIFFER: Rule = Rule {
         needs: None,
         finds: "the group of `?group=` has other offsets. That is normal for a running job, whose group is ahead of each savepoint",
         why: "a restored job goes on at the checkpoint, but monitoring and a job that starts without state use the group",
-        fix: "restore the job from its newest state; before it starts without state, copy that state into the group with `milepost group copy`",
+        fix: "before the job starts without state, check that the group has the offsets of its newest state",
     },
     is_loss: false,
     check: |listing, _| each_reader(listing, check_stores_differ),
@@ -108,7 +108,7 @@ pub(super) const GROUP_IS_COPY: Rule = Rule {
         needs: None,
         finds: "with a `kafka://` address in the same command: a group only mirrors Flink's state, so a reset of it does not move the job. It is the group of `?group=`, or without that option one with commits like Flink's for the same partitions",
         why: "a job that is restored from its state ignores the group's offsets and overwrites them, so a reset of the group has no effect",
-        fix: "to move the job, stop it, reset the group, and start it at the committed offsets without the state of this source (with a new uid)",
+        fix: "look at the job's own state for its position, and not at this group",
     },
     is_loss: false,
     check: find_copies,
@@ -116,12 +116,11 @@ pub(super) const GROUP_IS_COPY: Rule = Rule {
 
 /// Reports the Kafka groups in the survey that only mirror a job's state. Each finding is about the group, and not about the job.
 fn find_copies(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
-    let fix = "to move the job, stop it, reset the group, and start it without the state of this source (with a new uid) at the committed offsets";
     let mut hits = Vec::new();
     for job in &listing.readers {
         for group in survey.listings_in(kafka::SYSTEM.name).flat_map(|listing| &listing.readers) {
             if let Some(message) = describe_copy(job, group) {
-                let alarm = Alarm::by_hand(Severity::Notice, message, fix);
+                let alarm = Alarm::by_hand(Severity::Notice, message, GROUP_IS_COPY.info.fix);
                 hits.push(Hit { address: group.address.clone(), lane: None, alarm });
             }
         }

@@ -436,7 +436,7 @@ fn find_typed_message(
 ) -> Result<Timestamp, Problem> {
     let Some(record) = search.record_at(boundary)? else {
         return Err(Problem::other(format!(
-            "the target ({text}) is beyond the end, or has expired; use latest"
+            "the target ({text}) is beyond the end, or has expired; check the number and its shard"
         )));
     };
     if record.sequence != boundary.sequence {

@@ -73,26 +73,21 @@ const SOURCE_REPLACED: Rule = Rule {
         needs: None,
         finds: "a checkpoint or a lease is not from this stream",
         why: "the stream was created again, or two applications share the table; KCL then fails or skips records",
-        fix: "check the stream in the address; if it is the right one, reset the application to `earliest`, or delete a lease that has no shard",
+        fix: "check the stream in the address, whether it was created again, and whether another application uses this table",
     },
     is_loss: true,
     check: |listing, _| each_lane(listing, |_, lane| check_source_replaced(lane)),
 };
 
 fn check_source_replaced(lane: &Lane) -> Option<Alarm> {
-    match &lane.standing {
-        PositionStatus::Invalid(why) => Some(Alarm::by_hand(
-            Severity::Critical,
-            format!("the checkpoint of {} ({}) is not from this stream: {why}", lane.name, lane.position),
-            "check the stream in the address; if it is the right one, reset the application to earliest",
-        )),
-        PositionStatus::Gone => Some(Alarm::by_hand(
-            Severity::Critical,
-            format!("there is a lease for {}, but no such shard", lane.name),
-            "check the stream in the address; if it is the right one, delete the row of this lease",
-        )),
-        _ => None,
-    }
+    let message = match &lane.standing {
+        PositionStatus::Invalid(why) => {
+            format!("the checkpoint of {} ({}) is not from this stream: {why}", lane.name, lane.position)
+        }
+        PositionStatus::Gone => format!("there is a lease for {}, but no such shard", lane.name),
+        _ => return None,
+    };
+    Some(Alarm::by_hand(Severity::Critical, message, SOURCE_REPLACED.info.fix))
 }
 
 const CHECKPOINT_EXPIRED: Rule = Rule {

@@ -24,12 +24,12 @@ pub(super) const BLOCKS_PRODUCERS: Rule = Rule {
         needs: None,
         finds: "a consumer's unread messages, or those that no consumer will take, fill a [limit at which the server refuses new ones](../systems/nats.md#limits-that-stop-the-producers)",
         why: "an interest stream or a work queue keeps each message until it is acknowledged, and producers fail at the limit",
-        fix: "let the consumer catch up, delete it if nobody needs it, or raise the limit that the finding names",
+        fix: "let the consumer catch up, or raise the limit that the finding names",
     },
     is_loss: false,
     check: |listing, _| {
         let streams: Streams = listing.native.get().unwrap_or_default();
-        let fix = "raise the limit, or delete the messages that nobody needs";
+        let fix = "raise the limit";
         let mut hits = stream_hits(listing, streams.full, Severity::Critical, fix);
         hits.extend(each_lane(listing, |_, lane| blocks_producers(lane)));
         hits
@@ -72,7 +72,7 @@ fn blocks_producers(lane: &Lane) -> Option<Alarm> {
         return None;
     }
 
-    let fix = format!("let the consumer catch up, delete it if nobody needs it, or raise {setting}");
+    let fix = format!("let the consumer catch up, or raise {setting}");
     let holds = format!("it holds {lag} of {}", lane.name);
     if capacity.is_full() {
         let message = format!("{holds}, and {}", capacity.describe_full());

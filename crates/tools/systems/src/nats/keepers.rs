@@ -263,10 +263,7 @@ pub(super) fn release(api: &mut Api, stream: &str, name: &str) -> Result<(), Pro
     {
         let log = Log::new(&api.stream(stream)?, &consumer.config);
         if !mark.is_passed(next_sequence(&consumer), lag(&consumer) > 0, &log) {
-            return Err(Problem::other(format!(
-                "{}; let it read on, or risk those messages with `nats consumer rm`",
-                mark.describe_need()
-            )));
+            return Err(Problem::other(format!("{}; let it read on first", mark.describe_need())));
         }
     }
     api.delete(stream, name)

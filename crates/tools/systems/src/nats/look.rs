@@ -10,7 +10,7 @@ use super::api::Api;
 use super::reader::{self, covers, is_filtered, lag, next_sequence, oldest_if_unread};
 use super::rules::Streams;
 use super::storage::Storage;
-use super::{SYSTEM, blocked_producers, limits, unread};
+use super::{SYSTEM, blocked_producers, limits, passed, unread};
 use crate::Context;
 
 /// The most messages of one stream whose age is looked up, in a routine look and in any other.
@@ -113,6 +113,12 @@ impl Look<'_> {
             let all_consumers = if has_all_consumers { Some(consumers.as_slice()) } else { None };
             if let Err(problem) = self.note_stream_troubles(&stream, all_consumers) {
                 self.listing.unseen.push(problem.about(format_args!("stream {}", stream.name())));
+            }
+            match passed::find_jobs(self.api, &stream, &consumers) {
+                Ok(jobs) => self.streams.passed_jobs.extend(jobs),
+                Err(problem) => {
+                    self.listing.unseen.push(problem.about(format_args!("the jobs of {}", stream.name())))
+                }
             }
         }
 

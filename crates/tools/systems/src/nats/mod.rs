@@ -9,6 +9,7 @@ mod limits;
 mod login;
 mod look;
 mod moves;
+mod passed;
 mod peek;
 mod plan;
 mod reader;
@@ -60,7 +61,7 @@ pub(crate) const SYSTEM: System = System {
     ],
     rules: &[
         shared::BELOW_LOG_START,
-        shared::BEYOND_LOG_END,
+        passed::BEYOND_LOG_END,
         shared::SHRINKING_MARGIN,
         shared::NEAR_EXPIRY,
         rules::UNMOVED_BETWEEN_LOOKS,
@@ -69,7 +70,7 @@ pub(crate) const SYSTEM: System = System {
         blocked_producers::BLOCKS_PRODUCERS,
         unread::MIRROR_STOPPED,
         unread::JOBS_UNTAKEN,
-        rules::GIVES_UP_ON_RECORDS,
+        passed::GIVES_UP_ON_RECORDS,
         rules::TOO_MANY_OPEN,
         rules::NOBODY_KEEPS_RECORDS,
         rules::SUBJECTS_UNREAD,

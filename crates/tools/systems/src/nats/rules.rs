@@ -25,6 +25,16 @@ pub(super) struct Streams {
     /// Work queues with jobs and no consumer. That can be normal, because workers may create their consumer only while they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub jobs_without_consumers: Vec<(String, String)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub passed_jobs: Vec<PassedJob>,
+}
+
+/// The oldest job of a work queue that matches a consumer's filter, but lies before its position.
+#[derive(Serialize, Deserialize)]
+pub(super) struct PassedJob {
+    pub stream: String,
+    pub consumer: String,
+    pub seq: u64,
 }
 
 /// Turns one of the lists of [`Streams`], with a message for each stream, into hits.
@@ -40,41 +50,6 @@ pub(super) fn stream_hits(
         alarm: Alarm::by_hand(severity, message, fix),
     };
     streams.into_iter().map(hit).collect()
-}
-
-pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {
-    info: RuleInfo {
-        id: "gives-up-on-records",
-        severity: Severity::Notice,
-        exceptions: &[(Severity::Warning, "once a message was given up")],
-        needs: None,
-        finds: "`max_deliver` is set, so the position can pass a message that nobody has processed",
-        why: "the floor passes such a message as if it were acknowledged, and the lag does not show it",
-        fix: "handle the advisories `$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>`, or set `max_deliver` to -1",
-    },
-    is_loss: false,
-    check: |listing, _| each_reader(listing, |reader| gives_up(&reader.native.get()?)),
-};
-
-/// Reports a consumer with `max_deliver`: as a warning if it has certainly given up on a message, and otherwise as a notice.
-fn gives_up(facts: &Facts) -> Option<Alarm> {
-    // Ordered consumers have max_deliver 1, but acknowledge nothing, and so give up on nothing.
-    if facts.config.ack_policy == "none" {
-        return None;
-    }
-    let max_deliver = limit(facts.config.max_deliver)?;
-    let fix = "handle the advisories $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>, or set max_deliver to -1";
-
-    // A message that was delivered again stays in `num_redelivered` until it is acknowledged. If it is not open, it was given up.
-    let given_up = facts.num_redelivered.saturating_sub(facts.num_ack_pending);
-    if given_up > 0 && facts.config.ack_policy == "explicit" {
-        let given_up = Measure::at_least(given_up, Unit::Messages);
-        let message = format!("it has given up on {given_up}, because max_deliver is {max_deliver}");
-        return Some(Alarm::by_hand(Severity::Warning, message, fix));
-    }
-
-    let message = format!("max_deliver is {max_deliver}, so it gives up on a message that keeps failing");
-    Some(Alarm::by_hand(Severity::Notice, message, fix))
 }
 
 /// This is only a notice, because a busy consumer is often at its limit, and one that acknowledges in batches waits there.
@@ -260,7 +235,7 @@ pub(super) const STORE_UNPROTECTED: Rule = Rule {
         needs: None,
         finds: "a durable consumer has one replica on a replicated stream, or is in memory on a stream in files",
         why: "a failure that the messages survive can lose the position; the consumer then repeats or skips messages",
-        fix: "create the consumer without num_replicas and mem_storage",
+        fix: "check that the application can bear the loss of its position. Keep the consumer while messages wait or arrive: without it, an interest stream loses them",
     },
     is_loss: false,
     check: |listing, _| {

@@ -6,6 +6,7 @@ use milepost_positions::{Measure, Problem, Unit};
 
 use super::answers::{Consumer, Named as _, Origin, Stream, Time, limit_ms};
 use super::api::{Api, if_found};
+use super::passed;
 use super::reader::{covers, lag};
 use super::rules::{Streams, stream_hits};
 
@@ -121,16 +122,17 @@ pub(super) const JOBS_UNTAKEN: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[(Severity::Notice, "if the queue has no consumer at all")],
         needs: None,
-        finds: "a work queue has jobs that the filter of no consumer takes",
+        finds: "a work queue has jobs that the filter of no consumer takes, or that their consumer has passed",
         why: "these jobs are in no consumer's lag, and wait until a limit deletes them or stops the producers",
-        fix: "create a consumer for these subjects; a wider filter does not deliver the jobs that its consumer has passed",
+        fix: "create a consumer for these subjects; if one has passed the jobs, run `milepost group reset` to `earliest`",
     },
     is_loss: false,
     check: |listing, _| {
         let streams: Streams = listing.native.get().unwrap_or_default();
-        let fix = JOBS_UNTAKEN.info.fix;
+        let fix = "create a consumer for these subjects";
         let mut hits = stream_hits(listing, streams.untaken_jobs, Severity::Warning, fix);
         hits.extend(stream_hits(listing, streams.jobs_without_consumers, Severity::Notice, fix));
+        hits.extend(passed::job_hits(listing));
         hits
     },
 };

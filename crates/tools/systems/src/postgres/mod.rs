@@ -6,11 +6,13 @@ mod options;
 pub(crate) mod own_positions;
 mod peek;
 mod plan;
+mod publishers;
 mod replication;
 mod requests;
 mod rules;
 mod slots;
 mod subscriptions;
+mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -67,7 +69,6 @@ fn open(address: &Address, context: &Context) -> Opened {
     Ok(Box::new(Postgres {
         address: address.clone(),
         database: Database::new(address, context)?,
-        #[cfg(feature = "connect")]
         context: context.clone(),
         #[cfg(feature = "connect")]
         offset_undo: None,
@@ -79,7 +80,6 @@ fn open(address: &Address, context: &Context) -> Opened {
 struct Postgres {
     address: Address,
     database: Database,
-    #[cfg(feature = "connect")]
     context: Context,
     /// What the last plan does to the offset of the slot's Debezium connector.
     #[cfg(feature = "connect")]
@@ -101,6 +101,9 @@ impl Adapter for Postgres {
                 Ok(statistics) => look.server.statistics = statistics,
                 Err(problem) => refusals.push(problem.about("the errors of subscriptions are unknown")),
             }
+        }
+        if effort == Effort::Thorough {
+            refusals.extend(tables::read(&mut look, &mut self.database, &self.address, &self.context));
         }
         #[cfg(feature = "connect")]
         if effort == Effort::Thorough && crate::connect::related::has_connect(&self.context) {
@@ -155,7 +158,7 @@ impl Adapter for Postgres {
 
     fn plan_skip(&mut self, _: &Reader, _: Option<&str>) -> Result<Plan, Problem> {
         Err(Problem::invalid(
-            "a slot passes only whole transactions; find the LSN of the COMMIT with `milepost group peek`, and go there with `milepost group reset`",
+            "a slot passes only whole transactions; find the LSN of the COMMIT with `milepost group peek`, and go there with `milepost group reset`, which also skips all earlier transactions",
         ))
     }
 

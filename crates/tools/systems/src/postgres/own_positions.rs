@@ -15,6 +15,11 @@ use super::{Lsn, SYSTEM, ServerFacts, Slot};
 pub(super) const MAY_BE_APPLIED: &str =
     "the reader may have applied the first of these changes already, and not confirmed them to the slot";
 
+/// The way on for a subscription that gets a row twice. All later changes of that row come again too.
+pub(super) const AFTER_DUPLICATE_KEY: &str = "if a subscription then halts on a duplicate primary key, delete the \
+    row that its log names from the subscriber, with session_replication_role = replica so that nothing \
+    cascades; the subscription inserts it again";
+
 /// The own position of the reader of a slot.
 pub(crate) struct OwnPosition {
     pub(crate) slot: Address,
@@ -57,7 +62,11 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
 
         let name = subscription.name.clone();
         let fix = move |to| {
-            format!("disable the subscription, and run in its database: {}", set_origin_statement(&name, to))
+            format!(
+                "disable the subscription, run in its database `{}`, and enable it. What it has got since the \
+                 move comes again; {AFTER_DUPLICATE_KEY}",
+                set_origin_statement(&name, to)
+            )
         };
         let reader = format!("the subscription {}", subscription.name);
         positions.push(OwnPosition { slot: slot.address.clone(), reader, lsn, fix: Box::new(fix) });

@@ -6,7 +6,7 @@ use milepost_positions::{
 
 use super::Lsn;
 use super::options::SlotOptions;
-use super::own_positions::set_origin_statement;
+use super::own_positions::{AFTER_DUPLICATE_KEY, set_origin_statement};
 use super::slots::{LANE, Look, Slot};
 
 const ADVANCES_FROM_VERSION: u32 = 110_000;
@@ -40,7 +40,7 @@ pub(super) fn plan(look: &Look, reader: &Reader, target: &Target) -> Result<(Pla
 }
 
 /// Returns the notes that tell the user how to take the reader's own position back to `to`, together with the slot.
-pub(crate) fn own_position_advice(to: Lsn) -> [String; 3] {
+pub(crate) fn own_position_advice(to: Lsn) -> [String; 4] {
     [
         "a subscription and Debezium also store a position of their own; if the reader has run since the move, it skips the same changes again".to_owned(),
         format!("in that case, set its position to {to} before you start it; it then gets all changes from there again, also those that it has"),
@@ -48,6 +48,7 @@ pub(crate) fn own_position_advice(to: Lsn) -> [String; 3] {
             "for Debezium, that is the connector's offset; for a subscription, run in its database on the subscriber: {}",
             set_origin_statement("NAME", to)
         ),
+        AFTER_DUPLICATE_KEY.to_owned(),
     ]
 }
 
@@ -104,7 +105,11 @@ fn listed_end(reader: &Reader) -> Option<Lsn> {
 
 /// Returns the LSN that a target means.
 fn destination(look: &Look, reader: &Reader, target: &Target) -> Result<Lsn, Problem> {
-    let invalid = |why: &str| Problem::invalid(format!("{why}; use latest, or an LSN such as 0/1BDE280"));
+    let invalid = |why: &str| {
+        Problem::invalid(format!(
+            "{why}; a slot can only skip changes, up to latest or an LSN such as 0/1BDE280"
+        ))
+    };
     match target {
         // The plan is checked against the listing, and a busy server has written more since then.
         Target::Latest => listed_end(reader).or(look.server.end).ok_or_else(|| {
@@ -118,11 +123,11 @@ fn destination(look: &Look, reader: &Reader, target: &Target) -> Result<Lsn, Pro
         Target::Shift(_) => Err(invalid("PostgreSQL does not count the changes in a slot")),
         Target::Since(_) => Err(invalid("PostgreSQL cannot find the LSN of a time")),
         Target::File(_) => Err(invalid("a slot takes no file")),
-        Target::Saved(saved) => saved.lane(LANE).and_then(|lane| Lsn::from_position(&lane.position)).ok_or_else(|| {
-            Problem::other(
-                "the slot did not exist then; milepost does not drop it, but pg_drop_replication_slot does",
-            )
-        }),
+        Target::Saved(saved) => {
+            saved.lane(LANE).and_then(|lane| Lsn::from_position(&lane.position)).ok_or_else(|| {
+                Problem::other("the slot did not exist then, and milepost drops no slot of an application")
+            })
+        }
     }
 }
 

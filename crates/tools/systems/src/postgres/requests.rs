@@ -8,7 +8,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::slots::{Look, Publication, Server, Statistics};
+use super::slots::{Look, Publication, Server, Statistics, Tables};
 use super::{ALIAS, Lsn};
 use crate::Context;
 use crate::retry::{Attempt, Retries};
@@ -51,6 +51,10 @@ const STATISTICS: &str = "select jsonb_build_object(
         and exists (select from pg_subscription_rel r where r.srsubid = s.oid and r.srsubstate not in ('r', 's')),
       'tables_waiting', (select count(*) from pg_subscription_rel r where r.srsubid = s.oid and r.srsubstate not in ('r', 's')
         and not exists (select from pg_stat_subscription w where w.subid = s.oid and w.relid is not null)),
+      'publications', s.subpublications,
+      'received_lsn', (select max(w.received_lsn) from pg_stat_subscription w where w.subid = s.oid and w.relid is null),
+      'blocking_pid', (select min(b) from pg_stat_subscription w, unnest(pg_blocking_pids(w.pid)) b
+        where w.subid = s.oid and not exists (select from pg_stat_subscription o where o.subid = s.oid and o.pid = b)),
       'has_worker', exists (select from pg_stat_subscription w where w.subid = s.oid and w.pid is not null))), '[]')
     from pg_subscription s join pg_stat_subscription_stats e on e.subid = s.oid join pg_database d on d.oid = s.subdbid))::text";
 
@@ -74,6 +78,22 @@ const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name',
           select id from published)
       order by 1 limit 1000))), '[]')::text
   from (select pubname from pg_publication where not puballtables order by 1 limit 100) p";
+
+/// The published or the subscribed tables of a database are compared only if they are fewer than this.
+const TABLES_MAX: usize = 20_000;
+/// Lists at most `$1` published tables of the database, and as many subscribed ones.
+const TABLES: &str = "select jsonb_build_object(
+  'published', array(select jsonb_build_object('publication', t.pubname, 'name', t.schemaname || '.' || t.tablename,
+      'ancestors', array(with recursive ancestors(id) as (
+          select inhparent from pg_inherits where inhrelid = c.oid and c.relispartition
+          union select inhparent from ancestors join pg_inherits on inhrelid = id)
+        select (select s.nspname || '.' || k.relname from pg_class k join pg_namespace s on s.oid = k.relnamespace
+          where k.oid = id) from ancestors))
+    from pg_publication_tables t join pg_namespace n on n.nspname = t.schemaname
+      join pg_class c on c.relnamespace = n.oid and c.relname = t.tablename limit $1::int),
+  'subscribed', array(select jsonb_build_array(s.subname, n.nspname || '.' || c.relname)
+    from pg_subscription_rel r join pg_subscription s on s.oid = r.srsubid join pg_class c on c.oid = r.srrelid
+      join pg_namespace n on n.oid = c.relnamespace limit $1::int))::text";
 
 /// A primary and a standby have separate statements, because PostgreSQL checks the rights to all functions in a statement,
 /// also to those that it does not call.
@@ -244,6 +264,14 @@ impl Database {
     #[cfg_attr(not(feature = "connect"), allow(dead_code, reason = "only Connect reads them"))]
     pub(super) fn publications(&mut self) -> Result<Vec<Publication>, Problem> {
         self.query_json(PUBLICATIONS, &[])
+    }
+
+    pub(super) fn tables(&mut self) -> Result<Tables, Problem> {
+        let tables: Tables = self.query_json(TABLES, &[&TABLES_MAX.to_string()])?;
+        if tables.published.len().max(tables.subscribed.len()) >= TABLES_MAX {
+            return Err(Problem::other(format!("there are {TABLES_MAX} or more")));
+        }
+        Ok(tables)
     }
 
     pub(super) fn count(&mut self, slot: &str, before: Lsn, changes_max: u32) -> Result<Counts, Problem> {

@@ -1,11 +1,12 @@
 //! The rules about slots. The rules that compare a slot with Debezium's offset are in `connect`.
 
 use milepost_positions::rules::{
-    Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
+    Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
 };
 use milepost_positions::{Activity, Lane, Listing, Loss, Measure, PositionStatus, Reader, Unit};
 
-use super::{SYSTEM, ServerFacts, Slot, own_positions, replication, subscriptions};
+use super::publishers::Primaries;
+use super::{SYSTEM, ServerFacts, Slot, own_positions, replication, subscriptions, tables};
 
 /// A slot that is read is worth a warning from this lag on.
 const LAG_BYTES_WARNING: u64 = 1 << 30;
@@ -27,6 +28,7 @@ pub(super) const ALL: &[Rule] = &[
     replication::WAITS_FOR_STANDBY,
     subscriptions::SUBSCRIPTION_FAILING,
     subscriptions::SLOT_MISSING,
+    tables::TABLE_UNSUBSCRIBED,
     replication::UNMOVED_BETWEEN_LOOKS,
     #[cfg(feature = "connect")]
     crate::connect::slots::UNUSED_SLOT,
@@ -38,6 +40,7 @@ const POSITION_INVALID: Rule = Rule {
             Severity::Warning,
             "for a physical slot, whose standby may still catch up from an archive",
         )],
+        fix: "drop the slot, and let the reader copy its tables anew; for a subscription, as for `slot-missing`",
         ..shared::POSITION_INVALID.info
     },
     check: invalid_slots,
@@ -47,6 +50,9 @@ const POSITION_INVALID: Rule = Rule {
 /// Reports the invalid logical slots, and also the invalid physical ones, which are no readers of the listing.
 fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::POSITION_INVALID.check)(listing, survey);
+    for hit in &mut hits {
+        hit.alarm.fix = fix_for_invalid_slot(hit.address.name(), survey);
+    }
     let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
 
     // A user who names one slot has not asked about the others.
@@ -54,17 +60,28 @@ fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
         return hits;
     }
     for why in facts.physical_slots.iter().filter_map(Slot::why_invalid) {
-        let fix = "drop the physical slot; if its standby cannot get the missing WAL from an archive, create both again from a new base backup";
+        let fix = "check in the standby's log whether it gets the missing WAL from an archive; if not, it needs a new slot and a new base backup";
         let alarm = Alarm::by_hand(Severity::Warning, why, fix);
         hits.push(Hit { address: listing.address.clone(), lane: None, alarm });
     }
     hits
 }
 
+fn fix_for_invalid_slot(slot: &str, survey: &Survey<'_>) -> Fix {
+    let steps = match Primaries::new(survey.listings).subscription_of(slot) {
+        Some(subscription) => subscriptions::copy_again(&subscription.name),
+        None => format!(
+            "check how the reader takes a new snapshot. If it is a subscription, {}",
+            subscriptions::copy_again("NAME")
+        ),
+    };
+    Fix::ByHand(format!("a new slot alone would lack the changes since the position, so {steps}"))
+}
+
 const HOLDS_STORAGE: Rule = Rule {
     info: RuleInfo {
         finds: "without a limit, an idle logical or physical slot holds 16 MiB or more, or a connected reader is 1 GiB behind",
-        fix: "start the reader, or drop the slot if nobody needs it; if a connected reader's tables rarely change, turn its heartbeats on",
+        fix: "find out whose slot it is, and start that reader; if a connected reader's tables rarely change, turn its heartbeats on",
         ..shared::HOLDS_STORAGE.info
     },
     check: holds_storage,
@@ -122,7 +139,7 @@ fn idle_physical_slot(facts: &ServerFacts, slot: &Slot) -> Option<Alarm> {
     let size = Measure::exact(kept_bytes, Unit::Bytes);
     let message =
         format!("nothing reads the physical slot {}, and it holds {size} of the WAL", slot.slot_name);
-    Some(Alarm::by_hand(severity, message, "start its standby, or drop the slot if nobody needs it"))
+    Some(Alarm::by_hand(severity, message, "find out whose slot it is, and start that standby"))
 }
 
 const TRANSACTION_HOLDS_WAL: Rule = Rule {
@@ -160,7 +177,7 @@ const BLOCKS_VACUUM: Rule = Rule {
         needs: None,
         finds: "the `catalog_xmin` of a slot is 200 million transactions old, so VACUUM cannot clean the catalogs",
         why: "VACUUM cannot clean or freeze the catalogs past a slot; near 2 billion transactions, the server refuses writes",
-        fix: "let the reader catch up, or drop the slot if nobody needs it",
+        fix: "find out whose slot it is, and let that reader catch up",
     },
     is_loss: false,
     check: |listing, _| each_lane(listing, blocks_vacuum),
@@ -174,8 +191,7 @@ fn blocks_vacuum(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     }
 
     let message = format!("its catalog_xmin is {age} transactions old");
-    let fix = "let its reader catch up, or drop the slot if nobody needs it";
-    Some(Alarm::by_hand(Severity::Warning, message, fix))
+    Some(Alarm::by_hand(Severity::Warning, message, BLOCKS_VACUUM.info.fix))
 }
 
 const LOST_AT_FAILOVER: Rule = Rule {
@@ -186,7 +202,7 @@ const LOST_AT_FAILOVER: Rule = Rule {
         needs: None,
         finds: "a standby is connected, and the slot lacks `failover`, so the standby would not have it",
         why: "after a failover, the reader creates a new slot at the end, and misses the changes in between",
-        fix: "let the reader create the slot with `failover`, and set `sync_replication_slots` on the standby; before version 17, use a tool such as Patroni or `pg_failover_slots`",
+        fix: "check how the reader turns `failover` on for its existing slot, and set `sync_replication_slots` on the standby; before version 17, use a tool such as Patroni or `pg_failover_slots`",
     },
     is_loss: false,
     check: |listing, _| {
@@ -211,7 +227,7 @@ fn lost_at_failover(reader: &Reader) -> Option<Alarm> {
         Some(false) => Some(Alarm::by_hand(
             Severity::Warning,
             "the server has a standby, but the slot has failover = false",
-            "let the reader create the slot with failover, and set sync_replication_slots on the standby",
+            "check how the reader turns failover on for its existing slot, and set sync_replication_slots on the standby; a new slot would skip the changes that wait",
         )),
         // The server is too old for the option. Only a notice is right, because a tool that milepost cannot see may copy the slot.
         None => Some(Alarm::by_hand(

@@ -1,6 +1,6 @@
 //! The server's answers as readers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_positions::{
     Activity, Address, Due, Known, Lane, Listing, Loss, Margin, Measure, Native, Position, PositionStatus,
@@ -48,6 +48,25 @@ pub(crate) struct Server {
     /// The publications of the connected database. They are read only if the command also has a Connect cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) publications: Vec<Publication>,
+    /// The replicated tables of each database. Only a thorough look reads them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) tables: BTreeMap<String, Tables>,
+}
+
+/// The tables that a database publishes and subscribes to, each as `schema.table`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Tables {
+    pub(super) published: Vec<PublishedTable>,
+    /// The names of a subscription and of one of its tables.
+    pub(super) subscribed: BTreeSet<(String, String)>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct PublishedTable {
+    pub(super) publication: String,
+    pub(super) name: String,
+    /// The tables of which this one is a partition.
+    pub(super) ancestors: Vec<String>,
 }
 
 /// The counters of the server, from version 15 on.
@@ -79,6 +98,12 @@ pub(super) struct Subscription {
     pub(super) slot: Option<String>,
     /// The subscription's own position, after which it asks for changes. Only a superuser sees it by default.
     pub(super) origin: Option<Lsn>,
+    #[serde(default)]
+    pub(super) publications: Vec<String>,
+    /// How far the worker has heard from the publisher. `None` without a worker, or before the first answer.
+    pub(super) received_lsn: Option<Lsn>,
+    /// A process for whose lock a worker waits. 0 stands for a prepared transaction.
+    pub(super) blocking_pid: Option<i32>,
 }
 
 /// A publication of some tables.
@@ -123,6 +148,15 @@ pub(crate) struct ServerFacts {
     /// The system identifier, which a primary shares with its standbys.
     pub(super) identifier: Option<String>,
     pub(super) physical_slots: Vec<Slot>,
+    /// All logical slots of the server by name, also those that the address does not select.
+    #[serde(default)]
+    pub(super) logical_slots: BTreeMap<String, SlotSummary>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct SlotSummary {
+    pub(super) database: String,
+    pub(super) is_active: bool,
 }
 
 #[cfg(feature = "connect")]
@@ -206,12 +240,20 @@ impl Look {
     }
 
     pub(super) fn facts(&self) -> ServerFacts {
+        let mut logical_slots = BTreeMap::new();
+        for slot in &self.slots {
+            if let Some(database) = slot.database.clone() {
+                let summary = SlotSummary { database, is_active: slot.active_pid.is_some() };
+                logical_slots.insert(slot.slot_name.clone(), summary);
+            }
+        }
         ServerFacts {
             host: self.host.0.clone(),
             port: self.host.1,
             server: self.server.clone(),
             identifier: self.identifier.clone().ok(),
             physical_slots: self.slots.iter().filter(|slot| slot.database.is_none()).cloned().collect(),
+            logical_slots,
         }
     }
 

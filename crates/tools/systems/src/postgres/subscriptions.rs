@@ -3,6 +3,7 @@
 use milepost_positions::Listing;
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey};
 
+use super::publishers::{Primaries, is_same_server};
 use super::replication::{earlier_statistics, primary_facts};
 use super::slots::Subscription;
 use super::{SYSTEM, ServerFacts};
@@ -13,31 +14,125 @@ pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
         severity: Severity::Notice,
         exceptions: &[(
             Severity::Warning,
-            "if the next look shows more errors or still no worker, or if `disable_on_error` has stopped it",
+            "if the next look shows more errors or the same standstill, or if `disable_on_error` has stopped it",
         )],
         needs: None,
-        finds: "with the address of a subscriber: a subscription does not run, and is enabled or has had errors; or the first copy of a table has failed or does not start",
+        finds: "with the address of a subscriber: a subscription does not run, and is enabled or has had errors; its worker waits for a lock or for the publisher; or the first copy of a table has failed or does not start",
         why: "a subscription gets no rows while it cannot connect or cannot apply a change, and its slot holds all WAL from there on",
-        fix: "read the error in the subscriber's log, and remove its cause",
+        fix: "read the error in the subscriber's log, and remove its cause; after the loss of the slot or of a publication, create the subscription again, as for `slot-missing`",
     },
     is_loss: false,
-    check: |listing, survey| {
-        let earlier_subscriptions = earlier_statistics(listing, survey).unwrap_or_default().subscriptions;
-        each_subscription(listing, |subscription| {
-            let earlier = earlier_subscriptions.iter().find(|earlier| {
-                earlier.name == subscription.name && earlier.database == subscription.database
-            });
-            failing(subscription, earlier)
-        })
-    },
+    check: failing_subscriptions,
 };
 
-/// Reports a subscription that gets no rows. `earlier` is the same subscription in the previous look.
+const READ_LOG: &str = "read the error in the subscriber's log, and remove its cause";
+
+fn failing_subscriptions(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
+    let earlier_subscriptions = earlier_statistics(listing, survey).unwrap_or_default().subscriptions;
+    let primaries = Primaries::new(survey.listings);
+    let earlier_primaries = Primaries::new(survey.earlier.map_or(&[], |(_, listings)| listings));
+
+    each_subscription(listing, |subscriber, subscription| {
+        let earlier = earlier_subscriptions
+            .iter()
+            .find(|earlier| earlier.name == subscription.name && earlier.database == subscription.database);
+        let failure = failing(subscription, earlier);
+        if failure.as_ref().is_some_and(|alarm| alarm.severity == Severity::Warning) {
+            return failure;
+        }
+
+        let Some(stall) = Stall::find(subscriber, subscription, &primaries) else { return failure };
+        // A single look may have met a brief lock, or a worker that is just starting.
+        let has_lasted = earlier.is_some_and(|earlier| {
+            earlier.received_lsn == subscription.received_lsn
+                && Stall::find(subscriber, earlier, &earlier_primaries) == Some(stall)
+        });
+        Some(stall.alarm(subscription, if has_lasted { Severity::Warning } else { Severity::Notice }))
+    })
+}
+
+/// Why an enabled subscription gets no rows, although PostgreSQL counts no error.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stall {
+    Locked {
+        by_pid: i32,
+    },
+    /// The cause may be a wrong password, a missing slot, or a publisher that does not answer.
+    Disconnected,
+}
+
+impl Stall {
+    fn find(subscriber: &ServerFacts, subscription: &Subscription, primaries: &Primaries) -> Option<Self> {
+        if !subscription.is_enabled {
+            return None;
+        }
+        if let Some(by_pid) = subscription.blocking_pid {
+            return Some(Self::Locked { by_pid });
+        }
+
+        let is_connected = match primaries.publisher_of(subscriber, subscription) {
+            Some((_, slot)) => slot.is_active && subscription.has_worker,
+            None => subscription.received_lsn.is_some(),
+        };
+        if is_connected { None } else { Some(Self::Disconnected) }
+    }
+
+    fn alarm(self, subscription: &Subscription, severity: Severity) -> Alarm {
+        let Subscription { name, errors, .. } = subscription;
+        let Self::Locked { by_pid } = self else {
+            let trouble =
+                if subscription.has_worker { "its worker does not read the slot" } else { "has no worker" };
+            let message =
+                format!("the subscription {name} is enabled, but {trouble}; its count of errors is {errors}");
+            let fix = format!("check that the subscriber reaches the publisher; {}", fix_for_error(name));
+            return Alarm::by_hand(severity, message, fix);
+        };
+
+        let (holder, view) = match by_pid {
+            0 => ("a prepared transaction".to_owned(), "pg_prepared_xacts"),
+            pid => (format!("process {pid}"), "pg_stat_activity"),
+        };
+        Alarm::by_hand(
+            severity,
+            format!("the subscription {name} waits for a lock of {holder}"),
+            format!(
+                "look for {holder} in the subscriber's {view}; the subscription goes on when the lock ends"
+            ),
+        )
+    }
+}
+
+/// Returns the fix for an error that only the log shows. Two errors have an obvious remedy that is wrong: a
+/// new slot skips the waiting changes, and a new publication does not cover them.
+fn fix_for_error(subscription: &str) -> String {
+    format!(
+        "{READ_LOG}. Only if the slot or a publication \"does not exist\": do not just create it again, because \
+         the rows since then would never arrive. See that the publication exists, and {}",
+        copy_again(subscription)
+    )
+}
+
+/// Returns the steps for a subscription that can never get the changes after its position.
+pub(super) fn copy_again(subscription: &str) -> String {
+    let name = quote_identifier(subscription);
+    format!(
+        "copy the tables anew: note the subscription's settings, and run in its database `ALTER SUBSCRIPTION \
+         {name} DISABLE; ALTER SUBSCRIPTION {name} SET (slot_name = NONE); DROP SUBSCRIPTION {name}`. Drop its \
+         slot if that still exists. Back up its tables, delete from them only the rows that came from this \
+         publisher, and create the subscription again with copy_data"
+    )
+}
+
+pub(super) fn quote_identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Reports a subscription with errors, or with tables that it does not copy. `earlier` is the same subscription in the previous look.
 ///
 /// A single look mostly gives a notice, because the subscription may be just starting. The same trouble in two looks is a warning.
 fn failing(subscription: &Subscription, earlier: Option<&Subscription>) -> Option<Alarm> {
     let Subscription { name, errors, is_enabled, has_worker, tables_waiting, .. } = subscription;
-    let fix = SUBSCRIPTION_FAILING.info.fix;
+    let fix = fix_for_error(name);
     let message =
         |trouble: &str| format!("the subscription {name} {trouble}; its count of errors is {errors}");
 
@@ -51,22 +146,21 @@ fn failing(subscription: &Subscription, earlier: Option<&Subscription>) -> Optio
             earlier.is_some_and(|earlier| earlier.has_worker && earlier.tables_waiting == *tables_waiting);
         if *tables_waiting > 0 && is_unchanged {
             let message = message("has tables to copy, but copied none in two looks");
-            return Some(Alarm::by_hand(Severity::Warning, message, fix));
+            return Some(Alarm::by_hand(Severity::Warning, message, READ_LOG));
         }
         if *tables_waiting > 0 || subscription.is_copy_failing {
-            return Some(Alarm::by_hand(Severity::Notice, message("has not copied all its tables yet"), fix));
+            return Some(Alarm::by_hand(
+                Severity::Notice,
+                message("has not copied all its tables yet"),
+                READ_LOG,
+            ));
         }
         return None;
     }
 
-    // PostgreSQL counts no error of connecting, such as a wrong password or a missing slot.
-    if *is_enabled && earlier.is_some_and(|earlier| earlier.is_enabled && !earlier.has_worker) {
-        let message = message("is enabled, but had no worker in two looks");
-        return Some(Alarm::by_hand(Severity::Warning, message, fix));
-    }
     if !is_enabled && subscription.disables_on_error && *errors > 0 {
         let fix = format!(
-            "{fix}; then run ALTER SUBSCRIPTION with ENABLE. If you have disabled it yourself, clear its old errors with pg_stat_reset_subscription_stats"
+            "{fix}. After any other error, run ALTER SUBSCRIPTION with ENABLE. If you have disabled it yourself, clear its old errors with pg_stat_reset_subscription_stats"
         );
         return Some(Alarm::by_hand(
             Severity::Warning,
@@ -74,7 +168,7 @@ fn failing(subscription: &Subscription, earlier: Option<&Subscription>) -> Optio
             fix,
         ));
     }
-    if *is_enabled || *errors > 0 {
+    if *errors > 0 {
         return Some(Alarm::by_hand(Severity::Notice, message("does not run"), fix));
     }
 
@@ -82,53 +176,59 @@ fn failing(subscription: &Subscription, earlier: Option<&Subscription>) -> Optio
     None
 }
 
-/// A subscription names its publisher only to a superuser, together with the password. So the match is by the name of the slot.
 pub(super) const SLOT_MISSING: Rule = Rule {
     info: RuleInfo {
         id: "slot-missing",
         severity: Severity::Warning,
         exceptions: &[],
         needs: None,
-        finds: "with the addresses of a subscriber and of another whole server: an enabled subscription has no worker, and no server in the command has its slot",
+        finds: "with the publisher and the subscriber in the same command: a subscription gets nothing, and no server in the command has its slot",
         why: "a new slot starts at the end of the WAL, so the subscription would run again and never get the changes in between",
-        fix: "confirm in the subscriber's log that the slot does not exist. Do not just create it again: disable the subscription, set its slot_name to NONE and drop it. Back up its tables, delete from them only the rows that came from this publisher, and create the subscription again, so that it copies what the publisher has now",
+        fix: "do not just create the slot again: drop the subscription, back up its tables, delete from them only the rows that came from this publisher, and create the subscription again",
     },
     is_loss: false,
     check: |listing, survey| {
-        each_subscription(listing, |subscription| slot_missing(subscription, listing, survey))
+        let primaries = Primaries::new(survey.listings);
+        each_subscription(listing, |subscriber, subscription| {
+            slot_missing(subscriber, subscription, &primaries, survey)
+        })
     },
 };
 
-/// Warns of an enabled subscription without a worker whose slot is on none of the command's servers, if one of them could be its publisher.
-fn slot_missing(subscription: &Subscription, subscriber: &Listing, survey: &Survey<'_>) -> Option<Alarm> {
-    if !subscription.is_enabled || subscription.has_worker {
-        return None;
-    }
+/// Warns of a subscription whose slot is on none of the command's servers, if one could be its publisher.
+fn slot_missing(
+    subscriber: &ServerFacts,
+    subscription: &Subscription,
+    primaries: &Primaries,
+    survey: &Survey<'_>,
+) -> Option<Alarm> {
     let slot = subscription.slot.as_ref()?;
-    let mut all_slots = survey.listings_in(SYSTEM.name).flat_map(|listing| &listing.readers);
-    if all_slots.any(|reader| reader.address.name() == slot) {
+    if !subscription.is_enabled || subscription.received_lsn.is_some() || primaries.has_slot(slot) {
         return None;
     }
 
-    let subscriber_facts = subscriber.native.get::<ServerFacts>()?;
     let could_be_publisher = |listing: &&Listing| {
-        // The listing of one database lacks the slots of the others, so it cannot show that a slot is missing.
-        if listing.address.part(0).is_some() {
-            return false;
-        }
         let Some(facts) = primary_facts(listing) else { return false };
-        facts.host != subscriber_facts.host || facts.port != subscriber_facts.port
+        let is_other_database = listing.address.part(0).is_some_and(|name| name != subscription.database);
+        is_other_database || !is_same_server(&facts, subscriber)
     };
     let publisher = survey.listings_in(SYSTEM.name).find(could_be_publisher)?;
     let message = format!(
         "if {} is the publisher of the subscription {}: its slot {slot} does not exist there",
         publisher.address, subscription.name
     );
-    Some(Alarm::by_hand(Severity::Warning, message, SLOT_MISSING.info.fix))
+    let fix = format!(
+        "confirm in the subscriber's log that the slot does not exist. Do not just create it again, but {}",
+        copy_again(&subscription.name)
+    );
+    Some(Alarm::by_hand(Severity::Warning, message, fix))
 }
 
 /// Applies a check to each subscription within the listing's address.
-fn each_subscription(listing: &Listing, check: impl Fn(&Subscription) -> Option<Alarm>) -> Vec<Hit> {
+pub(super) fn each_subscription(
+    listing: &Listing,
+    check: impl Fn(&ServerFacts, &Subscription) -> Option<Alarm>,
+) -> Vec<Hit> {
     // A standby has the subscriptions of its primary, but never runs them.
     let Some(facts) = primary_facts(listing) else { return Vec::new() };
 
@@ -136,7 +236,7 @@ fn each_subscription(listing: &Listing, check: impl Fn(&Subscription) -> Option<
     for subscription in &facts.server.statistics.subscriptions {
         let address = listing.address.with_path([&subscription.database]);
         if address.is_within(&listing.address)
-            && let Some(alarm) = check(subscription)
+            && let Some(alarm) = check(&facts, subscription)
         {
             hits.push(Hit { address, lane: None, alarm });
         }

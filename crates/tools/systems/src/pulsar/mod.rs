@@ -223,7 +223,7 @@ impl Adapter for Pulsar {
         let name = self.address.name();
         if keeper::creation_time(&self.address).is_none() {
             return Err(Problem::invalid(format!(
-                "{name:?} is not a keeper; use `pulsar-admin topics unsubscribe`"
+                "{name:?} is not a keeper, and milepost deletes no other subscription"
             )));
         }
 

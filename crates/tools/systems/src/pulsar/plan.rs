@@ -97,9 +97,7 @@ pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic
     }
 
     if plan.changes().any(|step| step.from == Position::Never) {
-        plan.limit_undo(
-            "a cursor that milepost creates stays; `pulsar-admin topics unsubscribe` deletes it".to_owned(),
-        );
+        plan.limit_undo("a cursor that milepost creates stays".to_owned());
     }
 
     if let (Activity::Absent, Target::Saved(saved)) = (&reader.activity, target) {

@@ -1,7 +1,7 @@
 //! The rules for subscriptions.
 
 use milepost_positions::rules::{
-    Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, each_lane, each_reader, shared,
+    Alarm, Hit, Rule, RuleInfo, Severity, Survey, command_in_words, each_lane, each_reader, shared,
 };
 use milepost_positions::{Activity, Holes, Lane, Listing, Loss, Measure, Position, Reader, Unit};
 
@@ -63,10 +63,10 @@ const RECORDS_EXPIRED: Rule = Rule {
         fix: "raise `messageTTL`; then move the subscription back if retention still has the entries, or get them from their origin",
     },
     is_loss: true,
-    check: |listing, _| each_lane(listing, |_, lane| check_expired(lane)),
+    check: |listing, _| each_lane(listing, check_expired),
 };
 
-fn check_expired(lane: &Lane) -> Option<Alarm> {
+fn check_expired(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     let facts: LaneFacts = lane.native.get()?;
     if facts.expired_entries == 0 {
         return None;
@@ -74,7 +74,20 @@ fn check_expired(lane: &Lane) -> Option<Alarm> {
 
     let expired = Measure::exact(facts.expired_entries, Unit::Entries);
     let message = format!("{expired} of {} expired without an acknowledgement", lane.name);
-    let fix = "raise messageTTL; then move the subscription back if retention still has them, or get them from their origin";
+    let is_at_start =
+        lane.start.get().is_some_and(|start| lane.position.is_same(&Position::At(start.clone())));
+    if is_at_start {
+        let fix = "raise messageTTL; Pulsar has nothing before the position, so get what is missing from its origin";
+        return Some(Alarm::by_hand(Severity::Critical, message, fix));
+    }
+
+    // Pulsar's count stays after a move back, and does not tell which entries have expired.
+    let lane_name = format!("'{}'", lane.name.replace('\'', r"'\''"));
+    let fix = format!(
+        "raise messageTTL. Unless somebody has done so, stop the consumers and run {}. That repeats all that \
+         Pulsar still has, or less with a time in place of earliest; get older entries from their origin",
+        command_in_words("group reset", &reader.address, &["earliest", "--lane", &lane_name])
+    );
     Some(Alarm::by_hand(Severity::Critical, message, fix))
 }
 
@@ -86,29 +99,26 @@ const NOBODY_KEEPS_RECORDS: Rule = Rule {
         needs: None,
         finds: "a topic gets messages without a subscription, compaction or retention, or a subscription lacks a partition",
         why: "Pulsar confirms a message to its producer, but keeps it only for retention and for the subscriptions that exist then",
-        fix: "create the subscription before producers start, or set a retention; in a partition that lacks it, `milepost group reset` to `earliest` creates it",
+        fix: "create the subscription before producers start, or set a retention; in a partition that lacks it, a consumer with the initial position `Earliest` creates it",
     },
     is_loss: false,
     check: |listing, _| {
-        let mut hits = each_lane(listing, check_missing_cursor);
+        let mut hits = each_lane(listing, |_, lane| check_missing_cursor(lane));
         hits.extend(find_unkept_topics(listing));
         hits
     },
 };
 
 /// Reports a partition in which the subscription does not exist.
-fn check_missing_cursor(reader: &Reader, lane: &Lane) -> Option<Alarm> {
+fn check_missing_cursor(lane: &Lane) -> Option<Alarm> {
     if lane.position != Position::Never {
         return None;
     }
 
     let message = format!("the subscription does not exist in the partition {}", lane.name);
-    let operands = [&reader.address.to_string(), "earliest"];
-    let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
-    if let Fix::Milepost(command) = &mut alarm.fix {
-        command.flags.push(("--lane", Some(lane.name.clone())));
-    }
-    Some(alarm)
+    // Unlike a move to the oldest entry, this repeats nothing if a consumer has created the cursor meanwhile.
+    let fix = "start a consumer with the initial position Earliest, which creates it at the oldest entry";
+    Some(Alarm::by_hand(Severity::Warning, message, fix))
 }
 
 fn find_unkept_topics(listing: &Listing) -> Vec<Hit> {
@@ -133,7 +143,7 @@ const TOO_MANY_HOLES: Rule = Rule {
         needs: None,
         finds: "the acknowledged ranges have reached three quarters of `managedLedgerMaxUnackedRangesToPersist`; messages in further ones come again after a restart",
         why: "the broker stores no ranges above its limit, so their messages come again after a restart or an unload",
-        fix: "acknowledge the open messages, or send them to a retry or dead-letter topic",
+        fix: "read in the consumer's log why it leaves messages open; `milepost group peek` shows them",
     },
     is_loss: false,
     check: |listing, _| each_lane(listing, check_too_many_holes),
@@ -170,7 +180,7 @@ const STUCK_HOLE: Rule = Rule {
         needs: None,
         finds: "one entry has held the position for ten minutes while later ones were acknowledged, or Pulsar has blocked a consumer",
         why: "one message without an acknowledgement holds the position, and with it all later ledgers",
-        fix: "look for the message after the position in the consumer's log, and give the consumer a dead-letter policy",
+        fix: "see the message after the position with `milepost group peek`, and look for it in the consumer's log",
     },
     is_loss: false,
     check: |listing, _| each_lane(listing, |_, lane| check_stuck_hole(lane)),

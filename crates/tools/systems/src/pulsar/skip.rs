@@ -30,7 +30,7 @@ pub(super) fn plan(
     let entry = admin.entry(&topic.name.sibling(&lane.name), at)?;
     if entry.is_chunk() {
         return Err(Problem::other(format!(
-            "the entry {at} is only a chunk of a message; use `milepost group reset` with the entry after the last chunk"
+            "the entry {at} is only a chunk of a message, and other messages may lie between its chunks; let the consumer acknowledge it"
         )));
     }
 

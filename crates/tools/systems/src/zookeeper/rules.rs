@@ -49,7 +49,7 @@ pub(super) const TWO_STORES_DIFFER: Rule = Rule {
         needs: None,
         finds: "the Kafka group of the same name has other offsets",
         why: "old consumers go on at ZooKeeper's offset and newer ones at Kafka's, so a change between them repeats or skips records",
-        fix: "if Kafka is behind, stop the old consumers and run `milepost group copy`; otherwise check that the newer consumers began at ZooKeeper's offsets, and delete the group in ZooKeeper",
+        fix: "if Kafka is behind, stop the old consumers and run `milepost group copy`; otherwise check that the newer consumers began at ZooKeeper's offsets",
     },
     is_loss: false,
     check: |listing, _| each_reader(listing, check_stores_differ),
@@ -69,22 +69,29 @@ fn check_stores_differ(reader: &Reader) -> Option<Alarm> {
 
     // Kafka is ahead after each migration, and a copy would then move the group back.
     if differences.iter().all(|difference| difference.own < difference.committed) {
-        let fix = "check that the newer consumers began at ZooKeeper's offsets and not at the end; then delete the group in ZooKeeper";
+        let fix = "check that the newer consumers began at ZooKeeper's offsets and not at the end";
         return Some(Alarm::by_hand(Severity::Notice, message, fix));
     }
     Some(advise_copy(reader, &group, message))
 }
 
-/// Returns an alarm whose remedy is to copy ZooKeeper's offsets into the Kafka group.
+/// Returns an alarm whose remedy is to copy ZooKeeper's offsets into the Kafka group, unless that moves it back.
 fn advise_copy(reader: &Reader, group: &Commits, message: String) -> Alarm {
+    let is_active = matches!(reader.activity, Activity::Active(_));
+    // A copy would move the newer consumers back where they have read on.
+    if group.differences(reader).iter().any(|difference| difference.own < difference.committed) {
+        let severity = if is_active { Severity::Notice } else { Severity::Warning };
+        let fix = "Kafka is ahead in other partitions, so check which consumers have read each one";
+        return Alarm::by_hand(severity, message, fix);
+    }
     // While old consumers run, nothing is wrong yet, and a copy would be outdated at once.
-    if matches!(reader.activity, Activity::Active(_)) {
+    if is_active {
         let fix = "before you change the client, stop the old consumers and copy the offsets with `milepost group copy`";
         return Alarm::by_hand(Severity::Notice, message, fix);
     }
     Alarm::command(
         Severity::Warning,
-        message,
+        message + "; a copy is right only until a newer consumer starts",
         "group copy",
         &[&reader.address.to_string(), &group.address.to_string()],
     )
@@ -137,6 +144,7 @@ mod tests {
     #[test]
     fn a_copy_is_advised_only_if_kafka_is_behind() {
         assert_eq!(found(Some(&[5, 4]), Activity::Idle), [("two-stores-differ", Severity::Warning, true)]);
+        assert_eq!(found(Some(&[9, 4]), Activity::Idle), [("two-stores-differ", Severity::Warning, false)]);
         assert_eq!(found(Some(&[5, 9]), Activity::Idle), [("two-stores-differ", Severity::Notice, false)]);
     }
 }

@@ -363,7 +363,7 @@ fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
         ObstacleKind::Unknown => {
             Remark::manual(Code::Unknown, message, "check the rights of milepost, and try again")
         }
-        ObstacleKind::BeyondEnd => Remark::manual(Code::BeyondEnd, message, "use latest"),
+        ObstacleKind::BeyondEnd => Remark::manual(Code::BeyondEnd, message, "check the target"),
         ObstacleKind::Active if matches!(planned.writer, Writer::Group(_)) => {
             Remark::new(Code::Running, message, Remedy::Live)
         }

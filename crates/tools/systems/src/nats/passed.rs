@@ -1,0 +1,174 @@
+//! Messages that the stream still has, but that their consumer has passed without an acknowledgement.
+//!
+//! No change of a setting delivers them. Only a move back does.
+
+use std::time::Duration;
+
+use milepost_positions::rules::{
+    Alarm, Fix, Hit, Rule, RuleInfo, Severity, command_in_words, each_reader, shared,
+};
+use milepost_positions::{Listing, Measure, Problem, Reader, Unit};
+
+use super::answers::{Consumer, Named as _, Retention, Stream, limit};
+use super::api::Api;
+use super::reader::{Facts, Log, lag, next_sequence};
+use super::rules::{PassedJob, Streams};
+
+/// The time that a work queue gets to delete a job after its consumer shows the acknowledgement.
+const DELETION_DELAY: Duration = Duration::from_millis(500);
+/// The most consumers of a work queue whose oldest job is looked up.
+const LOOKUPS_MAX: usize = 1024;
+
+/// Finds the oldest job of each consumer of a work queue, if the consumer has passed it.
+pub(super) fn find_jobs(
+    api: &mut Api,
+    stream: &Stream,
+    consumers: &[Consumer],
+) -> Result<Vec<PassedJob>, Problem> {
+    let total_lag: u64 = consumers.iter().map(lag).sum();
+    if stream.config.retention != Retention::Workqueue || stream.state.messages <= total_lag {
+        return Ok(Vec::new());
+    }
+
+    // The counts prove nothing in a busy queue, because the stream was read before its consumers.
+    let mut suspects = Vec::new();
+    let past_start = consumers.iter().filter(|consumer| next_sequence(consumer) > stream.state.first_seq);
+    for consumer in past_start.take(LOOKUPS_MAX) {
+        if oldest_passed_job(api, stream, consumer)?.is_some() {
+            suspects.push(consumer);
+        }
+    }
+    if !suspects.is_empty() {
+        std::thread::sleep(DELETION_DELAY);
+    }
+
+    let mut jobs = Vec::new();
+    for consumer in suspects {
+        jobs.extend(oldest_passed_job(api, stream, consumer)?);
+    }
+    Ok(jobs)
+}
+
+fn oldest_passed_job(
+    api: &mut Api,
+    stream: &Stream,
+    consumer: &Consumer,
+) -> Result<Option<PassedJob>, Problem> {
+    let oldest = api.message(stream.name(), stream.state.first_seq, &consumer.config.filters())?;
+    let passed = oldest.filter(|job| job.seq < next_sequence(consumer));
+    Ok(passed.map(|job| PassedJob {
+        stream: stream.name().to_owned(),
+        consumer: consumer.name.clone(),
+        seq: job.seq,
+    }))
+}
+
+/// Reports the consumers that have passed jobs, unless [`GIVES_UP_ON_RECORDS`] does so.
+pub(super) fn job_hits(listing: &Listing) -> Vec<Hit> {
+    let jobs = listing.native.get::<Streams>().unwrap_or_default().passed_jobs;
+    each_reader(listing, |reader| {
+        let address = &reader.address;
+        let job = jobs
+            .iter()
+            .find(|job| address.part(0) == Some(job.stream.as_str()) && address.name() == job.consumer)?;
+        if given_up_min(&reader.native.get()?) > 0 {
+            return None;
+        }
+        let message = format!(
+            "it has passed jobs that are still in the work queue, from sequence {} on; a skip, max_deliver or a \
+             narrower filter has left them",
+            job.seq
+        );
+        warn_with_move_back(reader, message)
+    })
+}
+
+pub(super) const GIVES_UP_ON_RECORDS: Rule = Rule {
+    info: RuleInfo {
+        id: "gives-up-on-records",
+        severity: Severity::Notice,
+        exceptions: &[(Severity::Warning, "while a message is given up, also without the setting")],
+        needs: None,
+        finds: "`max_deliver` is set, so the position can pass a message that nobody has processed",
+        why: "the floor passes such a message as if it were acknowledged, and the lag does not show it",
+        fix: "handle the advisories `$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>`, or set `max_deliver` to -1; only `milepost group reset` brings back what is given up already",
+    },
+    is_loss: false,
+    check: |listing, _| each_reader(listing, gives_up),
+};
+
+/// Returns how many messages the consumer has certainly given up.
+fn given_up_min(facts: &Facts) -> u64 {
+    if facts.config.ack_policy != "explicit" {
+        return 0;
+    }
+    // A message that was delivered again stays in `num_redelivered` until it is acknowledged. If it is not
+    // open, it was given up.
+    facts.num_redelivered.saturating_sub(facts.num_ack_pending)
+}
+
+/// Warns of a consumer that has given up on a message. One that only may do so gets a notice.
+fn gives_up(reader: &Reader) -> Option<Alarm> {
+    let facts: Facts = reader.native.get()?;
+    let given_up = Measure::at_least(given_up_min(&facts), Unit::Messages);
+    if given_up.amount > 0 {
+        return warn_with_move_back(
+            reader,
+            format!("it has given up on {given_up} after max_deliver attempts"),
+        );
+    }
+
+    // Ordered consumers have max_deliver 1, but acknowledge nothing, and so give up on nothing.
+    if facts.config.ack_policy == "none" {
+        return None;
+    }
+    let max_deliver = limit(facts.config.max_deliver)?;
+    Some(Alarm::by_hand(
+        Severity::Notice,
+        format!("max_deliver is {max_deliver}, so it gives up on a message that keeps failing"),
+        "handle the advisories $JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.>, or set max_deliver to -1",
+    ))
+}
+
+/// Returns a warning whose fix delivers the messages that the consumer has passed.
+fn warn_with_move_back(reader: &Reader, message: String) -> Option<Alarm> {
+    let log: Log = reader.lanes.first()?.native.get()?;
+    if log.retention != Retention::Workqueue {
+        let fix = format!(
+            "read in the client's log why they failed. To get them again, stop the clients and run {} once. \
+             That also repeats the finished messages that the stream still has; to repeat fewer, replace \
+             earliest with the first sequence that failed",
+            command_in_words("group reset", &reader.address, &["earliest"])
+        );
+        return Some(Alarm::by_hand(Severity::Warning, message, fix));
+    }
+
+    // A work queue deletes each finished job, so this move repeats none, however late or often it runs.
+    let operands = [&reader.address.to_string(), "earliest"];
+    let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
+    // Only an old server needs this consent, but a list of streams does not tell the version. The new consumer
+    // of a work queue has the same settings and jobs.
+    if let Fix::Milepost(command) = &mut alarm.fix {
+        command.flags.push(("--recreate", None));
+    }
+    Some(alarm)
+}
+
+/// This is the shared rule with a way back. Only the user knows which messages the consumer has processed.
+pub(super) const BEYOND_LOG_END: Rule = Rule {
+    info: RuleInfo {
+        fix: "stop the clients, and move the consumer to the first message that it has not processed, with `milepost group reset`",
+        ..shared::BEYOND_LOG_END.info
+    },
+    check: |listing, survey| {
+        let mut hits = (shared::BEYOND_LOG_END.check)(listing, survey);
+        for hit in &mut hits {
+            hit.alarm.fix = Fix::ByHand(format!(
+                "find the first message that it has not processed, stop the clients, and run {} once",
+                command_in_words("group reset", &hit.address, &["SEQUENCE", "--only-back"])
+            ));
+        }
+        hits
+    },
+    ..shared::BEYOND_LOG_END
+};
