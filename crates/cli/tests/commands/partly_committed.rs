@@ -31,7 +31,7 @@ fn every_view_shows_every_partition() {
         [
             "GROUP  TOPIC   PARTITION  COMMITTED  LOG-END  LAG  WAITING  STATUS           MEMBER",
             "g      orders  0          10         10       0    0        ok               -",
-            "g      orders  1          8          10       2    2        ok               -",
+            "g      orders  1          8          10       2    2        under 1m behind  -",
             "g      orders  2          -          10       -    10       never committed  -",
         ]
     );
