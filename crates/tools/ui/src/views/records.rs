@@ -21,7 +21,7 @@ const HEADERS_MAX: usize = 20;
 pub(super) fn records(detail: &Detail, may_move: bool) -> Markup {
     let Some((peek, lane)) = &detail.records else { return html! {} };
     let unusual_offset =
-        peek.value.as_ref().and_then(|document| document.all_partitions().next()?.unusual_offset);
+        peek.value.as_ref().and_then(|document| document.all_partitions().next()?.unusual_offset.0);
     let has_commit = peek.value.as_ref().is_some_and(|document| !document.partitions.is_empty());
     let may_skip = may_move && has_commit && is_only_stuck_lane(&detail.findings, lane);
     let skip_link = |record: &Record| {
