@@ -4,6 +4,7 @@
 //! translated: if the command only reads, it runs; if it changes something, the user sees the milepost command. If the program has
 //! the name of one of Kafka's tools, such as `kafka-topics.sh`, it runs all commands of that tool.
 
+mod ambiguity;
 mod guesses;
 mod rewrite;
 mod table;
@@ -44,7 +45,8 @@ fn parse_like_kafka<A: Parser>(tool: &str, typed: &[OsString]) -> Result<A, Exit
             .unwrap_or_else(|refused| without_dangerous_tip(refused).exit())),
         None => {
             let unknown = "milepost does not understand this command of Kafka's tool; see milepost --help";
-            say(rewrite::elsewhere(&words).unwrap_or(unknown));
+            let advice = rewrite::elsewhere(&words).or_else(|| rewrite::hint(A::command(), &words));
+            say(advice.unwrap_or(unknown));
             Err(exit_code::bad_configuration())
         }
     }

@@ -31,9 +31,7 @@ use super::table::{
     ONLY_OF_GROUPS, READING, WRITING, our_word,
 };
 use super::words::{Word, own_flag, words};
-use super::{guesses, values};
-
-const FIXED_KEY: &str = "milepost has no flag for one key of all records; begin each line with KEY: and run milepost produce TOPIC --key-separator :";
+use super::{ambiguity, guesses, values};
 
 /// How a translated command differs from what the user typed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +103,14 @@ impl Rewritten {
 /// Translates a command line. `None` if it is not one of another tool.
 pub(super) fn rewrite(mut root: Command, typed: &[String]) -> Option<Rewritten> {
     root.build();
-    let mut found = find_command(&root, words(&root, typed))?;
+    let words = words(&root, typed);
+    let mut found = find_command(&root, words.clone())?;
+    if found.doubt(&words).is_some() {
+        return None;
+    }
+    if ambiguity::is_kafkas_tool_for_groups(&words) {
+        ambiguity::convert_timeout_to_seconds(&mut found.rest);
+    }
     if found.path == "group reset" && found.rest.iter().any(|word| word.is_flag(&["--export"])) {
         found = export_of_current_offsets(found.rest)?;
     }
@@ -172,16 +177,9 @@ pub(super) fn hint(mut root: Command, typed: &[String]) -> Option<&'static str> 
     root.build();
     let words = words(&root, typed);
     match find_command(&root, words.clone()) {
-        Some(named) if has_fixed_key(&named) => Some(FIXED_KEY),
-        Some(named) => guesses::hint_for_arguments(&named.path, &named.rest),
+        Some(named) => named.doubt(&words).or_else(|| guesses::hint_for_arguments(&named.path, &named.rest)),
         None => guesses::hint_for_verb(words),
     }
-}
-
-/// Whether the producer of another tool has `-k`. There it is the key of all records, and in milepost a separator.
-fn has_fixed_key(named: &FoundCommand) -> bool {
-    let is_foreign_producer = named.path == "produce" && named.difference == Difference::Meaning;
-    is_foreign_producer && named.rest.iter().any(|word| word.is_flag(&["-k", "--key"]))
 }
 
 /// What to do instead of a command of another tool that milepost does not have.
@@ -206,6 +204,16 @@ struct FoundCommand {
     rest: Vec<Word>,
     difference: Difference,
     is_guess: bool,
+}
+
+impl FoundCommand {
+    /// Returns a hint if this is the command of another tool, and has a word with two meanings.
+    fn doubt(&self, line: &[Word]) -> Option<&'static str> {
+        if self.difference != Difference::Meaning {
+            return None;
+        }
+        ambiguity::hint(line, &self.path, &self.rest)
+    }
 }
 
 /// Finds the command by its name in milepost or in another tool.

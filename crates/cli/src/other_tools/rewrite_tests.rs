@@ -373,7 +373,34 @@ fn the_fixed_key_of_another_producer_does_not_become_a_separator() {
     let hint_for =
         |typed: &str| hint(Arguments::command(), &Vec::from_iter(typed.split(' ').map(str::to_owned)));
     for typed in ["rpk topic produce t -k user", "kcat -P -t t -k user", "kafkactl produce t --key user"] {
-        assert_eq!(hint_for(typed), Some(FIXED_KEY), "{typed}");
+        assert_eq!(hint_for(typed), Some(ambiguity::FIXED_KEY), "{typed}");
     }
     assert_eq!(hint_for("produce t -k : --bootstrap-server a:1"), None);
+}
+
+#[test]
+fn only_the_timeout_of_kafkas_tool_counts_milliseconds() {
+    for (typed, ours) in [
+        ("kafka-consumer-groups --list --timeout 5000", "group list --timeout 5"),
+        ("kafka-consumer-groups.sh --list --timeout=2500", "group list --timeout 2.5"),
+        ("kafka-consumer-groups --list --timeout 30", "group list --timeout 30"),
+        ("--describe --group g --timeout 5s", "group describe g --timeout 5s"),
+        ("groups ls --timeout 5", "group list --timeout 5"),
+    ] {
+        assert_read(typed, Trust::Reads, ours);
+    }
+}
+
+#[test]
+fn an_uncertain_translation_gives_a_hint_and_no_command() {
+    for (typed, expected) in [
+        ("delete group offsets g", ambiguity::OFFSETS_OR_GROUP),
+        ("reset group offsets g --to-earliest --all-topics", ambiguity::OFFSETS_OR_GROUP),
+        ("--describe --group g --timeout 5000", ambiguity::TIMEOUT_UNIT),
+    ] {
+        let words: Vec<String> = typed.split(' ').map(str::to_owned).collect();
+        assert_eq!(hint(Arguments::command(), &words), Some(expected), "{typed}");
+        assert!(rewritten(typed).is_none(), "{typed}");
+    }
+    assert_read("kafka-consumer-groups --delete --group offsets", Trust::Changes, "group delete offsets");
 }
