@@ -133,8 +133,16 @@ impl Candidate<'_> {
                     to its address, and check again"
                 .to_owned();
         }
+        let precaution = if self.slot_reader().is_some() {
+            let peek = command_in_words("group peek", &self.slot, &["--after", "100"]);
+            format!(
+                "first save all changes that wait in the slot, which a snapshot passes; {peek} shows the first. Next, "
+            )
+        } else {
+            String::new()
+        };
         format!(
-            "check that the connector's snapshot.mode takes an initial snapshot; then stop it, run {} once, and \
+            "{precaution}check that the connector's snapshot.mode takes an initial snapshot; then stop it, run {} once, and \
              resume it. It sends all rows again, but none of the deletions since its offset",
             command_in_words("group delete-offsets", &connector.address, &[])
         )
@@ -240,7 +248,7 @@ fn slot_ahead(connector: &Reader, lane: &Lane, survey: &Survey<'_>) -> Option<Al
     );
     let undo = command_in_words("group undo", &candidate.slot, &[]);
     let fix = if !is_stopped {
-        "stop the connector, and check again".to_owned()
+        "stop the connector, check again, and resume it if this finding has ended".to_owned()
     } else if source.driver_confirms {
         format!("if milepost moved the slot, run {undo}; otherwise check whether the topics lack changes")
     } else {

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use milepost_model::Timestamp;
 use milepost_positions::rules::{
     Alarm, Fix, Hit, Rule, RuleInfo, Severity, command_in_words, each_reader, shared,
 };
@@ -11,11 +12,11 @@ use milepost_positions::{Listing, Measure, Problem, Reader, Unit};
 
 use super::answers::{Consumer, Named as _, Retention, Stream, limit};
 use super::api::Api;
-use super::reader::{Facts, Log, lag, next_sequence};
+use super::reader::{Facts, Log, lag, next_sequence, quiet_ms};
 use super::rules::{PassedJob, Streams};
 
 /// The time that a work queue gets to delete a job after its consumer shows the acknowledgement.
-const DELETION_DELAY: Duration = Duration::from_millis(500);
+const DELETION_MS_MAX: u64 = 500;
 /// The most consumers of a work queue whose oldest job is looked up.
 const LOOKUPS_MAX: usize = 1024;
 
@@ -24,6 +25,7 @@ pub(super) fn find_jobs(
     api: &mut Api,
     stream: &Stream,
     consumers: &[Consumer],
+    now: Timestamp,
 ) -> Result<Vec<PassedJob>, Problem> {
     let total_lag: u64 = consumers.iter().map(lag).sum();
     if stream.config.retention != Retention::Workqueue || stream.state.messages <= total_lag {
@@ -38,8 +40,11 @@ pub(super) fn find_jobs(
             suspects.push(consumer);
         }
     }
-    if !suspects.is_empty() {
-        std::thread::sleep(DELETION_DELAY);
+    if suspects
+        .iter()
+        .any(|consumer| quiet_ms(consumer, now).is_some_and(|quiet_ms| quiet_ms < DELETION_MS_MAX))
+    {
+        std::thread::sleep(Duration::from_millis(DELETION_MS_MAX));
     }
 
     let mut jobs = Vec::new();
@@ -111,7 +116,10 @@ fn given_up_min(facts: &Facts) -> u64 {
 fn gives_up(reader: &Reader) -> Option<Alarm> {
     let facts: Facts = reader.native.get()?;
     let given_up = Measure::at_least(given_up_min(&facts), Unit::Messages);
-    if given_up.amount > 0 {
+    // Without the setting, the count may be a leftover of messages that the stream has deleted.
+    let log: Log = reader.lanes.first()?.native.get()?;
+    let may_be_stored = log.start() <= facts.delivered;
+    if given_up.amount > 0 && (may_be_stored || facts.config.max_deliver > 0) {
         return warn_with_move_back(
             reader,
             format!("it has given up on {given_up} after max_deliver attempts"),
@@ -131,7 +139,7 @@ fn gives_up(reader: &Reader) -> Option<Alarm> {
 }
 
 /// Returns a warning whose fix delivers the messages that the consumer has passed.
-fn warn_with_move_back(reader: &Reader, message: String) -> Option<Alarm> {
+fn warn_with_move_back(reader: &Reader, mut message: String) -> Option<Alarm> {
     let log: Log = reader.lanes.first()?.native.get()?;
     if log.retention != Retention::Workqueue {
         let fix = format!(
@@ -143,7 +151,12 @@ fn warn_with_move_back(reader: &Reader, message: String) -> Option<Alarm> {
         return Some(Alarm::by_hand(Severity::Warning, message, fix));
     }
 
-    // A work queue deletes each finished job, so this move repeats none, however late or often it runs.
+    // A work queue deletes each finished job, so this move repeats none of those, however late it runs.
+    message += "; remove the cause before you bring them back, and leave them if they were skipped on purpose \
+                or handled elsewhere";
+    if log.is_clustered {
+        message += "; a cluster can delete them within minutes";
+    }
     let operands = [&reader.address.to_string(), "earliest"];
     let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
     // Only an old server needs this consent, but a list of streams does not tell the version. The new consumer

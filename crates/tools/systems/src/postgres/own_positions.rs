@@ -9,16 +9,20 @@ use std::collections::BTreeMap;
 use milepost_positions::rules::{Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
 use milepost_positions::{Address, Listing, Reader, keeper};
 
+use super::subscriptions::WITHOUT_SPREADING;
 use super::{Lsn, SYSTEM, ServerFacts, Slot};
 
 /// The note beside changes that are decoded from the slot's position, which can be behind the reader's own.
 pub(super) const MAY_BE_APPLIED: &str =
     "the reader may have applied the first of these changes already, and not confirmed them to the slot";
 
-/// The way on for a subscription that gets a row twice. All later changes of that row come again too.
-pub(super) const AFTER_DUPLICATE_KEY: &str = "if a subscription then halts on a duplicate primary key, delete the \
-    row that its log names from the subscriber, with session_replication_role = replica so that nothing \
-    cascades; the subscription inserts it again";
+/// Returns the way on for a subscription that gets a row twice. All later changes of that row come again too.
+pub(super) fn after_duplicate_key() -> String {
+    format!(
+        "if a subscription then halts on a duplicate primary key, save the row that its log names. Only if it \
+         came from this publisher, delete it on the subscriber, {WITHOUT_SPREADING}; it then arrives again"
+    )
+}
 
 /// The own position of the reader of a slot.
 pub(crate) struct OwnPosition {
@@ -64,8 +68,9 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
         let fix = move |to| {
             format!(
                 "disable the subscription, run in its database `{}`, and enable it. What it has got since the \
-                 move comes again; {AFTER_DUPLICATE_KEY}",
-                set_origin_statement(&name, to)
+                 move comes again; {}",
+                set_origin_statement(&name, to),
+                after_duplicate_key()
             )
         };
         let reader = format!("the subscription {}", subscription.name);

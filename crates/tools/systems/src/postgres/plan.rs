@@ -6,7 +6,7 @@ use milepost_positions::{
 
 use super::Lsn;
 use super::options::SlotOptions;
-use super::own_positions::{AFTER_DUPLICATE_KEY, set_origin_statement};
+use super::own_positions::{after_duplicate_key, set_origin_statement};
 use super::slots::{LANE, Look, Slot};
 
 const ADVANCES_FROM_VERSION: u32 = 110_000;
@@ -48,7 +48,7 @@ pub(crate) fn own_position_advice(to: Lsn) -> [String; 4] {
             "for Debezium, that is the connector's offset; for a subscription, run in its database on the subscriber: {}",
             set_origin_statement("NAME", to)
         ),
-        AFTER_DUPLICATE_KEY.to_owned(),
+        after_duplicate_key(),
     ]
 }
 

@@ -30,30 +30,36 @@ impl Primaries {
         Self(servers)
     }
 
-    pub(super) fn has_slot(&self, name: &str) -> bool {
-        self.0.values().any(|server| server.logical_slots.contains_key(name))
+    /// Returns the slots from which a subscription could read, each with its server.
+    pub(super) fn slots_for<'a>(
+        &'a self,
+        subscriber: &'a ServerFacts,
+        subscription: &'a Subscription,
+    ) -> impl Iterator<Item = (&'a ServerFacts, &'a SlotSummary)> {
+        self.0.values().filter_map(move |server| {
+            let slot = server.logical_slots.get(subscription.slot.as_ref()?)?;
+            // In a cascade, the subscriber's own database can have a slot of that name for the next subscriber.
+            let is_own = is_same_server(server, subscriber) && slot.database == subscription.database;
+            if is_own { None } else { Some((server, slot)) }
+        })
     }
 
-    /// Returns the subscription that names a slot, if exactly one does.
-    pub(super) fn subscription_of(&self, slot: &str) -> Option<&Subscription> {
-        let all = self.0.values().flat_map(|facts| &facts.server.statistics.subscriptions);
-        only(all.filter(|subscription| subscription.slot.as_deref() == Some(slot)))
+    /// Returns the subscription that names a slot, with its server, if exactly one does.
+    pub(super) fn subscription_of(&self, slot: &str) -> Option<(&ServerFacts, &Subscription)> {
+        let all = self.0.values().flat_map(|facts| {
+            facts.server.statistics.subscriptions.iter().map(move |subscription| (facts, subscription))
+        });
+        only(all.filter(|(_, subscription)| subscription.slot.as_deref() == Some(slot)))
     }
 
     /// Returns the server and the slot from which a subscription reads, unless the names leave a doubt.
-    pub(super) fn publisher_of(
-        &self,
-        subscriber: &ServerFacts,
-        subscription: &Subscription,
-    ) -> Option<(&ServerFacts, &SlotSummary)> {
-        let name = subscription.slot.as_deref()?;
-        self.subscription_of(name)?;
-
-        let slots = self.0.values().filter_map(|server| Some((server, server.logical_slots.get(name)?)));
-        // In a cascade, the subscriber's own database can have a slot of that name for the next subscriber.
-        only(slots.filter(|(server, slot)| {
-            !is_same_server(server, subscriber) || slot.database != subscription.database
-        }))
+    pub(super) fn publisher_of<'a>(
+        &'a self,
+        subscriber: &'a ServerFacts,
+        subscription: &'a Subscription,
+    ) -> Option<(&'a ServerFacts, &'a SlotSummary)> {
+        self.subscription_of(subscription.slot.as_ref()?)?;
+        only(self.slots_for(subscriber, subscription))
     }
 }
 

@@ -55,6 +55,7 @@ const STATISTICS: &str = "select jsonb_build_object(
       'received_lsn', (select max(w.received_lsn) from pg_stat_subscription w where w.subid = s.oid and w.relid is null),
       'blocking_pid', (select min(b) from pg_stat_subscription w, unnest(pg_blocking_pids(w.pid)) b
         where w.subid = s.oid and not exists (select from pg_stat_subscription o where o.subid = s.oid and o.pid = b)),
+      'blocked_since', (select min(l.waitstart) from pg_stat_subscription w join pg_locks l using (pid) where w.subid = s.oid),
       'has_worker', exists (select from pg_stat_subscription w where w.subid = s.oid and w.pid is not null))), '[]')
     from pg_subscription s join pg_stat_subscription_stats e on e.subid = s.oid join pg_database d on d.oid = s.subdbid))::text";
 

@@ -5,7 +5,7 @@ use milepost_positions::rules::{
 };
 use milepost_positions::{Activity, Lane, Listing, Loss, Measure, PositionStatus, Reader, Unit};
 
-use super::publishers::Primaries;
+use super::publishers::{Primaries, is_same_server};
 use super::{SYSTEM, ServerFacts, Slot, own_positions, replication, subscriptions, tables};
 
 /// A slot that is read is worth a warning from this lag on.
@@ -50,10 +50,10 @@ const POSITION_INVALID: Rule = Rule {
 /// Reports the invalid logical slots, and also the invalid physical ones, which are no readers of the listing.
 fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     let mut hits = (shared::POSITION_INVALID.check)(listing, survey);
-    for hit in &mut hits {
-        hit.alarm.fix = fix_for_invalid_slot(hit.address.name(), survey);
-    }
     let Some(facts) = listing.native.get::<ServerFacts>() else { return hits };
+    for hit in &mut hits {
+        hit.alarm.fix = fix_for_invalid_slot(&facts, hit.address.name(), survey);
+    }
 
     // A user who names one slot has not asked about the others.
     if SYSTEM.names_one_reader(&listing.address) {
@@ -67,9 +67,19 @@ fn invalid_slots(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
     hits
 }
 
-fn fix_for_invalid_slot(slot: &str, survey: &Survey<'_>) -> Fix {
-    let steps = match Primaries::new(survey.listings).subscription_of(slot) {
-        Some(subscription) => subscriptions::copy_again(&subscription.name),
+fn fix_for_invalid_slot(server: &ServerFacts, slot: &str, survey: &Survey<'_>) -> Fix {
+    let primaries = Primaries::new(survey.listings);
+    // A subscription that gets rows must have another slot of the same name.
+    let reader = primaries.subscription_of(slot).filter(|(subscriber, subscription)| {
+        let publisher = primaries.publisher_of(subscriber, subscription);
+        subscription.received_lsn.is_none()
+            && publisher.is_some_and(|(publisher, _)| is_same_server(publisher, server))
+    });
+    let steps = match reader {
+        Some((ServerFacts { host, port, .. }, subscription)) => {
+            let steps = subscriptions::copy_again(&subscription.name);
+            format!("if its reader is the subscription in {host}:{port}/{}, {steps}", subscription.database)
+        }
         None => format!(
             "check how the reader takes a new snapshot. If it is a subscription, {}",
             subscriptions::copy_again("NAME")

@@ -104,6 +104,8 @@ pub(super) struct Subscription {
     pub(super) received_lsn: Option<Lsn>,
     /// A process for whose lock a worker waits. 0 stands for a prepared transaction.
     pub(super) blocking_pid: Option<i32>,
+    /// When the longest present wait of a worker for a lock began.
+    pub(super) blocked_since: Option<String>,
 }
 
 /// A publication of some tables.

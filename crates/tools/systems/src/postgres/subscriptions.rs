@@ -25,6 +25,9 @@ pub(super) const SUBSCRIPTION_FAILING: Rule = Rule {
     check: failing_subscriptions,
 };
 
+/// The precautions for deleting rows on a subscriber.
+pub(super) const WITHOUT_SPREADING: &str = "with session_replication_role = replica so that nothing cascades, \
+    and never from a table that the subscriber itself publishes";
 const READ_LOG: &str = "read the error in the subscriber's log, and remove its cause";
 
 fn failing_subscriptions(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
@@ -44,8 +47,11 @@ fn failing_subscriptions(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
         let Some(stall) = Stall::find(subscriber, subscription, &primaries) else { return failure };
         // A single look may have met a brief lock, or a worker that is just starting.
         let has_lasted = earlier.is_some_and(|earlier| {
-            earlier.received_lsn == subscription.received_lsn
-                && Stall::find(subscriber, earlier, &earlier_primaries) == Some(stall)
+            let is_same_wait = match stall {
+                Stall::Locked { .. } => earlier.blocked_since == subscription.blocked_since,
+                Stall::Disconnected => earlier.received_lsn == subscription.received_lsn,
+            };
+            is_same_wait && Stall::find(subscriber, earlier, &earlier_primaries) == Some(stall)
         });
         Some(stall.alarm(subscription, if has_lasted { Severity::Warning } else { Severity::Notice }))
     })
@@ -79,26 +85,33 @@ impl Stall {
 
     fn alarm(self, subscription: &Subscription, severity: Severity) -> Alarm {
         let Subscription { name, errors, .. } = subscription;
-        let Self::Locked { by_pid } = self else {
-            let trouble =
-                if subscription.has_worker { "its worker does not read the slot" } else { "has no worker" };
-            let message =
-                format!("the subscription {name} is enabled, but {trouble}; its count of errors is {errors}");
-            let fix = format!("check that the subscriber reaches the publisher; {}", fix_for_error(name));
-            return Alarm::by_hand(severity, message, fix);
-        };
-
-        let (holder, view) = match by_pid {
-            0 => ("a prepared transaction".to_owned(), "pg_prepared_xacts"),
-            pid => (format!("process {pid}"), "pg_stat_activity"),
-        };
-        Alarm::by_hand(
-            severity,
-            format!("the subscription {name} waits for a lock of {holder}"),
-            format!(
-                "look for {holder} in the subscriber's {view}; the subscription goes on when the lock ends"
-            ),
-        )
+        match self {
+            Self::Disconnected => {
+                let trouble = if subscription.has_worker {
+                    "its worker does not read the slot"
+                } else {
+                    "has no worker"
+                };
+                let message = format!(
+                    "the subscription {name} is enabled, but {trouble}; its count of errors is {errors}"
+                );
+                let fix = format!("check that the subscriber reaches the publisher; {}", fix_for_error(name));
+                Alarm::by_hand(severity, message, fix)
+            }
+            Self::Locked { by_pid } => {
+                let (holder, view) = match by_pid {
+                    0 => ("a prepared transaction".to_owned(), "pg_prepared_xacts"),
+                    pid => (format!("process {pid}"), "pg_stat_activity"),
+                };
+                Alarm::by_hand(
+                    severity,
+                    format!("the subscription {name} waits for a lock of {holder}"),
+                    format!(
+                        "look for {holder} in the subscriber's {view}; the subscription goes on when the lock ends"
+                    ),
+                )
+            }
+        }
     }
 }
 
@@ -106,7 +119,7 @@ impl Stall {
 /// new slot skips the waiting changes, and a new publication does not cover them.
 fn fix_for_error(subscription: &str) -> String {
     format!(
-        "{READ_LOG}. Only if the slot or a publication \"does not exist\": do not just create it again, because \
+        "{READ_LOG}. Only if the slot or a publication was dropped, and not just misnamed: do not just create it again, because \
          the rows since then would never arrive. See that the publication exists, and {}",
         copy_again(subscription)
     )
@@ -118,8 +131,9 @@ pub(super) fn copy_again(subscription: &str) -> String {
     format!(
         "copy the tables anew: note the subscription's settings, and run in its database `ALTER SUBSCRIPTION \
          {name} DISABLE; ALTER SUBSCRIPTION {name} SET (slot_name = NONE); DROP SUBSCRIPTION {name}`. Drop its \
-         slot if that still exists. Back up its tables, delete from them only the rows that came from this \
-         publisher, and create the subscription again with copy_data"
+         slot if that still exists. Back up its tables; rows that the publisher has purged remain only there. \
+         Delete only the rows that came from this publisher, {WITHOUT_SPREADING}. Then create the subscription \
+         again with copy_data"
     )
 }
 
@@ -203,7 +217,10 @@ fn slot_missing(
     survey: &Survey<'_>,
 ) -> Option<Alarm> {
     let slot = subscription.slot.as_ref()?;
-    if !subscription.is_enabled || subscription.received_lsn.is_some() || primaries.has_slot(slot) {
+    if !subscription.is_enabled
+        || subscription.received_lsn.is_some()
+        || primaries.slots_for(subscriber, subscription).next().is_some()
+    {
         return None;
     }
 

@@ -121,11 +121,14 @@ fn unsubscribed(
     if missing.len() > NAMED_TABLES_MAX {
         tables += &format!(" and {} more", missing.len() - NAMED_TABLES_MAX);
     }
-    let message = format!("the subscription {name} gets no rows of {tables}, which its publisher publishes");
+    let message = format!(
+        "the subscription {name} gets no rows of {tables}, which {}:{}/{} publishes",
+        publisher.host, publisher.port, slot.database
+    );
     let when = if subscription.is_enabled { "then" } else { "when the subscription is enabled again," };
     let fix = format!(
         "check that the subscriber has each table, without rows of the publisher; {when} run in its database \
-         `ALTER SUBSCRIPTION {} REFRESH PUBLICATION`, which copies the rows",
+         `ALTER SUBSCRIPTION {} REFRESH PUBLICATION`, which copies the rows. PostgreSQL refuses that with two_phase",
         quote_identifier(name)
     );
     Some(Alarm::by_hand(Severity::Warning, message, fix))

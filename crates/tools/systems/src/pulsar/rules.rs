@@ -84,7 +84,8 @@ fn check_expired(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     // Pulsar's count stays after a move back, and does not tell which entries have expired.
     let lane_name = format!("'{}'", lane.name.replace('\'', r"'\''"));
     let fix = format!(
-        "raise messageTTL. Unless somebody has done so, stop the consumers and run {}. That repeats all that \
+        "raise messageTTL. This finding stays after the repair, so only if `milepost group operations` shows no \
+         such move since the expiry, stop the consumers and run {} once. That repeats all that \
          Pulsar still has, or less with a time in place of earliest; get older entries from their origin",
         command_in_words("group reset", &reader.address, &["earliest", "--lane", &lane_name])
     );
