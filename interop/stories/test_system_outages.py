@@ -27,10 +27,6 @@ def findings(cli, *arguments):
     return {finding["rule"]: finding for finding in found if finding["severity"] != "notice"}
 
 
-def printed(command):
-    return shlex.split(command)[1:]
-
-
 def recorded_polls(cli, address, act):
     """Lets a recorder poll before and after `act`."""
     recorder = cli.start("record", address, "--poll-interval", "1", "--sample-interval", "1")
@@ -100,26 +96,25 @@ def test_a_work_queue_that_is_full_of_given_up_jobs(cli, js):
     assert worker.publish(1) == worker.consume(1) and "blocks-producers" not in findings(cli, js.address)
 
 
-def test_jobs_that_no_filter_takes(cli, js):
-    js.stream("JOBS", retention="workqueue")
-    worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
-    worker.publish(2, "a")
-    assert findings(cli, js.address) == {}
-    untaken = worker.publish(3, "b")
-    assert "3 messages of the work queue, such as those of JOBS.b" in findings(cli, js.address)["jobs-untaken"]["says"]
-    assert Consumer(js, "JOBS", "other", filter_subject="JOBS.b").consume(3) == untaken
-    assert findings(cli, js.address) == {}
+def test_the_limit_of_a_server_is_not_checked_without_its_monitor(cli, tmp_path):
+    with small_storage(tmp_path, "server") as (js, address):
+        js.stream("ORDERS")
+        fill(js, "ORDERS.a")
+        ran = cli.run("doctor", js.address)
+        assert ran.code == 0 and re.search(r"not checked: .*\?monitor=", ran.err), ran
+        assert "not checked" not in cli.run("doctor", address).err
 
 
-def test_untaken_jobs_before_a_position_need_a_new_consumer(cli, js):
+def test_a_busy_work_queue_has_no_untaken_jobs(cli, js):
     js.stream("JOBS", retention="workqueue")
-    worker = Consumer(js, "JOBS", filter_subject="JOBS.a")
-    worker.publish(6, "ba")
-    assert worker.consume(3) == [2, 4, 6]
-    fix = findings(cli, js.address)["jobs-untaken"]["fix"]
-    assert "create a consumer" in fix and "a wider filter does not deliver" in fix
-    assert Consumer(js, "JOBS", "other", filter_subject="JOBS.b").consume(3) == [1, 3, 5]
-    assert findings(cli, js.address) == {}
+    worker = Consumer(js, "JOBS")
+    worker.publish(20)
+    for _ in range(5):
+        doctor = cli.start("doctor", js.address)
+        while doctor.process.poll() is None:
+            worker.publish(5)
+            worker.consume(5)
+        assert "jobs-untaken" not in doctor.rest().ok()
 
 
 @pytest.mark.parametrize("level", ["account", "server"])
@@ -152,26 +147,6 @@ def test_a_stream_with_room_for_small_messages_is_not_said_to_refuse_all(cli, js
     says = findings(cli, js.address)["blocks-producers"]["says"]
     assert "a message of average size does not fit" in says and "is reached" not in says
     assert consumer.publish(1) == [2] and consumer.consume(2) == [1, 2]
-
-
-def test_a_mirror_whose_origin_was_created_again(cli, js):
-    def mirror(name="COPY"):
-        js.api(f"STREAM.CREATE.{name}", {"name": name, "mirror": {"name": "ORDERS"}})
-        return Consumer(js, name)
-
-    js.stream("ORDERS")
-    writer, reader = Consumer(js, "ORDERS"), mirror()
-    writer.publish(5)
-    wait_until(lambda: reader.state()["messages"] == 5)
-    assert reader.consume(5) == [1, 2, 3, 4, 5] and findings(cli, js.address) == {}
-    js.api("STREAM.DELETE.ORDERS")
-    js.stream("ORDERS")
-    writer.publish(2)
-    found = findings(cli, js.address)["mirror-stopped"]
-    assert found["group"] == f"{js.address}/COPY" and "keep it" in found["fix"]
-    new_reader = mirror("NEW")
-    wait_until(lambda: new_reader.state()["messages"] == 2)
-    assert new_reader.consume(2) == [1, 2] and findings(cli, f"{js.address}/NEW") == {} and reader.state()["messages"] == 5
 
 
 def test_a_schedule_and_a_sealed_stream_are_no_outages(cli, js):
@@ -251,38 +226,6 @@ def database() -> Iterator[Postgres]:
 
 
 @needs_postgres
-def test_a_subscription_whose_slot_is_gone(cli, database):
-    with postgres() as subscriber:
-        subscriber.start()
-        table = "create table records (number int)"
-        source = f"host=127.0.0.1 port={database.port} user=milepost dbname=postgres"
-        subscribe = f"create subscription copy connection '{source}' publication records"
-        database.sql(table, "create publication records for table records", "insert into records values (1)")
-        subscriber.sql(table, subscribe)
-
-        def rows():
-            return subscriber.sql("select number from records order by 1").split()
-
-        wait_until(lambda: rows() == ["1"])
-        both = (database.server, subscriber.server)
-        assert findings(cli, *both) == {}
-
-        subscriber.sql("alter subscription copy disable")
-        wait_until(lambda: database.slot("copy", "active") == "f")
-        database.sql("select pg_drop_replication_slot('copy')", "insert into records values (2)")
-        subscriber.sql("alter subscription copy enable")
-        wait_until(lambda: set(findings(cli, *both)) == {"slot-missing", "subscription-failing"})
-        database.sql("create database other")
-        assert "slot-missing" not in findings(cli, f"{database.server}/other", subscriber.server)
-        assert "only the rows that came from this publisher" in findings(cli, *both)["slot-missing"]["fix"]
-
-        undo = ("alter subscription copy disable", "alter subscription copy set (slot_name = none)", "drop subscription copy")
-        subscriber.sql(*undo, "truncate records", subscribe)
-        wait_until(lambda: rows() == ["1", "2"])
-        assert findings(cli, *both) == {}
-
-
-@needs_postgres
 def test_a_subscription_that_an_error_has_disabled_and_the_move_past_its_row(cli, database):
     copy = Subscription(database)
     unique = ("create unique index on records (number)", "insert into records values (1)")
@@ -348,24 +291,6 @@ def test_a_keeper_stays_while_any_slot_beside_it_has_an_unknown_reader(cli, data
     cli.run("group", "reset", f"{database.server}/postgres/elsewhere", "latest", "--yes").ok()
     ran = cli.run("doctor", database.server)
     assert "last copy" in ran.out and "group delete" not in ran.out, ran
-
-
-@needs_postgres
-def test_an_origin_that_is_ahead_of_the_restored_slot(cli, database):
-    copy = Subscription(database)
-    copy.catch_up()
-    copy.insert(2)
-    moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
-    assert copy.catch_up() == [4] and findings(cli, database.server) == {}
-    undone = cli.run(*printed(moved["undo"]))
-    assert undone.code == 0 and "datname = current_database()) and subname = 'NAME'" in undone.out + undone.err
-    ran = cli.run("doctor", database.server)
-    assert "last copy" in ran.out and "group delete" not in ran.out, ran
-    fix = findings(cli, database.server)["reader-ahead-of-slot"]["fix"]
-    [statement] = re.findall(r"select pg_replication_origin_advance.*'copy'", fix)
-    database.sql(statement, database="copy")
-    assert findings(cli, database.server) == {}
-    copy.check.judge(copy.catch_up, replays=frozenset({4}))
 
 
 @needs_postgres

@@ -1,0 +1,230 @@
+"""The fixes for PostgreSQL, with a subscription between two servers and tables with primary keys."""
+
+import functools
+import pathlib
+import re
+import socket
+import subprocess
+
+from harness.patience import wait_until
+from harness.systems.postgres import Postgres, SlotRig, postgres
+from stories.system_fixes.doctor import Doctor, Request, Rows, commands, enter
+
+DATABASE = "shop"
+# This name needs quotes in each statement.
+NAME = '"Shop copy"'
+PUBLISH = "create publication everything for all tables"
+
+
+def start(request: Request) -> Postgres:
+    server = enter(request, postgres())
+    server.append("postgresql.conf", "wal_retrieve_retry_interval=300ms", "wal_receiver_status_interval=1s")
+    server.start().sql(f"create database {DATABASE}", "create role watcher login")
+    return server
+
+
+class Replication:
+    """A subscription that has copied row 1. `doctor` sees both databases, by default without any special right."""
+
+    def __init__(self, request: Request, role: str = "watcher") -> None:
+        self.publisher = start(request)
+        self.subscriber = start(request)
+        self.at_source = functools.partial(self.publisher.sql, database=DATABASE)
+        self.at_copy = functools.partial(self.subscriber.sql, database=DATABASE)
+        self.servers = [server.server.replace("milepost@", f"{role}@") for server in (self.publisher, self.subscriber)]
+        self.doctor = Doctor(request, *(f"{server}/{DATABASE}" for server in self.servers))
+        self.create_table("records")
+        self.at_source(PUBLISH)
+        self.insert(1)
+        self.subscribe()
+
+    def create_table(self, name: str) -> None:
+        for sql in (self.at_source, self.at_copy):
+            sql(f"create table {name} (number serial primary key, state text)")
+
+    def insert(self, count: int, table: str = "records") -> None:
+        self.at_source(*[f"insert into {table} (state) values ('new')"] * count)
+
+    def subscribe(self) -> None:
+        options = "slot_name = 'copy', synchronous_commit = on"
+        self.at_copy(f"create subscription {NAME} {connection(self.publisher.port)} publication everything with ({options})")
+        wait_until(lambda: self.at_copy("select srsubstate from pg_subscription_rel") == "r", "the first copy did not end", 0.2)
+
+    def enable(self) -> None:
+        self.at_copy(f"alter subscription {NAME} enable")
+
+    def disable(self) -> None:
+        self.at_copy(f"alter subscription {NAME} disable")
+        wait_until(lambda: self.at_copy("select pid from pg_stat_subscription") == "" and self.publisher.slot("copy", "active") != "t")
+
+    def copy_again(self, fix: str) -> None:
+        [statements] = commands(fix)
+        self.at_copy(statements)
+        assert "Drop its slot" in fix and "only the rows that came from this publisher" in fix
+        wait_until(lambda: self.publisher.slot("copy", "active") != "t")
+        self.publisher.slot("copy", "pg_drop_replication_slot(slot_name)")
+        self.at_copy("set session_replication_role = replica", "delete from records")
+        self.subscribe()
+
+    def judge(self, table: str = "records") -> None:
+        self.insert(1, table)
+        query = f"select * from {table} order by number"
+        source = self.at_source(query).split()
+        wait_until(lambda: source[-1] in self.at_copy(query).split(), "the last row did not arrive", 0.2)
+        assert self.at_copy(query).split() == source
+        assert self.doctor.warnings() == {}
+
+
+def connection(port: int) -> str:
+    return f"connection 'host=127.0.0.1 port={port} user=milepost dbname={DATABASE}'"
+
+
+def new_table(request: Request) -> None:
+    pair = Replication(request)
+    assert pair.doctor.findings() == []
+    pair.create_table("invoices")
+    pair.insert(3, "invoices")
+    for doctor in (pair.doctor, Doctor(request, *pair.servers)):
+        assert "no rows of public.invoices, which" in doctor.warnings()["table-unsubscribed"]["says"]
+    [refresh] = commands(pair.doctor.fix("table-unsubscribed"))
+    for _ in range(2):
+        pair.at_copy(refresh)
+        pair.judge("invoices")
+
+
+def new_partition(request: Request) -> None:
+    """A partition needs its own place in the subscription, unless a publication sends its rows under its root's name."""
+    pair = Replication(request)
+    for sql in (pair.at_source, pair.at_copy):
+        for root in ("events", "visits"):
+            sql(f"create table {root} (number serial primary key, state text) partition by range (number)")
+    pair.at_source("create publication roots for table visits with (publish_via_partition_root)")
+    pair.at_copy(f"alter subscription {NAME} add publication roots")
+    for sql in (pair.at_source, pair.at_copy):
+        sql("create table events_1 partition of events default")
+    pair.insert(2, "events")
+    found = pair.doctor.warnings()["table-unsubscribed"]
+    assert "no rows of public.events_1, which" in found["says"]
+    pair.at_copy(*commands(found["fix"]))
+    pair.judge("events")
+
+    for sql in (pair.at_source, pair.at_copy):
+        sql("create table visits_1 partition of visits default")
+    pair.judge("visits")
+
+
+def missing_slot(request: Request) -> None:
+    pair = Replication(request)
+    pair.disable()
+    pair.at_source("select pg_drop_replication_slot('copy')")
+    pair.insert(2)
+    pair.enable()
+    only_subscriber = Doctor(request, pair.doctor.addresses[1])
+    assert "do not just create it again" in only_subscriber.wait_for_warning("subscription-failing")["fix"]
+    assert "slot-missing" in Doctor(request, *pair.servers).warnings()
+    pair.copy_again(pair.doctor.fix("slot-missing"))
+    pair.judge()
+
+
+def invalid_slot(request: Request) -> None:
+    pair = Replication(request)
+    pair.disable()
+    pair.publisher.set("max_slot_wal_keep_size", "1MB")
+    for _ in range(4):
+        pair.insert(1)
+        pair.at_source("select pg_switch_wal()")
+    pair.at_source("checkpoint")
+    pair.publisher.set("max_slot_wal_keep_size", "-1")
+    pair.enable()
+    pair.copy_again(pair.doctor.fix("position-invalid"))
+    pair.judge()
+
+
+def dropped_publication(request: Request) -> None:
+    pair = Replication(request)
+    pair.at_source("drop publication everything")
+    pair.insert(1)
+    fix = pair.doctor.wait_for_warning("subscription-failing")["fix"]
+    assert "See that the publication exists" in fix
+    pair.at_source(PUBLISH)
+    pair.copy_again(fix)
+    pair.judge()
+
+
+def locked_table(request: Request) -> None:
+    pair = Replication(request)
+    psql = [*pair.subscriber.command("psql", DATABASE), "-XAtq"]
+    with subprocess.Popen(psql, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
+        assert holder.stdout
+        print("begin; lock records in share mode; select pg_backend_pid();", file=holder.stdin, flush=True)
+        pid = int(holder.stdout.readline())
+        pair.insert(3)
+        assert f"a lock of process {pid}" in pair.doctor.wait_for_warning("subscription-failing")["says"]
+    pair.judge()
+
+
+def silent_publisher(request: Request) -> None:
+    pair = Replication(request)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        pair.at_copy(f"alter subscription {NAME} {connection(silent.getsockname()[1])}")
+        with silent.accept()[0]:
+            pair.insert(2)
+            for doctor in (pair.doctor, Doctor(request, pair.doctor.addresses[1])):
+                assert "its worker does not read the slot" in doctor.wait_for_warning("subscription-failing")["says"]
+            # The slot exists, although the address of another database does not list it.
+            assert "slot-missing" not in Doctor(request, f"{pair.servers[0]}/postgres", pair.servers[1]).warnings()
+    pair.at_copy(f"alter subscription {NAME} {connection(pair.publisher.port)}")
+    pair.judge()
+
+
+def origin_ahead_of_slot(request: Request) -> None:
+    pair = Replication(request, role="milepost")
+    doctor = pair.doctor
+    slot = f"{doctor.addresses[0]}/copy"
+    pair.disable()
+    pair.insert(2)
+    doctor.cli.run("group", "reset", slot, "latest", "--yes").ok()
+    pair.insert(1)
+    pair.at_source("update records set state = 'paid'")
+    pair.enable()
+    wait_until(lambda: pair.at_copy("select * from records order by 1").split() == ["1|paid", "4|paid"], pause_seconds=0.2)
+    pair.disable()
+    assert doctor.warnings() == {}
+    undone = doctor.cli.run("group", "undo", slot, "--yes").ok()
+    assert "datname = current_database()) and subname = 'NAME'" in undone and "duplicate primary key" in undone
+    assert "last copy" in doctor.fix("forgotten-keeper")
+
+    fix = doctor.warnings()["reader-ahead-of-slot"]["fix"]
+    pair.at_copy(*commands(fix))
+    pair.enable()
+    assert "save the row that its log names" in fix
+    log = pathlib.Path(pair.subscriber.log_path)
+    duplicate = wait_until(lambda: re.search(r"\(number\)=\((\d+)\)", log.read_text()), "no row came twice")
+    pair.at_copy("set session_replication_role = replica", f"delete from records where number = {duplicate[1]}")
+    pair.judge()
+
+
+def keeper_after_undo(request: Request) -> None:
+    rig = SlotRig(start(request), "billing")
+    rig.server.sql("alter table records add primary key (number)", database=rig.name)
+    doctor = Doctor(request, rig.parent)
+    rig.produce(3)
+    doctor.cli.run("group", "reset", rig.address, "latest", "--yes").ok()
+    doctor.cli.run("group", "undo", rig.address, "--yes").ok()
+    doctor.run(doctor.fix("forgotten-keeper")).ok()
+    rig.clean_up()
+    rig.produce(1)
+    assert rig.consume(4) == [1, 2, 3, 4] and doctor.findings() == []
+
+
+ROWS: Rows = {
+    "postgres/table-unsubscribed": new_table,
+    "postgres/table-unsubscribed/partition": new_partition,
+    "postgres/slot-missing": missing_slot,
+    "postgres/position-invalid": invalid_slot,
+    "postgres/subscription-failing/publication": dropped_publication,
+    "postgres/subscription-failing/lock": locked_table,
+    "postgres/subscription-failing/silence": silent_publisher,
+    "postgres/reader-ahead-of-slot": origin_ahead_of_slot,
+    "postgres/forgotten-keeper": keeper_after_undo,
+}
