@@ -130,6 +130,8 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Advice, &[FixMovedTwice], "partly-committed: reset", &["partly_committed"]),
     // A move ends the retention that `group retention` has set.
     fault(Rights, MISPLACED, "reset", &["keep_and_move"]),
+    // Only `__consumer_offsets` shows that retention, so a snapshot lacks it.
+    fault(Rights, MISPLACED, "snapshot", &["keep_delete_and_restore"]).rare(),
     // Polls take a reset for reading, and the undo then reports success for an older event, or finds none.
     fault(Rights, &[Unannounced], "lost place", &["quick_foreign_reset"]),
     fault(Rights, &[Missed], "undo", &["quick_foreign_reset"]),
