@@ -418,8 +418,6 @@ impl Case {
         self.wait(CHECK_INTERVAL_MS).await;
         let mut limit_ms = ENDING_MS - CHECK_INTERVAL_MS;
         if self.needs_acknowledgement {
-            // A skip exists only with the first commit after it, and cannot be accepted earlier.
-            self.wait_until(3 * MINUTE, |case| case.committed_offsets().iter().all(Option::is_some)).await;
             self.acknowledged_ms = Some(self.now_ms());
             self.recipe("group acknowledge GROUP --reason accepted", Risk::MayWarn).await;
             // A check from before the acknowledgement may still send its alert, which belongs to this story.

@@ -136,6 +136,9 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     fault(Rights, &[Accused], "skipped offsets", UNDOS).saying("with the deletion or expiry"),
     fault(Rights, &[Accused], "skipped offsets", LOST_PLACES).saying("with the deletion or expiry"),
     fault(Rights, &[Accused], "skipped offsets", LOSSES).saying("with the first commit after the loss"),
+    // For the same reason, an undo that is run again rewinds the group.
+    fault(Rights, &[FixMovedTwice], "skipped-records: undo", UNDOS).rare(),
+    fault(Rights, &[FixMovedTwice], "lost-offsets: undo", UNDOS).rare(),
     // A replay refuses a polled history, and asks for the recorder that already runs.
     fault(Rights, &[RecipeFailed], "replay", &["replay_skipped"]).saying("needs a current history"),
     // Nothing says which checks are off, and a missing right is a warning.
