@@ -79,12 +79,14 @@ impl History {
 
         let events = events_of_groups_with_skips(self, &skips);
         let confirmed = self.confirmed_commits(&events, confirmations);
-        skips.retain(|skip| {
-            let Some(commit) = commit_that_showed(skip, &events) else { return true };
-            !confirmed.contains(&CommitId { group: &skip.event.group, place: skip.place, time: commit.time })
-        });
+        let is_shown = |skip: &mut Skip<'_>| {
+            let Some(commit) = commit_that_showed(skip, &events) else { return false };
+            confirmed.contains(&CommitId { group: &skip.event.group, place: skip.place, time: commit.time })
+        };
+        let shown: Vec<_> = skips.extract_if(.., is_shown).collect();
 
         self.drop_acknowledged(&mut skips);
+        join_continued_losses(&mut skips, &shown);
         join_rows_of_resets(&mut skips);
         skips
     }
@@ -145,6 +147,23 @@ fn accepts(acknowledgement: &Acknowledgement, range: &AcknowledgedRange, skip: &
     acknowledgement.until.is_some_and(|until| skip.time <= until)
         && range.from.is_none_or(|from| from <= skip.offsets.start)
         && skip.offsets.end <= range.to
+}
+
+/// After a reset to the start of a log, retention often passes the group again before its first commit. Kafka
+/// does not tell whether the consumer had fetched those offsets. So they are no second loss, but raise the upper
+/// bound of the loss that the plan has shown.
+fn join_continued_losses(skips: &mut [Skip<'_>], shown: &[Skip<'_>]) {
+    let losses = shown.iter().filter(|skip| skip.is_deleted);
+    let starts_by_end: BTreeMap<_, _> =
+        losses.map(|loss| ((&*loss.event.group, loss.place, loss.offsets.end), loss.offsets.start)).collect();
+
+    for skip in skips.iter_mut().filter(|skip| skip.is_deleted && skip.evidence == Evidence::Possible) {
+        let has_resumed = skip.event.move_in(skip.place).is_some_and(|moved| moved.resumed.is_some());
+        let key = (&*skip.event.group, skip.place, skip.offsets.start);
+        if has_resumed && let Some(start) = starts_by_end.get(&key) {
+            skip.offsets.start = *start;
+        }
+    }
 }
 
 /// Joins the uncertain skips of resets that each began where the last one ended. Such a row of small resets has one cause, and the
