@@ -21,6 +21,8 @@ pub struct ChangeRequest {
     pub live: bool,
     /// Whether the change leaves alone the lanes in which it would skip records.
     pub only_back: bool,
+    /// The condition of a reset, as `--if-at` takes it.
+    pub if_at: Option<String>,
     /// Where a running group begins in partitions without an offset.
     pub begin: Option<Begin>,
 }

@@ -324,6 +324,13 @@ pub struct Skip {
     pub event: Option<String>,
 }
 
+impl Skip {
+    /// Says what has happened to the records. The word is also their class in the band.
+    pub(crate) fn word(&self) -> &'static str {
+        if self.event.is_some() { "skipped" } else { "lost" }
+    }
+}
+
 /// What happened to a reader.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Story {

@@ -38,6 +38,7 @@ pub(crate) struct Query {
     pub(crate) drastic: Option<bool>,
     pub(crate) live: Option<bool>,
     pub(crate) only_back: Option<bool>,
+    pub(crate) if_at: Option<String>,
     pub(crate) begin: Option<Begin>,
 }
 
@@ -105,7 +106,8 @@ impl Query {
 
     /// Returns the query that asks for the plan of this change. Flags that are off are left out of the URL.
     pub(crate) fn for_change(key: &Key, request: ChangeRequest) -> Self {
-        let ChangeRequest { target, event, snapshot, skip, lane, force, live, only_back, begin } = request;
+        let ChangeRequest { target, event, snapshot, skip, lane, force, live, only_back, if_at, begin } =
+            request;
         Self {
             to: target,
             event,
@@ -115,6 +117,7 @@ impl Query {
             drastic: force.then_some(true),
             live: live.then_some(true),
             only_back: only_back.then_some(true),
+            if_at,
             begin,
             ..Self::for_reader(key)
         }
@@ -134,6 +137,7 @@ impl Query {
             force: self.drastic == Some(true),
             live: self.live == Some(true),
             only_back: self.only_back == Some(true),
+            if_at: self.if_at.clone(),
             begin: self.begin,
         }
     }

@@ -181,6 +181,14 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Prob
         ..Options::default()
     };
 
+    if let Some(conditions) = &asked.if_at {
+        if asked.target.is_none() {
+            return Err(Problem::new("only a move to a target can have a condition"));
+        }
+        options.if_at =
+            conditions.split(',').map(str::parse).collect::<Result<_, _>>().map_err(Problem::new)?;
+    }
+
     // A skip is always planned as a live move.
     if asked.live || asked.skip.is_some() {
         let begin = asked.begin.map(|begin| match begin {
@@ -243,6 +251,9 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest) -> String {
         flags += " --all-topics";
     }
 
+    if let Some(conditions) = &asked.if_at {
+        flags += &quote::flag("--if-at", conditions);
+    }
     if asked.force {
         flags += " --irreversible --recreate";
     }

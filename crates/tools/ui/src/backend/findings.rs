@@ -140,6 +140,7 @@ fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
             "--event" => request.event.clone_from(value),
             // A request has room for only one lane.
             "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
+            "--if-at" => request.if_at.clone_from(value),
             "--live" => request.live = true,
             // A request without a lane means all topics.
             "--all-topics" => {}
@@ -157,6 +158,20 @@ fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Key;
+    use crate::query::Query;
+
+    #[test]
+    fn the_button_of_a_reset_keeps_its_condition() {
+        let subject = doctor::Subject { group: Some("g".to_owned()), topic: None, partition: None };
+        let mut found = over_time::STOPPED.finding(subject, String::new());
+        found.fix =
+            doctor::Command::new("group reset", &["g", "earliest"]).with("--if-at", "invalid,7").into();
+
+        let key = Key { source: 0, cluster: "eu".to_owned(), name: "g".to_owned() };
+        let query = Query::for_change(&key, fix_as_request(&found).unwrap());
+        assert_eq!(query.request().if_at.as_deref(), Some("invalid,7"));
+    }
 
     #[test]
     fn only_a_dropped_topic_changes_the_stored_identity_of_a_finding_about_a_reader() {

@@ -44,6 +44,9 @@ pub(super) struct Heard {
     told_ms: i64,
     /// The worst that has become of the endangered records since the alert began.
     fate: Outcome,
+    /// Whether this process has seen the alert, and no evidence of its end since.
+    #[serde(skip)]
+    is_standing: bool,
 }
 
 /// What has happened to an alert.
@@ -230,8 +233,9 @@ impl Tracker {
         // An absence must be unbroken. It begins again if the alert returns, or if an observation has no evidence.
         let earlier_absences = mem::take(&mut self.absences);
 
-        for (id, heard) in &self.heard {
+        for (id, heard) in &mut self.heard {
             if present.contains(id) {
+                heard.is_standing = true;
                 continue;
             }
             let kind = match ends.evidence(&heard.alert) {
@@ -245,10 +249,15 @@ impl Tracker {
                 }
                 Evidence::Acknowledged(by) => Kind::Acknowledged(by),
                 Evidence::Absent { time_ms, outcome } => {
-                    let new_absence = Absence { since_ms: time_ms, outcome: heard.fate };
+                    // The events of a history cannot come and go unseen. So after an outage or a restart, only
+                    // half of their wait begins again.
+                    let is_resumed = !heard.is_standing && !heard.alert.events.is_empty();
+                    let credit_ms = if is_resumed { self.timing.end_after_ms / 2 } else { 0 };
+                    let new_absence = Absence { since_ms: time_ms - credit_ms, outcome: heard.fate };
                     let mut absence = earlier_absences.get(id).copied().unwrap_or(new_absence);
                     absence.outcome = absence.outcome.max(outcome);
                     self.absences.insert(*id, absence);
+                    heard.is_standing = false;
 
                     if time_ms - absence.since_ms < self.timing.end_after_ms {
                         continue;
@@ -332,6 +341,7 @@ impl Tracker {
             }
 
             let mut heard = Heard {
+                is_standing: true,
                 alert: Alert::clone(&news.alert),
                 since_ms: news.since_ms,
                 told_ms: news.seen.last_ms,

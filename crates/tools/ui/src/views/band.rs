@@ -103,7 +103,7 @@ fn draw(lane: &Lane, skips: &[Skip], ranges_max: usize) -> Markup {
             (records(unread_class, next_to_read.max(start), end))
             @for (from, until) in lane.done.iter().take(ranges_max) { (records("done", *from, *until)) }
             @for skip in skips.iter().filter(|skip| skip.lane == lane.name).take(ranges_max) {
-                (records("skipped", skip.from.max(low), skip.until))
+                (records(skip.word(), skip.from.max(low), skip.until))
             }
             @if shows_retention {
                 svg x=(percent(start_x)) overflow="visible" { path.edge d="M-1 1h2v5l5 4-5 4v5h-2z" {} }

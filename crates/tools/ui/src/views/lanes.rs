@@ -72,8 +72,8 @@ struct Tables<'a> {
     detail: &'a Detail,
     query: &'a Query,
     skips: &'a [Skip],
-    /// The names of the lanes that have skips.
-    skipped_lanes: BTreeSet<&'a str>,
+    /// The word for the last skip of each lane that has one.
+    skipped_lanes: BTreeMap<&'a str, &'static str>,
     /// The members of each lane, or `None` if the system does not tell.
     members_by_lane: Option<MembersByLane<'a>>,
     /// Whether the reader has an open warning or critical finding. Without one, a forecast of a loss is not highlighted.
@@ -90,7 +90,7 @@ pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, que
         detail,
         query,
         skips,
-        skipped_lanes: skips.iter().map(|skip| skip.lane.as_str()).collect(),
+        skipped_lanes: skips.iter().map(|skip| (skip.lane.as_str(), skip.word())).collect(),
         members_by_lane: members_by_lane(&detail.place, row),
         needs_action: detail.findings.iter().any(Finding::needs_action),
     };
@@ -113,12 +113,12 @@ fn members_by_lane<'a>(place: &WatchedCluster, row: &'a ReaderStatus) -> Option<
 }
 
 impl Tables<'_> {
-    fn has_skipped(&self, lane: &Lane) -> bool {
-        self.skipped_lanes.contains(lane.name.as_str())
+    fn skip_word(&self, lane: &Lane) -> Option<&'static str> {
+        self.skipped_lanes.get(lane.name.as_str()).copied()
     }
 
     fn has_missed_records(&self, lane: &Lane) -> bool {
-        lane.has_lost || self.has_skipped(lane)
+        lane.has_lost || self.skip_word(lane).is_some()
     }
 
     /// A key that sorts the lanes that have lost or skipped records first, as the list does, and then the most urgent ones.
@@ -199,7 +199,7 @@ impl Tables<'_> {
             tr.chosen[self.query.topic.as_deref() == Some(name)] {
                 th scope="row" {
                     a href={ (link) "#lanes" } { (name) }
-                    @if lanes.iter().any(|lane| self.has_skipped(lane)) { " " span.chip.warning { "skipped" } }
+                    @if let Some(word) = lanes.iter().find_map(|lane| self.skip_word(lane)) { " " span.chip.warning { (word) } }
                 }
                 td.log { @if let Some(lane) = worst_lane { (band::small(lane, self.skips)) } }
                 td.number.count { (lanes.len()) }
@@ -287,7 +287,7 @@ impl Tables<'_> {
                         span { (band::point(lane.start.as_ref())) }
                         span.note {
                             @for skip in skips.take(SKIPS_MAX) {
-                                span.warn { "skipped " (words::number(skip.from)) "–" (words::number(skip.until - 1)) } " "
+                                span.warn { (skip.word()) " " (words::number(skip.from)) "–" (words::number(skip.until - 1)) } " "
                             }
                             @if let Some(note) = &lane.note { (words::shortened(note, NOTE_CHARS_MAX)) }
                         }

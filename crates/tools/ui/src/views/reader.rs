@@ -252,6 +252,9 @@ pub(super) fn move_form(
                     (option_group("Topics", &topics))
                     (option_group(if place.is_kafka() { "Partitions" } else { "Lanes" }, &lanes))
                 } }
+                @if let Some(conditions) = &query.if_at {
+                    label { "Only if at" input name="if_at" value=(conditions) readonly; }
+                }
                 button { "Show the plan" }
                 p #targets .soft {
                     (words::with_code(targets)) "."
