@@ -156,6 +156,7 @@ fn undo_a_reset(server: &Server) {
     );
     reset(server, &[(0, 10), (1, 2)]);
     consume(server, &[(1, 3)]);
+    server.run_with(&["produce", "t", "--partition", "1"], "d\n").ok();
 
     let found = skips(server);
     assert!(
@@ -166,7 +167,10 @@ fn undo_a_reset(server: &Server) {
     assert_says(&planned, 0, &["brings back 7 skipped records"]);
     assert_eq!(planned.json()["groups"][0]["partitions"][1], Value::Null, "a fix deletes no offset");
     let planned = server.run(&["group", "undo", "g", "--dry-run", "--format", "json"]);
-    assert_eq!(planned.json()["groups"][0]["partitions"][1]["change"], "deletes");
+    assert_says(&planned, 0, &["WARNING: g loses its offset in t:1", "skips up to 1 waiting record"]);
+    let planned = planned.json();
+    assert_eq!(planned["groups"][0]["partitions"][1]["change"], "deletes");
+    assert_eq!(planned["warnings"][0]["code"], "no-offset");
 
     let undone = server.run(&["group", "undo", "g", "--yes"]).ok();
     assert_eq!((committed(server, "g"), skips(server)), (at(3), Vec::new()));
@@ -206,6 +210,54 @@ fn the_fixes_of_two_skips_in_any_order_lose_no_record() {
     assert_says(&undo(2), 0, &["that is done already"]);
     assert_eq!(committed(&server, "g"), at(1));
     assert_says(&undo(3), 0, &["WARNING: t:0: the undo skips 6 records"]);
+}
+
+#[test]
+fn a_script_cannot_skip_the_records_that_another_event_has_brought_back() {
+    let server = server();
+    for (read_until, target) in [(1, 8), (9, 5), (6, 1)] {
+        consume(&server, &[(0, read_until)]);
+        reset(&server, &[(0, target)]);
+    }
+    let history = server.run(&["group", "history", "g", "--format", "json"]).json();
+    let first_rewind = history["events"][2]["id"].as_str().unwrap();
+    let refused = server.run(&["group", "undo", "g", "--yes", "--event", first_rewind]);
+    assert_says(&refused, 1, &["would skip 6 records again", "leave out --yes"]);
+    assert_eq!(committed(&server, "g")[0].1, 1);
+}
+
+#[test]
+fn a_second_undelete_succeeds_and_moves_nothing() {
+    for server in [server(), server_without_history()] {
+        consume(&server, &[(0, 3)]);
+        delete(&server);
+        server.run(&["group", "undelete", "g", "--yes"]).ok();
+        consume(&server, &[(0, 5)]);
+        assert_says(&server.run(&["group", "undelete", "g", "--yes"]), 0, &["that is done already"]);
+        assert_eq!(committed(&server, "g"), at(5));
+    }
+}
+
+#[test]
+fn a_late_copy_with_a_condition_moves_nothing_and_names_its_doubt() {
+    let server = server();
+    server.run(&["group", "create", "old", "3", "--topic", "t:0", "--yes"]).ok();
+    let copy = ["group", "copy", "old", "g", "--if-at", "invalid", "--yes"];
+    server.run(&copy).ok();
+    assert_eq!(committed(&server, "g")[0].1, 3);
+    consume(&server, &[(0, 8)]);
+    assert_says(&server.run(&copy), 0, &["may have skipped some of the offsets 3 to 7"]);
+    assert_eq!(committed(&server, "g"), at(8));
+}
+
+#[test]
+fn strict_refuses_an_empty_plan_that_leaves_records_without_an_offset() {
+    let server = server();
+    consume(&server, &[(0, 3)]);
+    let replay = ["group", "reset", "g", "3", "--topic", "t:0", "--only-back", "--yes", "--strict"];
+    server.run(&replay).ok();
+    server.run_with(&["produce", "t", "--partition", "1"], "a\n").ok();
+    assert_says(&server.run(&replay), 1, &["no usable offset in t:1"]);
 }
 
 #[test]

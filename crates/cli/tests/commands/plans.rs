@@ -86,6 +86,7 @@ fn a_renewal_keeps_an_offset_outside_the_log() {
     let renewed = run(&server, "group reset g +0 --topic t --renew --yes --format json").json();
     assert!(codes(&renewed, "warnings").contains(&"no-offset manual".to_owned()), "{renewed}");
     assert_eq!(offsets(&server, "g")[0], 99);
+    assert!(renewed["undo"].is_null(), "{renewed}");
     assert_eq!(partitions(&server, "g")[0]["metadata"], "state");
 }
 
@@ -168,4 +169,20 @@ fn a_skip_keeps_what_the_library_has_finished() {
     let skipped = run(&server, "group skip g --topic t:0 --offset 2 --yes --strict --format json").json();
     assert!(codes(&skipped, "warnings").is_empty(), "{skipped}");
     assert_eq!(partitions(&server, "g")[0]["metadata"], json!(with_checksum("milepost:done=1:3:7:ag")));
+}
+
+#[test]
+fn a_repeated_change_names_the_run_that_was_killed() {
+    let server = server();
+    commit(&server, "g", &[(0, 5, None, "")]);
+    let done = run(&server, "group reset g 4 --topic t:0 --yes --format json").json();
+    let snapshot = done["snapshot"].as_str().unwrap();
+    let plan = || run(&server, "group reset g 3 --topic t:0 --dry-run").stderr;
+    assert!(!plan().contains(snapshot));
+
+    // A killed command leaves its operation without an end.
+    let path = server.folder.path().join(format!("snapshots/{snapshot}.operation"));
+    let unfinished = std::fs::read_to_string(&path).unwrap().replace("\"done\"", "\"started\"");
+    std::fs::write(path, unfinished).unwrap();
+    assert!(plan().contains(&format!("group snapshot restore {snapshot}")));
 }

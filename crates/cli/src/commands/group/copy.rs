@@ -38,6 +38,9 @@ pub(crate) struct Copy {
     /// Can be given several times.
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
+    /// Copy only where the target is at one of these offsets, as in `group reset`
+    #[arg(long, value_name = "OFFSET,...", value_delimiter = ',', hide_short_help = true)]
+    if_at: Vec<ops::IfAt>,
     #[command(flatten)]
     places: PlaceFlags,
     #[command(flatten)]
@@ -113,5 +116,6 @@ pub(super) fn run(copy: &Copy) -> Result<(), Failure> {
         to: copy.to.clone(),
         mapping: copy.places.mapping(),
     };
-    copy.change.run(request, &copy.topics, &copy.moves)
+    let options = ops::Options { if_at: copy.if_at.clone(), ..copy.moves.options(&copy.topics) };
+    copy.change.run_with(&copy.change.change.session()?, request, options)
 }

@@ -66,10 +66,11 @@ pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
         log.keep(name)?;
     }
 
-    // `skips_to` belongs only in the files of the log, and is no field of the output.
+    // These fields belong only in the files of the log, and are no part of the output.
     for subject in log.operations.iter_mut().flat_map(|operation| &mut operation.subjects) {
         for lane in &mut subject.lanes {
             lane.skips_to = None;
+            lane.has_known_result = false;
         }
     }
 

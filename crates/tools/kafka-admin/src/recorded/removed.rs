@@ -13,6 +13,7 @@ use milepost_model::{Offset, Timestamp};
 use super::reading::{ReadOffsets, count, looks_like_progress};
 use super::{Earlier, is_selected, partition, words};
 use crate::facts::{GroupFacts, Logs, Position};
+use crate::gather;
 use crate::reason::Reason;
 use crate::time::write_time;
 use crate::topic_filter::TopicFilter;
@@ -78,6 +79,21 @@ pub fn removed_offsets<'a>(
         }
     }
     removed
+}
+
+/// Whether the group has got back the very offsets of its last removal in the selected partitions.
+#[must_use]
+pub fn is_restored(history: &History, group: &GroupFacts, topics: &[TopicFilter]) -> bool {
+    let is_wanted = |moved: &Move| is_selected(topics, &moved.place);
+    let mut removals = history.events_of(&group.group).filter(|event| event.kind.is_removal());
+    let Some(last) = removals.rfind(|event| event.moves.iter().any(is_wanted)) else { return false };
+
+    // The history may lack a newer removal, so the group must still have offsets.
+    let committed = gather::committed(group);
+    last.moves.iter().filter(|moved| is_wanted(moved)).all(|moved| {
+        let (Some(before), Some(resumed)) = (&moved.before, &moved.resumed) else { return false };
+        resumed.position.offset == before.offset && committed.contains_key(&partition(&moved.place))
+    })
 }
 
 /// Returns the removal for each selected partition in which the group has not committed since.

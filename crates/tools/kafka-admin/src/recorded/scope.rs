@@ -4,7 +4,7 @@
 //! A *removal* is a deletion or an expiry of offsets. A *skip* is a range of offsets that a group has passed
 //! without reading, and has not gone back to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{
@@ -139,8 +139,9 @@ impl<'a> Scope<'a> {
         removed::find_recreated(cluster, offsets, logs)
     }
 
-    /// Takes the partitions that need no undo out of the plan, and returns their number.
-    pub fn leave_settled(&self, plan: &mut OffsetPlan) -> usize {
+    /// Takes the partitions that need no undo out of the plan, and returns their number. The moves in
+    /// `to_retry` stay, because the history cannot tell whether an earlier undo has held there.
+    pub fn leave_settled(&self, plan: &mut OffsetPlan, to_retry: &BTreeSet<TopicPartition>) -> usize {
         // An old expiry in a topic that is gone must not fail the undo.
         plan.left_out.retain(|left_out| {
             !left_out.why.is_gone() || std::ptr::eq(self.parts[&left_out.partition].event, self.chosen)
@@ -149,7 +150,8 @@ impl<'a> Scope<'a> {
         let planned_count = plan.moves.len() + plan.forgets.len();
         plan.moves.retain(|planned| {
             let committed = planned.old.as_ref().map(|old| old.offset);
-            self.is_needed(&self.parts[&planned.partition], committed, planned.new.offset)
+            to_retry.contains(&planned.partition)
+                || self.is_needed(&self.parts[&planned.partition], committed, planned.new.offset)
         });
         plan.forgets.retain(|(partition, _)| {
             self.later_moves(&self.parts[partition]).all(|later| later.after.is_some())

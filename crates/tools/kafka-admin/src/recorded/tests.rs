@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{Bounds, Found};
 use milepost_history::{
@@ -91,7 +91,7 @@ fn undone_event(
         logs: BTreeMap::from([(partition(&place()), Ok(log))]),
     };
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
-    scope.leave_settled(&mut plan);
+    scope.leave_settled(&mut plan, &BTreeSet::new());
     let effects = undo::effects(history, event, &plan);
     (plan, effects)
 }
@@ -116,6 +116,17 @@ fn an_undo_stays_in_the_log_so_that_no_consumer_resets_itself() {
         plan.moves.is_empty() && plan.left_out[0].why.message.contains("beyond the log end 5"),
         "{plan:?}"
     );
+}
+
+#[test]
+fn a_retry_moves_only_the_partitions_in_doubt() {
+    let (plan, _) = undone(&history([moved(1, 10, 100)]), 120, (0, 200));
+    let history = history([moved(1, 10, 100), moved(99, 110, 10)]);
+    let scope = Scope::new(&history, &history.events[0], &[], |_| Author::Other);
+    let other = partition(&Place::new("t", PartitionIndex(1)));
+    for (in_doubt, settled_count) in [(partition(&place()), 0), (other, 1)] {
+        assert_eq!(scope.leave_settled(&mut plan.clone(), &BTreeSet::from([in_doubt])), settled_count);
+    }
 }
 
 #[test]

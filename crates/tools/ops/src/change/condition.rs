@@ -1,4 +1,4 @@
-//! The condition of `group reset --if-at`, which makes a reset safe to run late or twice.
+//! The condition of `--if-at`, which makes a reset or a copy safe to run late or twice.
 
 use std::str::FromStr;
 
@@ -49,13 +49,30 @@ pub(super) fn apply(session: &Session, conditions: &[IfAt], plan: &mut OffsetPla
     // A running group may read on before the write, and must not be moved then.
     plan.is_conditional = true;
 
-    let planned_count = plan.moves.len();
-    plan.moves.retain(|planned| conditions.iter().any(|condition| condition.holds(planned)));
-    if plan.moves.len() < planned_count {
-        session.note(&format!(
-            "{}: nothing to change in {}, where --if-at does not hold; `milepost doctor` shows what is left to do",
-            shown_name(&plan.group),
-            counted(planned_count - plan.moves.len(), "partition")
-        ));
+    let is_unmet = |planned: &mut Move| !conditions.iter().any(|condition| condition.holds(planned));
+    let unmet: Vec<Move> = plan.moves.extract_if(.., is_unmet).collect();
+    if unmet.is_empty() {
+        return;
     }
+
+    let group = shown_name(&plan.group);
+    let partitions = counted(unmet.len(), "partition");
+    session.note(&format!("{group}: nothing to change in {partitions}, where --if-at does not hold"));
+    let doubts: Vec<String> = unmet.iter().filter_map(possible_skip).collect();
+    session.note_few(&doubts);
+}
+
+/// A group that is beyond the target has either been moved and read on, or has started before the move.
+fn possible_skip(unmet: &Move) -> Option<String> {
+    let committed = unmet.old.as_ref()?.offset;
+    if committed <= unmet.new.offset {
+        return None;
+    }
+    Some(format!(
+        "{}: if nobody has made this move before, the group may have skipped some of the offsets {} to {}; \
+         without --if-at, it reads them all",
+        unmet.partition,
+        unmet.new.offset,
+        committed.plus(-1)
+    ))
 }

@@ -124,11 +124,19 @@ impl GroupChange {
             BTreeMap::new()
         });
 
+        let mut expiring_until = None;
+        if intent.kind == Kind::Reset {
+            expiring_until =
+                Some(outlook::gather::expiring_until(&self.session, &mut self.cluster, &self.plans)?);
+        }
+        super::unfinished::note(&self.session, self.cluster_id.as_deref(), intent.kind, &self.plans);
+
         for (plan, group) in self.plans.iter().zip(&groups) {
             let mut facts = Facts::new(intent.kind, group, self.session.cluster_flags());
             facts.plan = Some(plan);
             facts.topics = outlook::gather::topics_of(plan);
             facts.topics.extend(intent.topics.iter().map(|filter| filter.topic.clone()));
+            facts.expiring_until = expiring_until.as_ref();
             facts.hold = holds.get(&plan.group);
             facts.expiries = expiries.remove(&plan.group).unwrap_or_default();
 
@@ -243,6 +251,11 @@ impl GroupChange {
             State::Started
         };
 
+        let states: BTreeMap<_, _> = self
+            .outcomes(plan)
+            .iter()
+            .map(|outcome| (&outcome.partition, partition_state(outcome)))
+            .collect();
         let overwritten = self.overwritten.get(&plan.group);
         let mut lanes = Vec::new();
         for planned in plan.written() {
@@ -250,6 +263,8 @@ impl GroupChange {
                 LaneChange::from_offsets(&planned.partition, planned.old.as_ref(), Some(&planned.new));
             let replaced = overwritten.and_then(|by_partition| by_partition.get(&planned.partition));
             lane.overwrote = replaced.copied().map(Into::into);
+            lane.has_known_result = state == State::Incomplete
+                && matches!(states.get(&planned.partition), Some(State::Done | State::Unchanged));
             lanes.push(lane);
         }
         for (partition, old) in &plan.forgets {
@@ -417,6 +432,10 @@ impl Steps for GroupChange {
         if self.retention.is_some_and(|retention| retention.own.is_some()) {
             // A restore of the snapshot is no undo here, because it would carry the new retention time over. `group retention default`
             // ends that time.
+            report.undo = None;
+        }
+        // A renewal has moved nothing, so a late restore of its snapshot could only repeat records.
+        if self.plans.iter().all(|plan| plan.is_renewal() && plan.is_in_place && plan.records() == (0, 0)) {
             report.undo = None;
         }
         match (state, &report.undo) {

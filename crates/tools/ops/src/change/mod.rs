@@ -30,6 +30,7 @@ mod steps;
 mod stopped;
 #[cfg(test)]
 mod tests;
+mod unfinished;
 mod unread;
 
 pub use condition::IfAt;

@@ -151,7 +151,9 @@ impl Prepared {
     /// Returns the reasons for which [`Prepared::apply`] refuses the plan.
     pub fn refusals(&self) -> Vec<Remark> {
         let mut refusals = self.steps.refusals();
-        if self.breaks_strict(&self.warnings) && !self.subjects().is_empty() {
+        // A script starts the consumers after a plan that writes nothing too, and they need their offsets.
+        let lacks_offset = self.warnings.iter().any(|warning| warning.code == Code::NoOffset);
+        if self.breaks_strict(&self.warnings) && (lacks_offset || !self.subjects().is_empty()) {
             let message = "nothing was changed, because the plan warns of a possible loss";
             refusals.push(Remark::manual(
                 Code::Strict,

@@ -123,6 +123,10 @@ pub struct LaneChange {
     /// Only for a renewal that has overwritten somebody's change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overwrote: Option<Overwritten>,
+    /// In an incomplete change of a Kafka group: whether this part was verified or refused. Only the file has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(skip)]
+    pub has_known_result: bool,
 }
 
 /// A change that came between the last read of a renewal and its commit.
@@ -206,6 +210,7 @@ impl LaneChange {
             to: to.map(|committed| committed.offset.to_string()),
             skips_to: None,
             overwrote: None,
+            has_known_result: false,
         }
     }
 
@@ -222,6 +227,7 @@ impl LaneChange {
             to: text(to),
             skips_to: is_forward.then(|| to.clone()),
             overwrote: None,
+            has_known_result: false,
         }
     }
 }

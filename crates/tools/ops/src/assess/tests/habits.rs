@@ -107,3 +107,13 @@ fn a_view_judges_by_the_lag_limit_of_the_watcher() {
         assert_eq!(memory.assess(group.name, &observation).findings.len(), findings);
     }
 }
+
+#[test]
+fn a_stuck_consumer_of_nats_is_offered_a_look_and_no_skip() {
+    let mut group =
+        Group { system: System::Other { can_peek: true }, ..Group::prompt("nats://h/ORDERS/billing") };
+    group.stand_for(Presence::Running, 20 * MINUTE_MS);
+    let [stuck] = &group.last[..] else { panic!("{:?}", group.last) };
+    assert_eq!((stuck.rule, stuck.read.as_ref().unwrap().name), ("stuck", "group peek"));
+    assert!(matches!(&stuck.fix, Fix::ByHand(words) if !words.contains("skip")), "{stuck:?}");
+}

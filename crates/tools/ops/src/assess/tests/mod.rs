@@ -15,6 +15,7 @@ const STEP_MS: i64 = 10 * SECOND_MS;
 /// A group with one member, for which ten records are written in each step.
 struct Group {
     name: &'static str,
+    system: System,
     behaviour: Behaviour,
     lag_limit_ms: Option<i64>,
     /// They are all alike.
@@ -47,6 +48,7 @@ impl Group {
     fn new(name: &'static str) -> Self {
         Self {
             name,
+            system: System::Kafka,
             behaviour: Behaviour::default(),
             lag_limit_ms: None,
             partitions: 1,
@@ -119,7 +121,7 @@ impl Group {
         }
         let observation = Observation {
             reader: self.name,
-            system: System::Kafka,
+            system: self.system,
             time_ms: self.now_ms,
             presence: self.presence,
             member_ids: if is_running { vec![self.member_id.as_str()] } else { Vec::new() },

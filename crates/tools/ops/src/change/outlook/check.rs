@@ -103,6 +103,7 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
         outlook.warnings.extend(deleted_offsets(facts, in_topic));
         outlook.warnings.extend(unusable_offsets(facts, topic, in_topic));
         outlook.warnings.extend(expiring_offsets(facts, in_topic));
+        outlook.warnings.extend(expiring_targets(facts, topic, in_topic));
         check_expiring_records(facts, topic, in_topic, &mut outlook);
     }
     outlook.warnings.extend(streams_state(facts));
@@ -168,7 +169,7 @@ fn deleted_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
         return None;
     }
     let message = format!(
-        "{} loses its offset in {}; with auto.offset.reset=latest, a consumer that returns skips {} there",
+        "{} loses its offset in {}; with auto.offset.reset=latest, a consumer that returns skips up to {} there",
         shown_name(&facts.group.group),
         place(&deleted)?,
         counted(waiting, "waiting record")
@@ -205,11 +206,17 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
     // The plan fails for the partitions that it leaves out, and their right offset may be far from the start.
     let failed: BTreeSet<_> =
         facts.plan.iter().flat_map(|plan| &plan.left_out).map(|left_out| &left_out.partition).collect();
-    unusable.retain(|start| start.waiting() > 0 && !failed.contains(&start.before.partition));
+    // A retention also claims to keep the group's place for the records that are still to come.
+    let is_promise = facts.kind == Kind::Retention && facts.promised_ms.is_some();
+    unusable.retain(|start| (is_promise || start.waiting() > 0) && !failed.contains(&start.before.partition));
     let place = place(&unusable)?;
+    let records = match waiting_in(unusable.iter().copied()) {
+        0 => "the records that arrive".to_owned(),
+        waiting => format!("up to {}", counted(waiting, "record")),
+    };
+    let step = if is_promise { "set the retention after you run" } else { "then run" };
     let message = format!(
-        "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips up to {} there; to read them all, then run",
-        counted(waiting_in(unusable.iter().copied()), "record")
+        "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips {records} there; to read them all, {step}"
     );
     let filter = if unusable.len() > PARTITIONS_SHOWN_MAX { topic } else { &place };
     let flags = format!("{} --if-at invalid{}", quote::flag("--topic", filter), facts.cluster_flags);
@@ -251,6 +258,23 @@ fn near_expiry(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<String> {
     let which = if near.iter().any(|start| is_written(start)) { "new" } else { "unchanged" };
     let left = format_ms((first.0 - expiries.now.0).max(0));
     Some(format!("the {which} offsets expire at {}, in {left} ({place})", moment(first)))
+}
+
+/// Warns of a rewind to records that retention is about to delete, which would leave the offset outside the log.
+fn expiring_targets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
+    let until = *facts.expiring_until?.get(topic)?;
+    let is_endangered = |planned: &Move| {
+        matches!(planned.shift(), Shift::Replays(1..)) && planned.span.from.is_some_and(|time| time <= until)
+    };
+    let endangered: Vec<&Start<'_>> =
+        starts.iter().filter(|start| start.planned.is_some_and(is_endangered)).collect();
+    let place = place(&endangered)?;
+    let message = format!(
+        "{}: retention may soon delete the record at the new offset in {place}; with auto.offset.reset=latest, \
+         the group then skips all that waits there",
+        shown_name(&facts.group.group)
+    );
+    Some(Remark::manual(Code::Retention, message, "raise retention.ms first, or choose a later target"))
 }
 
 /// Checks whether the topic deletes the group's next record before the promised time is over.

@@ -28,6 +28,8 @@ pub(in crate::change) struct Facts<'a> {
     pub(in crate::change) promised_ms: Option<i64>,
     /// `retention.ms` of the topics that delete records by age. Only a promise needs it.
     pub(in crate::change) record_retentions_ms: BTreeMap<String, i64>,
+    /// For the topics that a reset rewinds: retention soon deletes the records until this time.
+    pub(in crate::change) expiring_until: Option<&'a BTreeMap<String, Timestamp>>,
     /// The producer of the first open transaction in the partition of a skip.
     pub(in crate::change) producer: Option<String>,
     /// The flags with which a printed command reaches the cluster.
@@ -68,6 +70,7 @@ impl<'a> Facts<'a> {
             is_kept: false,
             promised_ms: None,
             record_retentions_ms: BTreeMap::new(),
+            expiring_until: None,
             producer: None,
             cluster_flags,
         }

@@ -3,11 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster, topics, transactions};
+use milepost_doctor::NEAR_PART;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_kafka_admin::plan::{Move, OffsetPlan};
+use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, shown_name};
+use milepost_model::Timestamp;
 
 use crate::{Error, Session};
+
+/// People start their consumers within this time after a reset.
+const START_DELAY_MS_MAX: i64 = 3_600_000;
 
 pub(in crate::change) fn topics_of(plan: &OffsetPlan) -> BTreeSet<String> {
     plan.all_partitions().iter().map(|partition| partition.topic.to_string()).collect()
@@ -92,6 +97,27 @@ pub(in crate::change) fn record_retentions_ms(
         }
     }
     Ok(retentions_ms)
+}
+
+/// Returns for each rewound topic until when its records may be deleted before the consumers start.
+pub(in crate::change) fn expiring_until(
+    session: &Session,
+    cluster: &mut Cluster,
+    plans: &[OffsetPlan],
+) -> Result<BTreeMap<String, Timestamp>, Error> {
+    let moves = plans.iter().flat_map(|plan| &plan.moves);
+    let rewinds = moves.filter(|planned| matches!(planned.shift(), Shift::Replays(1..)));
+    let topics: BTreeSet<String> = rewinds.map(|planned| planned.partition.topic.to_string()).collect();
+    if topics.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+
+    // A reset needs no right to read settings, so their lack is worth no note.
+    let retentions_ms = record_retentions_ms(&session.with_notes().0, cluster, &topics)?;
+    let now = session.clock.now();
+    let until =
+        |retention_ms: i64| now.plus_ms((retention_ms / NEAR_PART).min(START_DELAY_MS_MAX) - retention_ms);
+    Ok(retentions_ms.into_iter().map(|(topic, retention_ms)| (topic, until(retention_ms))).collect())
 }
 
 /// Names the producer of the open transaction that a move would pass. The name only adds to a refusal, so it is

@@ -87,6 +87,32 @@ fn an_unchanged_offset_with_waiting_records_must_not_expire_soon() {
 }
 
 #[test]
+fn a_retention_needs_an_offset_in_an_empty_partition_too() {
+    let mut group = group(&[Some(10), None], "");
+    let log = group.partitions[1].log.as_mut().unwrap();
+    log.end = log.start;
+    let mut facts = Facts::new(Kind::Retention, &group, String::new());
+    facts.promised_ms = Some(100);
+    assert_eq!(codes(&facts), [Code::NoOffset]);
+    facts.kind = Kind::Reset;
+    assert_eq!(codes(&facts), []);
+}
+
+#[test]
+fn a_rewind_must_not_end_at_a_record_that_is_about_to_expire() {
+    let group = group(&[Some(10)], "");
+    let mut plan = move_first_partition(&group, 2);
+    let until = [("t".to_owned(), Timestamp(50))].into();
+    for (written_ms, expected) in [(50, vec![Code::Retention]), (51, vec![])] {
+        plan.moves[0].span.from = Some(Timestamp(written_ms));
+        assert_eq!(
+            codes(&Facts { expiring_until: Some(&until), ..facts(Kind::Reset, &group, &plan) }),
+            expected
+        );
+    }
+}
+
+#[test]
 fn records_must_last_as_long_as_the_promise() {
     let group = group(&[Some(10)], "");
     for (retention_ms, expected) in [(99, vec![Code::Retention]), (100, vec![])] {

@@ -16,10 +16,10 @@ use milepost_systems::kafka::logs;
 use super::{by_record, check_new_name, copy_reader};
 use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
 use crate::change::groups::GroupChange;
-use crate::change::{Mapping, Options, Prepared, kept};
+use crate::change::{Mapping, Options, Prepared, condition, kept};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller, resolve_groups};
-use crate::{Error, Session};
+use crate::{Error, Session, select};
 
 /// The offsets of the source of a copy.
 #[derive(Default)]
@@ -43,6 +43,7 @@ pub(super) fn plan(
     if let Some(to) = Pipeline::resolve(session, &names[1..])?
         && has_stored_offsets(&to.addresses[0])
     {
+        select::refuse(&[("--if-at", !options.if_at.is_empty())])?;
         return copy_reader::plan(session, &names[0], from_profile, &to, mapping, options);
     }
 
@@ -105,6 +106,7 @@ pub(super) fn plan(
     let group = gather::group_to_write(&mut cluster, &to)??;
     let mut plan = plan_for_target(session, &mut cluster, &group, &groups[&to], &map, mapping, origin)?;
     if let Some(plan) = &mut plan {
+        condition::apply(session, &options.if_at, plan);
         plan.kept_until = kept_until;
         for (partition, why) in unknown {
             plan.left_out.push(LeftOut { partition: map.apply(&partition), why });

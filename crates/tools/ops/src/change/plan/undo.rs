@@ -213,9 +213,9 @@ fn plan_for_group(
     let undoes = cause.map_or_else(|| event.id().to_string(), |operation| operation.id.clone());
     // If a consumer has overwritten our last undo, the history takes that commit for reading.
     let last_operation = history.events_of(name).rev().find_map(|event| causes.operation_behind(event));
-    let is_retry = last_operation
-        .is_some_and(|last| last.undoes.as_ref() == Some(&undoes) && last.state == State::Incomplete);
-    let settled_count = if is_retry { 0 } else { scope.leave_settled(&mut plan) };
+    let last_attempt = last_operation.filter(|last| last.undoes.as_ref() == Some(&undoes));
+    let to_retry = last_attempt.map(|attempt| partitions_in_doubt(attempt, name)).unwrap_or_default();
+    let settled_count = scope.leave_settled(&mut plan, &to_retry);
 
     // Step 4: report the effects.
     let effects = report_effects(session, &history, event, &plan);
@@ -311,6 +311,16 @@ fn refuse_if_history_lacks_last_change(
 fn partitions_changed_by(operation: &Operation, group: &str) -> BTreeSet<TopicPartition> {
     let subjects = operation.subjects.iter().filter(|subject| subject.name == group);
     subjects.flat_map(|subject| &subject.lanes).filter_map(|change| partition_of(&change.lane)).collect()
+}
+
+/// Returns the partitions in which the move of an incomplete operation may not have held.
+fn partitions_in_doubt(operation: &Operation, group: &str) -> BTreeSet<TopicPartition> {
+    let subjects = operation
+        .subjects
+        .iter()
+        .filter(|subject| subject.name == group && subject.state == State::Incomplete);
+    let lanes = subjects.flat_map(|subject| &subject.lanes).filter(|change| !change.has_known_result);
+    lanes.filter_map(|change| partition_of(&change.lane)).collect()
 }
 
 /// Warns if the last event may not be the one that the user means, so that skipped records would stay unread.
@@ -449,6 +459,13 @@ pub(super) fn plan_undelete(
     }
     if removed.earlier.partitions().next().is_none() {
         past::note_gap_after(session, &found.history, &group.group, None);
+        // The renewer must not take somebody else's restore for a renewal.
+        let may_do_nothing = unchanged == Unchanged::Skipped && removed.to_undo.is_none();
+        if may_do_nothing && removed::is_restored(&found.history, &group, &options.topics) {
+            session.note(&format!("{name}: nothing to restore, because that is done already"));
+            let change = GroupChange::new(session, cluster, Vec::new())?;
+            return Ok(Prepared::new(session, options, Kind::Undelete, change));
+        }
         return Err(Error::Failed(match removed.to_undo {
             Some(_) => {
                 format!("{name}: nothing was changed, because undelete does not overwrite committed offsets")
