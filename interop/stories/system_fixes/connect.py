@@ -43,7 +43,7 @@ class Stopped:
             self.check.processed(self.debezium.rows(1))
 
     def start_over(self, rule: str) -> None:
-        self.doctor.run(commands(self.doctor.fix(rule))[-1]).ok()
+        self.doctor.decide(commands(self.doctor.fix(rule))[-1])
         self.judge(replays=frozenset({1, 2}))
 
     def judge(self, replays: Claim = 0) -> None:

@@ -50,7 +50,10 @@ def given_up(request: Request, retention: str) -> None:
     consumer.declare(max_deliver=-1)
     assert list(orders.doctor.warnings()) == ["gives-up-on-records"]
     [reset] = commands(orders.doctor.fix("gives-up-on-records"))
-    orders.doctor.run(reset).ok()
+    if retention == "workqueue":
+        orders.doctor.run(reset).ok()
+    else:
+        orders.doctor.decide(reset)
     # The fix says that the finished messages come again if the stream still has them.
     orders.judge(consumer, replays=frozenset({1, 3, 5, 6}) if retention == "limits" else 0)
     if retention == "workqueue":
@@ -115,7 +118,7 @@ def beyond_end(request: Request) -> None:
     orders.check.processed(consumer.consume(2))
     orders.js.api("CONSUMER.RESET.ORDERS.billing", {"seq": 100})
     [reset] = commands(orders.doctor.fix("beyond-log-end"))
-    orders.doctor.run(reset.replace("SEQUENCE", "3")).ok()
+    orders.doctor.decide(reset.replace("SEQUENCE", "3"))
     orders.judge(consumer)
 
 

@@ -31,8 +31,8 @@ def expired(request: Request) -> None:
     wait_until(lambda: time.time() > too_old)
     rig.server.admin("POST", f"persistent/{rig.topic}/subscription/billing/expireMessages/1")
     wait_until(lambda: rig.stats()[0]["totalMsgExpired"] == 5, "nothing expired")
-    [_, reset] = commands(doctor.fix("records-expired"))
-    doctor.run(reset).ok()
+    [reset] = commands(doctor.fix("records-expired"))
+    doctor.decide(reset)
     assert commands(doctor.fix("records-expired")) == []
     rig.judge(replays=frozenset({1}), has_retention=True)
     assert "stays after the repair" in doctor.fix("records-expired")

@@ -14,13 +14,17 @@ def migrate(request: Request, rules: list[str]) -> None:
     doctor = Doctor(request, rig.address)
     rig.produce(6)
     got = []
+    fixes = []
     for rule in rules:
         got += rig.consume(2)
-        doctor.run(doctor.fix(rule)).ok()
+        fixes.append(doctor.fix(rule))
+        doctor.run(fixes[-1]).ok()
         assert doctor.findings() == []
     rig.produce(1)
     got += old.ask("read", rig.name, rig.name, rig.produced - len(got))
     assert got == [1, 2, 3, 4, 5, 6, 7]
+    for late in fixes:
+        assert "--if-at does not hold" in doctor.run(late).err
 
 
 ROWS: Rows = {

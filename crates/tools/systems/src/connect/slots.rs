@@ -142,9 +142,10 @@ impl Candidate<'_> {
             String::new()
         };
         format!(
-            "{precaution}check that the connector's snapshot.mode takes an initial snapshot; then stop it, run {} once, and \
-             resume it. It sends all rows again, but none of the deletions since its offset",
-            command_in_words("group delete-offsets", &connector.address, &[])
+            "{precaution}check that the connector's snapshot.mode takes an initial snapshot, and that it has taken none \
+             since this finding. With the connector stopped, {} shows the change that lets it start over. When \
+             resumed, it then sends all rows again, but none of the deletions since its offset",
+            command_in_words("group delete-offsets", &connector.address, &["--dry-run"])
         )
     }
 

@@ -143,10 +143,10 @@ fn warn_with_move_back(reader: &Reader, mut message: String) -> Option<Alarm> {
     let log: Log = reader.lanes.first()?.native.get()?;
     if log.retention != Retention::Workqueue {
         let fix = format!(
-            "read in the client's log why they failed. To get them again, stop the clients and run {} once. \
-             That also repeats the finished messages that the stream still has; to repeat fewer, replace \
-             earliest with the first sequence that failed",
-            command_in_words("group reset", &reader.address, &["earliest"])
+            "read in the client's log why they failed, and check whether they are still unprocessed. With the \
+             clients stopped, {} shows what a move back would deliver, with the finished messages; to repeat \
+             fewer, replace earliest with the first sequence that failed",
+            command_in_words("group reset", &reader.address, &["earliest", "--dry-run"])
         );
         return Some(Alarm::by_hand(Severity::Warning, message, fix));
     }
@@ -177,8 +177,8 @@ pub(super) const BEYOND_LOG_END: Rule = Rule {
         let mut hits = (shared::BEYOND_LOG_END.check)(listing, survey);
         for hit in &mut hits {
             hit.alarm.fix = Fix::ByHand(format!(
-                "find the first message that it has not processed, stop the clients, and run {} once",
-                command_in_words("group reset", &hit.address, &["SEQUENCE", "--only-back"])
+                "find the first message that it has not processed; with the clients stopped, {} shows the move to it",
+                command_in_words("group reset", &hit.address, &["SEQUENCE", "--only-back", "--dry-run"])
             ));
         }
         hits

@@ -356,7 +356,7 @@ pub(super) fn reader(
         holes: Holes::Open(consumer.num_ack_pending),
         start: Known::Is(Place::new(log.start().to_string(), Side::Before, [log.start()])),
         end: Known::Is(place_before(log.end())),
-        standing: position_status(stream, &log, &facts, &margins, now),
+        standing: position_status(stream, &log, consumer, &facts, &margins, now),
         tally: Some(tally(&stream.config, &log, consumer)),
         delivered,
         lag: vec![Measure::exact(lag, Unit::Messages)],
@@ -406,6 +406,7 @@ fn activity(consumer: &Consumer, now: Timestamp) -> Activity {
 fn position_status(
     stream: &Stream,
     log: &Log,
+    consumer: &Consumer,
     facts: &Facts,
     margins: &[Margin],
     now: Timestamp,
@@ -421,6 +422,11 @@ fn position_status(
         return PositionStatus::Within;
     }
     if !log.is_filtered && !limits::has_deleted_only_superseded(stream, now) {
+        // A move back restarts the count of deliveries. The jobs ahead may then be gone because they were finished.
+        let may_have_moved_back = consumer.delivered.consumer_seq < consumer.delivered.stream_seq;
+        if log.retention == Retention::Workqueue && may_have_moved_back {
+            return PositionStatus::BelowStart(Some(Measure::at_most(missing, Unit::Messages)));
+        }
         return PositionStatus::BelowStart(Some(Measure::exact(missing, Unit::Messages)));
     }
 

@@ -84,10 +84,10 @@ fn check_expired(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     // Pulsar's count stays after a move back, and does not tell which entries have expired.
     let lane_name = format!("'{}'", lane.name.replace('\'', r"'\''"));
     let fix = format!(
-        "raise messageTTL. This finding stays after the repair, so only if `milepost group operations` shows no \
-         such move since the expiry, stop the consumers and run {} once. That repeats all that \
-         Pulsar still has, or less with a time in place of earliest; get older entries from their origin",
-        command_in_words("group reset", &reader.address, &["earliest", "--lane", &lane_name])
+        "raise messageTTL. This finding stays after the repair, so check whether the consumers still lack \
+         the entries. {} shows what a move back would deliver, with the finished entries; a time in place of \
+         earliest repeats fewer. Get older entries from their origin",
+        command_in_words("group reset", &reader.address, &["earliest", "--lane", &lane_name, "--dry-run"])
     );
     Some(Alarm::by_hand(Severity::Critical, message, fix))
 }

@@ -1,7 +1,7 @@
 //! The rules that compare a group in ZooKeeper with the Kafka group of the same name.
 
 use milepost_kafka_admin::counted;
-use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity, each_reader};
+use milepost_positions::rules::{Alarm, Fix, Rule, RuleInfo, Severity, each_reader};
 use milepost_positions::{Activity, Lane, PositionStatus, Reader};
 
 use super::reader::Facts;
@@ -89,18 +89,26 @@ fn advise_copy(reader: &Reader, group: &Commits, message: String) -> Alarm {
         let fix = "before you change the client, stop the old consumers and copy the offsets with `milepost group copy`";
         return Alarm::by_hand(Severity::Notice, message, fix);
     }
-    Alarm::command(
+
+    // With this condition, a late copy leaves alone each partition in which a newer consumer has committed.
+    let mut present = vec!["invalid".to_owned()];
+    present.extend(group.differences(reader).iter().map(|difference| difference.committed.to_string()));
+    let mut alarm = Alarm::command(
         Severity::Warning,
         message + "; a copy is right only until a newer consumer starts",
         "group copy",
         &[&reader.address.to_string(), &group.address.to_string()],
-    )
+    );
+    if let Fix::Milepost(command) = &mut alarm.fix {
+        command.flags.push(("--if-at", Some(present.join(","))));
+    }
+    alarm
 }
 
 #[cfg(test)]
 mod tests {
     use milepost_model::Timestamp;
-    use milepost_positions::rules::{Fix, Survey};
+    use milepost_positions::rules::Survey;
     use milepost_positions::{Address, Native};
 
     use super::super::reader::{build_listing, tests::group};
