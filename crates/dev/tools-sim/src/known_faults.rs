@@ -108,7 +108,9 @@ pub(crate) const KNOWN_FAULTS: &[KnownFault] = &[
     // Polls miss a repair, so the records that the consumer processes next count as skipped.
     fault(Rights, &[Accused], "skipped offsets", UNDOS).saying("with the deletion or expiry"),
     fault(Rights, &[Accused], "skipped offsets", LOST_PLACES).saying("with the deletion or expiry"),
-    fault(Rights, &[Accused], "skipped offsets", LOSSES).saying("with the first commit after the loss"),
+    fault(Rights, &[Accused], "skipped offsets", LOSSES)
+        .saying("with the first commit after the loss")
+        .rare(),
     // For the same reason, an undo that is run again rewinds the group.
     fault(Rights, &[FixMovedTwice], "skipped-records: undo", UNDOS).rare(),
     fault(Rights, &[FixMovedTwice], "lost-offsets: undo", UNDOS).rare(),
