@@ -36,6 +36,8 @@ pub enum Code {
     SkipsAgain,
     /// Refusal: `--strict` has met a warning of a possible loss.
     Strict,
+    /// Refusal: the group waits for an open transaction, which a skip does not end.
+    OpenTransaction,
     /// The group does not exist.
     NewGroup,
     /// It is not known whether the group has members.
@@ -68,6 +70,8 @@ pub enum Code {
     UncertainCopy,
     /// The history may lack the position of the target's time.
     HistoryGap,
+    /// An undo may take back another event than the one that has skipped records.
+    UncertainEvent,
     /// The first offset of a partition lies after records that the group may not have read.
     FirstOffset,
     /// Retention has deleted records, or will delete records or offsets.
@@ -95,6 +99,8 @@ pub enum Remedy {
     Live,
     /// Leave the partitions alone that would move forward.
     OnlyBack,
+    /// Leave the groups alone that have members.
+    SkipNonEmpty,
     /// Accept that there is no undo.
     Irreversible,
     /// Accept that the reader is created again.
@@ -118,15 +124,17 @@ pub enum Remedy {
 }
 
 impl Code {
-    /// Whether records or positions may be lost, or stay unread.
+    /// Whether records, positions or state may be lost, or stay unread.
     pub const fn may_lose_records(self) -> bool {
         matches!(
             self,
-            Self::ShellPattern
+            Self::StreamsState
+                | Self::ShellPattern
                 | Self::NearSetting
                 | Self::Irreversible
                 | Self::UncertainCopy
                 | Self::HistoryGap
+                | Self::UncertainEvent
                 | Self::FirstOffset
                 | Self::Retention
                 | Self::NoOffset
@@ -146,6 +154,7 @@ impl Remedy {
         match self {
             Self::Live => "live",
             Self::OnlyBack => "only-back",
+            Self::SkipNonEmpty => "skip-non-empty",
             Self::Irreversible => "irreversible",
             Self::Recreate => "recreate",
             Self::BeginAt => "begin-at",

@@ -228,6 +228,9 @@ pub struct Finding {
     /// A hash that tells this finding from the others of its rule and reader.
     #[serde(skip)]
     pub identity: u64,
+    /// If it is about a topic that the group runs without: a hash that all such findings of the topic share.
+    #[serde(skip)]
+    pub dropped_topic: Option<u64>,
     /// Who has accepted or silenced it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Box<Acknowledged>>,
@@ -319,6 +322,13 @@ pub struct Skip {
     /// The event that caused the skip. It is `None` for retention, which causes a skip each time that it runs.
     #[serde(skip)]
     pub event: Option<String>,
+}
+
+impl Skip {
+    /// Says what has happened to the records. The word is also their class in the band.
+    pub(crate) fn word(&self) -> &'static str {
+        if self.event.is_some() { "skipped" } else { "lost" }
+    }
 }
 
 /// What happened to a reader.

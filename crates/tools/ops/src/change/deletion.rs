@@ -1,20 +1,22 @@
 //! The steps of a deletion of groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::delete::{self, DeletePlan};
 use milepost_kafka_admin::snapshot::{Header, Scope};
-use milepost_kafka_admin::{Reason, execute, gather, shown_name};
+use milepost_kafka_admin::{Reason, execute, few, gather, shown_name};
 
-use super::groups;
+use super::outlook::{self, Facts};
+use super::{groups, kept};
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::plan::ClusterName;
-use crate::log::{LaneChange, State, Subject};
+use crate::log::{Kind, LaneChange, State, Subject};
 use crate::select::Selection;
+use crate::snapshots::{self, DEADLINES_TIMEOUT};
 use crate::{Code, Error, Remark, Session};
 
 pub(super) struct GroupDeletion {
@@ -37,15 +39,39 @@ impl GroupDeletion {
         let (names, unlisted) = selection.names(session, &mut cluster)?;
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
-        let mut plan = DeletePlan::default();
-        let mut offsets = BTreeMap::new();
+        let holds = milepost_client::groups::holds(&mut cluster)?;
+        let mut groups = Vec::new();
         for chunk in names.chunks(GROUPS_AT_ONCE) {
-            let groups = collect::groups(&mut cluster, chunk, Detail::Members)?;
-            offsets.extend(groups.iter().map(|group| (group.group.clone(), gather::committed(group))));
-            let chunk_plan = delete::plan(&groups);
-            plan.groups.extend(chunk_plan.groups);
-            plan.refused.extend(chunk_plan.refused);
+            groups.extend(collect::groups(&mut cluster, chunk, Detail::Members)?);
         }
+
+        let is_clean_up = selection.unused_for_ms.is_some();
+        let kept = kept::find(session, &mut cluster, &groups, is_clean_up)?;
+        if is_clean_up {
+            let spared = groups
+                .extract_if(.., |group| kept.contains(&group.group) || holds.contains_key(&group.group));
+            let spared: Vec<String> = spared.map(|group| group.group).collect();
+            if !spared.is_empty() {
+                let names = few(spared.iter().map(String::as_str));
+                session.note(&format!(
+                    "left out, because a retention, a renewal or a protection keeps them: {names}; to delete one, name it"
+                ));
+            }
+        }
+
+        let plan = delete::plan(&groups);
+        let offsets: BTreeMap<_, _> =
+            groups.iter().map(|group| (group.group.clone(), gather::committed(group))).collect();
+        let deleted: BTreeSet<&String> = plan.groups.iter().map(|planned| &planned.group).collect();
+        let mut lags = Vec::new();
+        for group in groups.iter().filter(|group| deleted.contains(&group.group)) {
+            let mut facts = Facts::new(Kind::Delete, group, session.cluster_flags());
+            facts.is_kept = kept.contains(&group.group);
+            let mut outlook = outlook::check(&facts);
+            lags.append(&mut outlook.notes);
+            outlook.report(session);
+        }
+        session.note_few(&lags);
 
         for why in plan.groups.iter().filter_map(|planned| planned.not_kept.as_ref()) {
             session.warn(Remark::manual(
@@ -55,7 +81,6 @@ impl GroupDeletion {
             ));
         }
 
-        let holds = milepost_client::groups::holds(&mut cluster)?;
         let mut notes = Vec::new();
         for name in holds.keys().filter(|name| offsets.contains_key(*name)) {
             notes.push(format!(
@@ -148,7 +173,9 @@ impl Steps for GroupDeletion {
         if parts.is_empty() {
             return Ok(None);
         }
-        groups::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
+        let mut saved = groups::capture(&self.session, &mut self.cluster, header, &parts)?;
+        snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot, DEADLINES_TIMEOUT)?;
+        Ok(Some(saved))
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {

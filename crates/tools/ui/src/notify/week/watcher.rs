@@ -259,7 +259,8 @@ fn lane_past(index: PartitionIndex, partition: &Partition, now_ms: i64) -> LaneP
         }
     }
     ends.sort_unstable();
-    LanePast { topic: TOPIC.to_owned(), partition: index, positions, ends }
+    let reached_ms = positions.last().map(|position| position.time_ms);
+    LanePast { topic: TOPIC.to_owned(), partition: index, positions, reached_ms, ends }
 }
 
 fn observation(reader: &Reader, now_ms: i64) -> Observation<'_> {
@@ -301,8 +302,7 @@ fn observation(reader: &Reader, now_ms: i64) -> Observation<'_> {
     } else {
         Presence::Running
     };
-    let system =
-        if kind == Kind::Queue { System::Other { can_peek: true, can_skip: true } } else { System::Kafka };
+    let system = if kind == Kind::Queue { System::Other { can_peek: true } } else { System::Kafka };
     Observation { reader: &reader.name, system, time_ms: now_ms, presence, member_ids, lanes, misplaced }
 }
 

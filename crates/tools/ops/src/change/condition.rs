@@ -1,0 +1,78 @@
+//! The condition of `--if-at`, which makes a reset or a copy safe to run late or twice.
+
+use std::str::FromStr;
+
+use milepost_kafka_admin::plan::{Move, OffsetPlan};
+use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::Offset;
+
+use crate::Session;
+
+/// Where a partition must be for a reset to move it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfAt {
+    /// At this committed offset.
+    Offset(Offset),
+    /// Without an offset, or outside its log, so that `auto.offset.reset` would apply.
+    Invalid,
+}
+
+impl FromStr for IfAt {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse() {
+            Ok(offset @ 0..) => Ok(Self::Offset(Offset(offset))),
+            _ if text == "invalid" => Ok(Self::Invalid),
+            _ => Err("use an offset, or `invalid`"),
+        }
+    }
+}
+
+impl IfAt {
+    fn holds(self, planned: &Move) -> bool {
+        let Some(old) = &planned.old else { return self == Self::Invalid };
+        match self {
+            Self::Offset(offset) => old.offset == offset,
+            Self::Invalid => {
+                planned.log.is_some_and(|log| !(log.start.offset..=log.end.offset).contains(&old.offset))
+            }
+        }
+    }
+}
+
+/// Removes the moves that meet none of the conditions, if there are any conditions.
+pub(super) fn apply(session: &Session, conditions: &[IfAt], plan: &mut OffsetPlan) {
+    if conditions.is_empty() {
+        return;
+    }
+    // A running group may read on before the write, and must not be moved then.
+    plan.is_conditional = true;
+
+    let is_unmet = |planned: &mut Move| !conditions.iter().any(|condition| condition.holds(planned));
+    let unmet: Vec<Move> = plan.moves.extract_if(.., is_unmet).collect();
+    if unmet.is_empty() {
+        return;
+    }
+
+    let group = shown_name(&plan.group);
+    let partitions = counted(unmet.len(), "partition");
+    session.note(&format!("{group}: nothing to change in {partitions}, where --if-at does not hold"));
+    let doubts: Vec<String> = unmet.iter().filter_map(possible_skip).collect();
+    session.note_few(&doubts);
+}
+
+/// A group that is beyond the target has either been moved and read on, or has started before the move.
+fn possible_skip(unmet: &Move) -> Option<String> {
+    let committed = unmet.old.as_ref()?.offset;
+    if committed <= unmet.new.offset {
+        return None;
+    }
+    Some(format!(
+        "{}: if nobody has made this move before, the group may have skipped some of the offsets {} to {}; \
+         without --if-at, it reads them all",
+        unmet.partition,
+        unmet.new.offset,
+        committed.plus(-1)
+    ))
+}
