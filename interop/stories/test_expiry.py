@@ -168,7 +168,8 @@ def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka
     server, cli = kafka
     ui = Ui(cli, "--listen=0", "--record", "--keep-offsets=*")
     services = [stopped(kafka, f"off-{kind}", kind) for kind in KINDS]
-    recreated, deleted = stopped(kafka, "recreated"), stopped(kafka, "deleted")
+    # A classic group would not expire after its first renewal.
+    recreated, deleted = stopped(kafka, "recreated", "kip-848"), stopped(kafka, "deleted")
     time.sleep(RETENTION_SECONDS * 0.8)
 
     # Both stay away for longer than the retention, so milepost comes too late.

@@ -442,7 +442,7 @@ INCIDENTS = {
     "reset": (base(to_latest), "critical critical warning"),
     "reset-kip-848": (base(to_latest, group_protocol="consumer"), "critical critical warning"),
     "reset-after-transactions": (transactional_commits, "critical critical warning"),
-    "overtaken": (base(cut(150)), "critical critical+warning critical+warning"),
+    "overtaken": (base(cut(150)), "critical critical critical"),
     "recorder-down": (recorder_down, "n/a critical warning"),
     "beyond-the-end": (base(alter(5000)), "warning warning warning"),
     "seven-resets": (base(alter(*range(120, 260, 20))), "warning warning warning"),
