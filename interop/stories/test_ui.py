@@ -205,7 +205,8 @@ def test_it_applies_the_plan_that_it_showed_or_nothing(page: Page, own: Cli, own
     with own_server.connect() as connection:
         assert wire_admin.delete_group(connection, "billing") == wire.NO_ERROR
     page.goto(reader.replace("reader?name", "?q"))
-    page.get_by_role("link", name="the history of billing").click()
+    # The link to its history gives way to a row, once the finding of its lost offsets has come.
+    page.locator('main a[href^="reader?name=billing"]').first.click()
     expect(page.locator("main")).to_contain_text("There is no such reader now")
     page.locator(".events li", has_text="deletion").get_by_role("link").click()
     apply(page)

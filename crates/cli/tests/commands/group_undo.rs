@@ -454,3 +454,14 @@ fn an_undo_takes_back_only_the_last_command() {
         assert_eq!(offsets(), [0, 1]);
     }
 }
+
+#[test]
+fn the_printed_undo_of_a_finished_replay_repeats_nothing() {
+    let server = server();
+    consume(&server, &[(0, 5)]);
+    let reset =
+        server.run(&["group", "reset", "g", "0", "--topic", "t:0", "--yes", "--format", "json"]).json();
+    consume(&server, &[(0, 9)]);
+    server.run(&["group", "snapshot", "restore", reset["snapshot"].as_str().unwrap(), "--yes"]).ok();
+    assert_eq!(server.run(&["group", "export", "g", "--as", "csv"]).lines(), ["t,0,9"]);
+}

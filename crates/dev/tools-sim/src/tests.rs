@@ -22,3 +22,10 @@ fn a_seed_plays_the_same_way_again() {
     }
     assert!(has_live_move);
 }
+
+#[test]
+fn an_undo_finds_a_reset_that_looks_like_a_commit_without_membership() {
+    for report in Search::with_stories(&["reset_and_undo"]).play(246_908_573).unwrap() {
+        assert!(report.failures.is_empty(), "{report:?}");
+    }
+}

@@ -345,7 +345,7 @@ impl Clocks<'_> {
         if plan.expiry.is_none() {
             match plain_expiry {
                 Some(time) => {
-                    expiries.times.extend(plan.written().map(|planned| (planned.partition.clone(), time)))
+                    expiries.times.extend(plan.written().map(|planned| (planned.partition.clone(), time)));
                 }
                 None => expiries.may_be_overdue = plan.is_renewal() && self.counts_from_stop,
             }

@@ -117,7 +117,7 @@ impl Look<'_> {
             match passed::find_jobs(self.api, &stream, &consumers, self.context.now()) {
                 Ok(jobs) => self.streams.passed_jobs.extend(jobs),
                 Err(problem) => {
-                    self.listing.unseen.push(problem.about(format_args!("the jobs of {}", stream.name())))
+                    self.listing.unseen.push(problem.about(format_args!("the jobs of {}", stream.name())));
                 }
             }
         }

@@ -15,6 +15,7 @@ mod skip_message;
 mod stuck_partition;
 mod undo;
 mod undo_share;
+mod unrecorded;
 
 use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;

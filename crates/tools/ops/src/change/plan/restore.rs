@@ -17,7 +17,7 @@ use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::{Options, Prepared};
-use crate::log::{self, Kind, Log, State, events};
+use crate::log::{self, Kind, LaneChange, Log, State, events};
 use crate::pipeline::Pipeline;
 use crate::{Error, Session, snapshots};
 
@@ -181,7 +181,8 @@ pub(super) fn plan_for_groups(
     GroupChange::new(session, cluster, plans)
 }
 
-/// For the snapshot of an operation: the lanes of each group whose last logged change has undone that operation.
+/// For the snapshot of an operation: the lanes of each group that need no move back, because their last
+/// logged change has undone that operation, or is that operation's own rewind.
 fn restored_lanes(
     session: &Session,
     snapshot: &Snapshot,
@@ -197,7 +198,7 @@ fn restored_lanes(
         let is_undo = operation.undoes.as_ref() == Some(&header.name) && subject.state == State::Done;
         let lanes = restored.entry(subject.name.clone()).or_default();
         for change in &subject.lanes {
-            if is_undo {
+            if is_undo || (operation.id == header.name && is_rewind(change)) {
                 lanes.insert(change.lane.clone());
             } else if change.from != change.to {
                 lanes.remove(&change.lane);
@@ -207,7 +208,11 @@ fn restored_lanes(
     Ok(restored)
 }
 
-/// Leaves a group where it has read on since the first restore, so that a printed undo may run twice.
+fn is_rewind(change: &LaneChange) -> bool {
+    matches!(events::offsets(change), Some((_, [Some(from), Some(to)])) if to < from)
+}
+
+/// Leaves a group where it has read on beyond the snapshot, so that a printed undo may run late or twice.
 fn keep_progress(session: &Session, plan: &mut OffsetPlan, restored: &BTreeSet<String>, snapshot: &str) {
     let is_restored = |partition: &TopicPartition| restored.contains(&partition_lane_name(partition));
     let touched_count = plan.touched().len();
@@ -222,7 +227,7 @@ fn keep_progress(session: &Session, plan: &mut OffsetPlan, restored: &BTreeSet<S
 
     if plan.touched().len() < touched_count {
         session.note(&format!(
-            "{}: the change was undone before, and the group has moved on; to go back again, reset it to snapshot:{snapshot}",
+            "{}: the change was undone before or its replay is over, and the group has moved on; to go back again, reset it to snapshot:{snapshot}",
             shown_name(&plan.group)
         ));
     }

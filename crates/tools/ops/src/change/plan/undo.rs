@@ -39,6 +39,7 @@ use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
 use milepost_model::Timestamp;
 use milepost_systems::kafka::logs::partition_of;
 
+use super::unrecorded::snapshot_before_last_move;
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
@@ -179,6 +180,12 @@ fn plan_for_group(
     // Step 1: choose the event.
     let history = load_history(session, &mut cluster, name, id)?;
     let causes = Causes::read(session, &mut cluster, &history)?;
+    if id.is_none()
+        && options.topics.is_empty()
+        && let Some(snapshot) = snapshot_before_last_move(session, &mut cluster, &group, &history, &causes)?
+    {
+        return super::restore::plan_group(session, &snapshot, name.to_owned(), options);
+    }
     let author = |event: &Event| causes.author(event);
     let chosen = choice::choose(&history, name, id, &options.topics, author);
     past::note_gap_after(session, &history, name, chosen.as_ref().ok().map(|event| event.time));
