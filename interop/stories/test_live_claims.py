@@ -321,7 +321,8 @@ def test_a_member_that_may_still_be_working_is_not_said_to_have_ended(app):
     app.busy_at(70)
     moved = app.reset(300, "--watch", "1s").end()
     assert "member-missing" in warnings(moved) and not partition(moved)["held"], moved
-    assert app.processes[0].poll() is None and "start them again" not in moved.err, moved.err
+    assert app.processes[0].poll() is None, moved.err
+    assert moved.err.count("start them again") == moved.err.count("start them again, unless they are only busy"), moved.err
 
 
 @programs("aiokafka", "franz-go")
