@@ -38,7 +38,7 @@ pub(crate) struct Copy {
     /// Can be given several times.
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
-    /// Copy only where the target is at one of these offsets, as in `group reset`
+    /// Copy only where the target is at one of these offsets
     #[arg(long, value_name = "OFFSET,...", value_delimiter = ',', hide_short_help = true)]
     if_at: Vec<ops::IfAt>,
     #[command(flatten)]

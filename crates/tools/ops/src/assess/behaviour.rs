@@ -17,7 +17,7 @@ use super::rhythm::{Advance, PROMPT_MS, Rhythm};
 use super::stops::{Interval, Stops, UNTOLD_STOP_MS};
 use super::wait::Wait;
 use super::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_LOOK_MS};
-use super::{turns, uncommitted};
+use super::{first_commit, turns};
 
 /// After this time without a look, a finding needs a second look again, and recorded commits may tell more than the looks.
 const GAP_MS: i64 = 5 * MINUTE_MS;
@@ -358,7 +358,7 @@ impl Behaviour {
         for lane in lanes {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
-            uncommitted::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
+            first_commit::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
             let Movement::Advanced(step) = state.move_to(position) else { continue };
 
             let advance = advance.get_or_insert_default();

@@ -10,8 +10,7 @@ use super::danger::{Arrival, Danger};
 use super::misplacement::Misplacement;
 use super::observation::{LaneObservation, LanePosition, Waiting, short_id};
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
-use super::uncommitted::LateStart;
-use super::wait::Wait;
+use super::wait::{LateStart, Wait};
 use super::{HOUR_MS, MINUTE_MS, SECOND_MS};
 
 /// A prompt reader that only stands still is stuck after this time. A slow record may take `max.poll.interval.ms`, by default five

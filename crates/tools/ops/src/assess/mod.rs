@@ -54,6 +54,7 @@ mod backlog;
 mod behaviour;
 mod causes;
 mod danger;
+mod first_commit;
 mod lane;
 mod limits;
 mod misplacement;

@@ -3,17 +3,14 @@
 //! That position is where the log ended when the group was first seen to read the topic. The group must read
 //! the later records, whatever its `auto.offset.reset` is.
 
-use std::ops::Range;
-
 use milepost_model::PartitionIndex;
 use milepost_positions::{Measure, Unit};
-use serde::{Deserialize, Serialize};
 
 use super::behaviour::{ABANDONED_MS, Behaviour, TopicBehaviour};
-use super::lane::{BEHIND_MIN_MS, LaneState};
+use super::lane::LaneState;
 use super::observation::{Holder, LaneObservation, LanePosition, Observation, Presence, Waiting};
 use super::wait::FAILURES_APART_MAX_MS;
-use super::{DAY_MS, wording};
+use super::wording;
 
 /// A partition without a commit, as an earlier look has shown it.
 pub(super) struct Vanished {
@@ -129,63 +126,5 @@ fn place_lane(lane: &mut LaneObservation<'_>, source: &mut TopicBehaviour, now_m
     let waited_ms = state.wait.as_ref().map_or(0, |wait| now_ms - wait.since_ms);
     for margin in &mut lane.margins {
         margin.left -= waited_ms;
-    }
-}
-
-/// Records that waited without a commit when a member got their partition. By default it begins after them.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct LateStart {
-    pub(super) offsets: Range<u64>,
-    /// The time of the first commit, once there is one.
-    pub(super) committed_ms: Option<i64>,
-    /// Whether the records had a warning, whose end would otherwise say that all is well.
-    pub(super) had_finding: bool,
-}
-
-/// Follows a lane through its first commit, and remembers for a day which records that may have jumped over.
-pub(super) fn follow_start(
-    state: &mut LaneState,
-    lane: &LaneObservation<'_>,
-    position: LanePosition<'_>,
-    is_over_lag_limit: bool,
-    now_ms: i64,
-) {
-    if state.is_uncommitted {
-        note_new_owner(state, lane, is_over_lag_limit);
-    }
-    if lane.is_uncommitted {
-        return;
-    }
-    // Nobody knows where the reader began, so its first commit teaches nothing.
-    if state.is_uncommitted {
-        let late_start = state.late_start.take();
-        *state = LaneState::new(position);
-        state.late_start = late_start;
-    }
-
-    let Some(start) = &mut state.late_start else { return };
-    let committed_ms = *start.committed_ms.get_or_insert(now_ms);
-    let is_among_waiting_records = position.number.is_some_and(|offset| offset < start.offsets.end);
-    if is_among_waiting_records || now_ms - committed_ms >= DAY_MS {
-        state.late_start = None;
-    }
-}
-
-fn note_new_owner(state: &mut LaneState, lane: &LaneObservation<'_>, is_over_lag_limit: bool) {
-    let Some(wait) = &state.wait else { return };
-    let Some((end, _)) = state.end else { return };
-    let has_new_owner = match lane.owner() {
-        Some(owner) => state.owner != Some(owner),
-        // A member can come, commit and leave between two looks.
-        None => state.owner.is_none() && !lane.is_uncommitted,
-    };
-    // A member that leaves commits the fresh records that it has read.
-    let were_left = wait.unattended_ms > 0 || wait.waited_ms >= BEHIND_MIN_MS;
-    if has_new_owner && were_left && state.mark < end {
-        let had_finding = wait.has_finding()
-            || is_over_lag_limit
-            || state.late_start.as_ref().is_some_and(|start| start.had_finding);
-        state.late_start =
-            Some(Box::new(LateStart { offsets: state.mark..end, committed_ms: None, had_finding }));
     }
 }

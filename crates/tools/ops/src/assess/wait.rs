@@ -3,6 +3,8 @@
 //!
 //! A *look* is one observation of a reader. The *rhythm* is how long the records of a topic usually wait.
 
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use super::rhythm::STEADY_MEMBERS_MS;
@@ -44,6 +46,16 @@ pub(super) struct Wait {
     pub(super) is_stuck: bool,
     /// Whether the lane has the finding `stopped` as a warning.
     pub(super) is_stopped: bool,
+}
+
+/// Records that waited without a commit when a member got their partition. By default it begins after them.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct LateStart {
+    pub(super) offsets: Range<u64>,
+    /// The time of the first commit, once there is one.
+    pub(super) committed_ms: Option<i64>,
+    /// Whether the records had a warning, whose end would otherwise say that all is well.
+    pub(super) had_finding: bool,
 }
 
 /// A row of attempts without progress.

@@ -11,8 +11,7 @@ use super::SECOND_MS;
 use super::danger::{Danger, Nearest};
 use super::misplacement::{LINGERS_MS, Misplacement};
 use super::observation::{Holder, LaneObservation, Observation, Presence, System};
-use super::uncommitted::LateStart;
-use super::wait::Wait;
+use super::wait::{LateStart, Wait};
 
 /// Makes a finding about one lane, which has held since `since_ms`.
 fn lane_finding(
