@@ -102,7 +102,12 @@ def test_only_a_damaged_history_is_an_alert(state: str, tmp_path: pathlib.Path) 
     ("series", "quiet", "alarming", "alert"),
     [
         ('milepost_finding{rule="behind-limit",system="nats",severity="warning"}', "0x60", "1x60", "ReaderFarBehind"),
-        ('milepost_finding{rule="offsets-topic-under-replicated",severity="warning"}', "_x49 1x3 stale _x3 1x3", "_x48 1x12", "MilepostFinding"),
+        (
+            'milepost_finding{rule="offsets-topic-under-replicated",severity="warning"}',
+            "_x49 1x3 stale _x3 1x3",
+            "_x48 1x12",
+            "MilepostFinding",
+        ),
         ('milepost_finding{rule="poll-failed",severity="critical"}', "0x59 1", "1x60", "ExporterLostCluster"),
         ('milepost_finding{rule="recorder-behind",severity="warning"}', "0x58 1 1", "1x60", "HistoryBehind"),
         ("milepost_history_behind_seconds{job='j'}", "1x60", "0+60x60", "HistoryBehind"),

@@ -133,7 +133,8 @@ pub(super) fn note(
 
     if has_finding {
         danger.turning_share = danger.turning_share.min(share);
-        if share >= danger.turning_share + least_real_change(danger.turning_share) {
+        // The age of an expired record is only a rough bound, and a better bound is no gain.
+        if share > 0.0 && share >= danger.turning_share + least_real_change(danger.turning_share) {
             // The reader is gaining. Its worst share becomes the entry, so the finding returns if it falls back to that.
             **danger = Danger { turning_share: share, ..Danger::new(danger.turning_share, lag, now_ms) };
             return Risk::None;

@@ -117,3 +117,13 @@ fn a_stuck_consumer_of_nats_is_offered_a_look_and_no_skip() {
     assert_eq!((stuck.rule, stuck.read.as_ref().unwrap().name), ("stuck", "group peek"));
     assert!(matches!(&stuck.fix, Fix::ByHand(words) if !words.contains("skip")), "{stuck:?}");
 }
+
+#[test]
+fn a_near_loss_stays_while_the_next_record_is_expired() {
+    let mut group = Group::new("billing");
+    for (left_ms, is_near) in [(-2 * DAY_MS, true), (-MINUTE_MS, true), (6 * DAY_MS, false)] {
+        group.left_ms = Some(left_ms);
+        group.stand_for(Presence::Gone, MINUTE_MS);
+        assert_eq!(group.last.iter().any(|finding| finding.rule == "near-loss"), is_near, "{left_ms}");
+    }
+}
