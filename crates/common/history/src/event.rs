@@ -76,7 +76,8 @@ pub enum EventKind {
     /// progress. A reader drops those resets and this event, so a [`crate::History`] has neither.
     SelfAssigned,
     /// A consumer's commit passed offsets that the server had not given to the group. Without [`Event::record`], a consumer
-    /// that had no committed offset began later than where it had waited, and the move has these two offsets.
+    /// that had no committed offset began later than where it had waited, and the move has these two offsets. If the
+    /// event is not exact either, polls have seen a suspect advance at a stop.
     Jump,
 }
 
@@ -180,6 +181,12 @@ impl Move {
         self.delivery.is_miss() && self.began.is_none_or(|began| began < committed)
     }
 
+    /// Whether the move raised the offset.
+    #[must_use]
+    pub fn is_forward(&self) -> bool {
+        self.offsets().is_some_and(|(before, after)| before < after)
+    }
+
     /// Whether the move lowered the offset.
     #[must_use]
     pub fn is_backward(&self) -> bool {
@@ -239,6 +246,19 @@ impl Event {
             before.offset == after.offset && before.metadata == after.metadata && after.leader_epoch.is_none()
         };
         self.kind == EventKind::Reset && self.moves.iter().all(stays)
+    }
+
+    /// Whether the event is the difference between two polls.
+    #[must_use]
+    pub fn is_polled(&self) -> bool {
+        self.record.is_none() && self.actor.is_none() && self.kind != EventKind::Overtaken
+    }
+
+    /// Whether only the command that has caused the event tells of it.
+    #[must_use]
+    pub fn is_from_operation(&self) -> bool {
+        let is_command = |actor: &Actor| actor.client_id == OWN_CLIENT_ID && actor.host.is_empty();
+        self.record.is_none() && self.actor.as_ref().is_some_and(is_command)
     }
 
     /// The index of a partition in [`Event::moves`].

@@ -36,5 +36,5 @@ pub use position::{LogEnds, Members, Place, Position, RecordId};
 pub use reader::{
     Evidence, History, LogPoint, PastPosition, Point, Query, Reader, RemovedOffset, SKIP_LASTS_MS, Skip,
 };
-pub use recorder::{Cause, Context, NoContext, Recorder, Restore, Settings, Stored};
+pub use recorder::{Cause, Context, NoContext, PolledGroup, Recorder, Restore, Settings, Stored};
 pub use tier::Tier;

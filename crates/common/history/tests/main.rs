@@ -5,6 +5,7 @@ mod crashes;
 mod events;
 mod format;
 mod losses;
+mod polls;
 mod rig;
 mod samples;
 mod skips;

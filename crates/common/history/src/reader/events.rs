@@ -270,7 +270,10 @@ fn retract_resets(self_assigned: &Event, open: &Open, joined: &mut [Event]) {
 
 /// Whether an event that was recorded as a reset may be ordinary progress of the consumer whose steady commits `self_assigned` reports.
 fn may_be_progress_of_same_client(event: &Event, self_assigned: &Event) -> bool {
-    if event.kind != EventKind::Reset || event.moves.iter().any(Move::is_backward) {
+    if event.kind != EventKind::Reset
+        || event.is_from_operation()
+        || event.moves.iter().any(Move::is_backward)
+    {
         return false;
     }
 

@@ -7,9 +7,11 @@
 mod events;
 mod evidence;
 mod gaps;
+mod operations;
 mod past;
 mod removed;
 mod skips;
+mod stops;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use crate::event::{Event, EventKind, Gap, GapReason};
 use crate::format::cursor::Cursor;
 use crate::format::damage::Damage;
 use crate::format::{self, ChunkHeader, Entry, FormatError, Kind, Opened, samples};
-use crate::position::{LogEnds, Place, Position, RecordId};
+use crate::position::{LogEnds, Members, Place, Position, RecordId};
 use crate::series::{ENDS, STARTS, Series};
 use crate::tier::Tier;
 
@@ -124,6 +126,9 @@ pub struct History {
     pub is_cut: bool,
     positions: BTreeMap<Arc<str>, BTreeMap<Place, Vec<Point>>>,
     logs: BTreeMap<Place, Vec<LogPoint>>,
+    stops: BTreeMap<Arc<str>, Vec<Event>>,
+    /// The last sample in which each group had members.
+    seen_running: BTreeMap<Arc<str>, Timestamp>,
     /// The partition of `__consumer_offsets` of each group.
     sources: BTreeMap<Arc<str>, PartitionIndex>,
 }
@@ -269,6 +274,10 @@ impl Reader {
             self.query.add_topic(&list.name);
         }
         self.history.note_source(&group, series.record);
+        if series.membership.members() == Members::Active {
+            let seen = self.history.seen_running.entry(Arc::clone(&group)).or_insert(chunk.written);
+            *seen = chunk.written.max(*seen);
+        }
 
         let places = self.history.positions.entry(group).or_default();
         let point = |position| Point { time: series.time, record: series.record, position };
@@ -323,6 +332,10 @@ impl Reader {
         // The points come from the events as they were written, because joining drops some commits.
         for event in &events {
             history.add_points_of(event);
+        }
+        for stop in events.extract_if(.., |event| event.is_stop()) {
+            let stops = history.stops.entry(Arc::clone(&stop.group)).or_default();
+            stops.push(Event { kind: EventKind::Jump, ..stop });
         }
         history.events = events::join(events);
 
@@ -380,6 +393,7 @@ impl History {
             |time, record, position: &Option<Position>| Point { time, record, position: position.clone() };
         // The earlier position belongs to the record before the event, so that it sorts first among points with the same time.
         let record_before = event.record.map(|record| RecordId { offset: record.offset.plus(-1), ..record });
+        let is_stop = event.is_stop();
         for moved in &event.moves {
             let points = places.entry(moved.place.clone()).or_default();
             if event.is_exact {
@@ -389,6 +403,7 @@ impl History {
             if let Some(previous) = event.previous
                 && moved.before.is_some()
                 && event.kind != EventKind::SelfAssigned
+                && !is_stop
             {
                 points.push(point(previous, record_before, &moved.before));
             }

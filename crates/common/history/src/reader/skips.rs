@@ -175,7 +175,7 @@ impl<'a> Track<'a> {
     fn follow_uncommitted_jump(&mut self, event: &Event, moved: &Move) {
         let uncommitted = self.uncommitted.take();
         let Some(after) = moved.offset_after() else { return };
-        if event.kind == EventKind::Jump && event.record.is_none() {
+        if event.kind == EventKind::Jump && event.record.is_none() && !event.is_polled() {
             self.uncommitted = Some(after);
         } else if let Some(from) = uncommitted
             && moved.before.is_none()

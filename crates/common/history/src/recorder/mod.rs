@@ -29,6 +29,7 @@ mod restore;
 mod run;
 mod sampling;
 mod source;
+mod stops;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -55,6 +56,7 @@ use sampling::Sampler;
 use source::{Source, Sources};
 
 pub use restore::{Restore, Stored};
+pub use stops::PolledGroup;
 
 /// The settings of a recorder.
 #[derive(Clone, Debug)]

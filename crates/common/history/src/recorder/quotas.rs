@@ -81,6 +81,10 @@ impl Quota {
         self.paid_at <= time.plus_ms(BURST_MS)
     }
 
+    pub(super) fn is_half_free(&self, time: Timestamp) -> bool {
+        self.paid_at <= time.plus_ms(BURST_MS / 2)
+    }
+
     /// Adds the bytes of an entry that was written at this time to the debt.
     pub(super) fn charge(&mut self, bytes: usize, time: Timestamp) {
         let time_to_pay_ms = bytes as i64 * DAY_MS / BYTES_PER_DAY;

@@ -6,6 +6,9 @@ use milepost_model::Timestamp;
 
 use super::groups::Group;
 
+/// Polls see a stop up to this much later than it happened.
+const POLL_DELAY_MS: i64 = 60_000;
+
 /// Offsets of one group that were removed together.
 pub(super) struct Removal {
     pub(super) time: Timestamp,
@@ -64,7 +67,8 @@ impl Removal {
     fn was_due_by_polls(&self, group: &Group) -> Option<bool> {
         let retention_ms = self.retention_ms?;
         let emptied = group.emptied.get().unwrap_or(self.last_commit);
-        if self.time >= self.last_commit.max(emptied).plus_ms(retention_ms) {
+        let least_age_ms = retention_ms - POLL_DELAY_MS.min(retention_ms / 4);
+        if self.time >= self.last_commit.max(emptied).plus_ms(least_age_ms) {
             return Some(true);
         }
 

@@ -1,0 +1,223 @@
+//! Adds milepost's own changes to a history that lacks them, or has seen them only in polls.
+//!
+//! A poll sees a change together with the progress around it. If a command moves a group from 100 to 10, polls
+//! may show a rewind from 95 to 30, or nothing. The command knows better, so its event takes that place.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use milepost_model::Timestamp;
+
+use super::{Reader, events};
+use crate::acknowledgement::Acknowledgement;
+use crate::confirmed::CONFIRMED_WITHIN_MS;
+use crate::event::{Actor, Event, EventKind, Move, OWN_CLIENT_ID};
+use crate::position::{Members, Place, Position};
+
+/// A command takes its time, saves a snapshot, and commits about this soon.
+const WRITE_DELAY_MS: i64 = 2_000;
+/// How far the clocks of a command and a recorder may differ, with the time until the next poll.
+const CLOCK_SKEW_MS: u64 = 30_000;
+
+impl Event {
+    /// The event of a change that a command of milepost has made.
+    #[must_use]
+    pub fn from_operation(group: &str, time: Timestamp, mut moves: Vec<Move>) -> Self {
+        moves.sort_by(|left, right| left.place.cmp(&right.place));
+        let kind = if moves.iter().all(|moved| moved.after.is_none()) {
+            EventKind::Deletion
+        } else if moves.iter().all(|moved| moved.before.is_none()) {
+            EventKind::Start
+        } else {
+            EventKind::Reset
+        };
+        Self {
+            group: group.into(),
+            kind,
+            time,
+            previous: None,
+            record: None,
+            members: Members::Empty,
+            is_exact: true,
+            is_group_gone: false,
+            actor: Some(Actor { client_id: OWN_CLIENT_ID.to_owned(), ..Actor::default() }),
+            moves,
+        }
+    }
+}
+
+impl Reader {
+    /// Adds these events of [`Event::from_operation`], and the changes that other machines have noted in the
+    /// history. Call it after the last chunk. Until `logged_until`, the history comes from `__consumer_offsets`.
+    pub fn add_operations(&mut self, mut operations: Vec<Event>, logged_until: Option<Timestamp>) {
+        let local: BTreeSet<_> =
+            operations.iter().map(|event| (Arc::clone(&event.group), event.time)).collect();
+        for plan in self.history.acknowledgements.iter().filter(|noted| noted.until.is_none()) {
+            if !local.contains(&(Arc::clone(&plan.group), plan.time)) {
+                operations.push(shared_operation(plan));
+            }
+        }
+        operations.sort_by_key(|event| event.time);
+
+        // Each group has its operations and its recorded events.
+        let mut groups: BTreeMap<Arc<str>, (Vec<Event>, Vec<Event>)> = BTreeMap::new();
+        for operation in operations {
+            groups.entry(Arc::clone(&operation.group)).or_default().0.push(operation);
+        }
+        for event in std::mem::take(&mut self.events) {
+            match groups.get_mut(&event.group) {
+                Some((_, recorded)) => {
+                    self.history.note_source(&event.group, event.record);
+                    recorded.push(event);
+                }
+                None => self.events.push_back(event),
+            }
+        }
+
+        for (mut own, recorded) in groups.into_values() {
+            let mut recorded = events::sorted_without_copies(recorded);
+            self.keep_missing(&mut own, &recorded, logged_until);
+            replace_copies(&mut own, &mut recorded);
+            self.events.extend(recorded.into_iter().chain(own).filter(|event| !event.moves.is_empty()));
+        }
+    }
+
+    /// Keeps the moves that `__consumer_offsets` has not shown.
+    fn keep_missing(&self, own: &mut Vec<Event>, recorded: &[Event], logged_until: Option<Timestamp>) {
+        let logged = events::join(recorded.iter().filter(|event| event.record.is_some()).cloned().collect());
+        // In a group without membership, that log shows a move forward just like a commit of the consumer.
+        let hides_moves = recorded.iter().any(|event| event.kind == EventKind::SelfAssigned);
+
+        own.retain_mut(|Event { group, time, moves, .. }| {
+            let time = *time;
+            let has_gap = self.history.gaps_of(group).any(|gap| gap.overlaps(time, time));
+            let is_covered = logged_until.is_some_and(|until| time <= until) && !has_gap;
+            moves.retain(|moved| {
+                let may_be_missing = !is_covered || (hides_moves && moved.is_forward());
+                may_be_missing && !logged.iter().any(|event| shows(event, moved, time))
+            });
+            !moves.is_empty()
+        });
+    }
+}
+
+fn shared_operation(plan: &Acknowledgement) -> Event {
+    let moves = plan.ranges.iter().map(|range| {
+        Move::new(range.place.clone(), range.from.map(Position::at), Some(Position::at(range.to)))
+    });
+    Event::from_operation(&plan.group, plan.time, moves.collect())
+}
+
+fn is_near(time: Timestamp, other: Timestamp) -> bool {
+    time.0.abs_diff(other.0) <= CONFIRMED_WITHIN_MS.unsigned_abs()
+}
+
+/// Whether a joined event has the move that a command made at this time.
+fn shows(event: &Event, own: &Move, time: Timestamp) -> bool {
+    let Some(moved) = event.move_in(&own.place) else { return false };
+    if let Some(resumed) = &moved.resumed
+        && is_near(resumed.time, time)
+        && Some(resumed.position.offset) == own.offset_after()
+    {
+        return true;
+    }
+    let knows_enough = moved.before.is_some() || own.before.is_none();
+    knows_enough && is_near(event.time, time) && moved.offset_after() == own.offset_after()
+}
+
+/// Takes out of the recorded events what the operations explain. Both are sorted by time.
+fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
+    // For each partition: how many of the operations lie before its last recorded move.
+    let mut passed: BTreeMap<Place, usize> = BTreeMap::new();
+    for event in recorded {
+        if matches!(event.kind, EventKind::Overtaken | EventKind::SelfAssigned) {
+            continue;
+        }
+        let earlier_count = own.partition_point(|operation| operation.time <= event.time);
+        let is_stop = event.is_stop();
+        let mut moves = std::mem::take(&mut event.moves);
+        moves.retain_mut(|moved| {
+            if is_stop && !moved.is_forward() {
+                return true;
+            }
+            let first = passed.get(&moved.place).copied();
+            let Some(index) = find_operation(own, first.unwrap_or(0), earlier_count, event, moved) else {
+                passed.entry(moved.place.clone()).or_default();
+                return true;
+            };
+            passed.insert(moved.place.clone(), index + 1);
+
+            // The recorder has begun after the operation, and only finds the offset.
+            let is_first_sight = first.is_none() && moved.before.is_none();
+            let has_rest = subtract(&mut own[index], event, moved) && !is_first_sight;
+            if is_stop {
+                moved.before.clone_from(&moved.after);
+                moved.began = moved.offset_after();
+            }
+            has_rest || is_stop
+        });
+        event.moves = moves;
+    }
+}
+
+/// Finds the operation from the index `first` on that a recorded move includes.
+fn find_operation(
+    own: &[Event],
+    first: usize,
+    earlier_count: usize,
+    event: &Event,
+    moved: &Move,
+) -> Option<usize> {
+    // The clocks of two machines differ, so a move with the very same offsets may also seem to be earlier.
+    let is_same = |index: &usize| {
+        let Some(own_move) = own[*index].move_in(&moved.place) else { return false };
+        let is_start_compacted = event.record.is_some() && moved.before.is_none();
+        (is_start_compacted || own_move.offset_before() == moved.offset_before())
+            && own_move.offset_after() == moved.offset_after()
+            && event.time.0.abs_diff(own[*index].time.0) <= CLOCK_SKEW_MS
+    };
+    let same = (first..own.len()).find(is_same);
+    if same.is_some() || !event.is_polled() {
+        return same;
+    }
+
+    let last = (first..earlier_count).rfind(|index| own[*index].move_in(&moved.place).is_some())?;
+    let own_move = own[last].move_in(&moved.place)?;
+    // Polls that have seen a change since the operation have taken its move for progress.
+    let has_same_direction = own_move.is_forward() == moved.is_forward() && moved.after.is_some();
+    let slack_ms = if has_same_direction { CLOCK_SKEW_MS.cast_signed() } else { WRITE_DELAY_MS };
+    let is_seen = event.previous.is_some_and(|previous| previous > own[last].time.plus_ms(slack_ms));
+    let has_old_offset = match (moved.offset_before(), own_move.offset_before()) {
+        (Some(polled), Some(old)) => polled <= old && Some(polled) != own_move.offset_after(),
+        (None, _) => own_move.after.is_some(),
+        (Some(_), None) => false,
+    };
+    (has_old_offset && !is_seen).then_some(last)
+}
+
+/// Lets a recorded move begin where the operation has left the group. Returns whether the rest is an event.
+fn subtract(operation: &mut Event, event: &Event, moved: &mut Move) -> bool {
+    let Some(index) = operation.index_of_move(&moved.place) else { return true };
+    // The recorder's clock orders the other events.
+    operation.time =
+        operation.time.max(event.previous.map_or(operation.time, |time| time.plus_ms(1))).min(event.time);
+    let own = &mut operation.moves[index];
+    // A recorder knows the leader epochs and the metadata, which the operation may lack.
+    if own.offset_before() == moved.offset_before() {
+        own.before.clone_from(&moved.before);
+    }
+    if own.offset_after() == moved.offset_after() {
+        own.after.clone_from(&moved.after);
+        operation.is_group_gone |= event.is_group_gone;
+        return false;
+    }
+
+    moved.before.clone_from(&own.after);
+    let Some((target, polled)) = moved.offsets() else { return true };
+    match event.kind {
+        EventKind::Start | EventKind::Rewind => polled < target,
+        // Our own move explains a jump if it is the larger part.
+        EventKind::Jump => own.offset_before().is_none_or(|old| polled.0 - target.0 > target.0 - old.0),
+        _ => true,
+    }
+}

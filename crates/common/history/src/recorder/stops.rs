@@ -1,0 +1,232 @@
+//! Judges how far a polled group has advanced around a stop.
+//!
+//! Kafka accepts a tool's commit only while a group has no members. So if one member is in two polls, the
+//! advance between them is the consumers' own, and shows their pace. Any other advance may hide a reset:
+//!
+//! | the advance | is written as | and readers |
+//! | --- | --- | --- |
+//! | drops the leader epoch, or is far beyond the pace at which the group worked on a backlog | a jump | report a possible skip |
+//! | is beyond the usual pace, as when a consumer catches up | a stop whose moves begin at their ends | doubt older events |
+//! | fits the usual pace | a stop whose moves begin at their starts | only offer its offsets |
+//!
+//! A stop is stored as a start with earlier positions, which older releases take for progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use milepost_model::{Offset, Timestamp};
+use milepost_records::consumer_protocol::is_moving_guest;
+
+use super::{Context, Recorder};
+use crate::event::{Event, EventKind, Move};
+use crate::position::{Members, Place, Position};
+
+/// An advance is unusual from this multiple of what the group's pace explains.
+const PACE_FACTOR: f64 = 8.0;
+/// A group works on a backlog if this many times its last advance still waits.
+const BACKLOG_FACTOR: f64 = 4.0;
+/// With each advance, the largest earlier one counts only this much, so that a burst is soon forgotten.
+const STEP_DECAY: f64 = 0.8;
+
+/// What the earlier polls have shown of one group. The driver keeps it.
+#[derive(Debug, Default)]
+pub struct PolledGroup {
+    /// The hashes of the member ids at the last poll; `None` before the first.
+    members: Option<BTreeSet<u32>>,
+    polled_at: Option<Timestamp>,
+    advanced_at: Option<Timestamp>,
+    pace: Option<Pace>,
+}
+
+/// How fast the consumers have gone since they last got into a backlog, or out of one.
+#[derive(Clone, Copy, Debug, Default)]
+struct Pace {
+    largest_step: f64,
+    offsets: f64,
+    duration_ms: f64,
+    /// Only with a backlog does the pace show how fast the consumers can go.
+    has_backlog: bool,
+    has_epochs: bool,
+}
+
+impl PolledGroup {
+    /// Whether no member has stayed since the last poll, although the group has or had some.
+    #[must_use]
+    pub fn has_turned_over(&self, member_ids: &[&str]) -> bool {
+        let Some(before) = &self.members else { return true };
+        let now = hashes(member_ids);
+        before.is_disjoint(&now) && *before != now
+    }
+
+    fn learn(&mut self, moves: &[Move], waiting: f64, time: Timestamp) {
+        let Some(since) = self.advanced_at else { return };
+        let step = distance(moves);
+        let has_backlog = waiting > step * BACKLOG_FACTOR;
+        let mut pace = self.pace.filter(|pace| pace.has_backlog == has_backlog).unwrap_or_default();
+        pace.largest_step = step.max(pace.largest_step * STEP_DECAY);
+        pace.offsets += step;
+        pace.duration_ms += (time.0 - since.0).max(1) as f64;
+        pace.has_backlog = has_backlog;
+        pace.has_epochs = moves.iter().all(Move::has_epoch_after);
+        self.pace = Some(pace);
+    }
+
+    fn is_usual(&self, moves: &[Move]) -> bool {
+        self.pace.is_some_and(|pace| distance(moves) <= pace.largest_step * PACE_FACTOR)
+    }
+
+    /// The time of the stop counts too, because a consumer that delays its records makes up for it at once.
+    fn is_implausible(&self, moves: &[Move], time: Timestamp) -> bool {
+        let (Some(pace), Some(since)) = (self.pace, self.advanced_at) else { return false };
+        let due = pace.offsets / pace.duration_ms * (time.0 - since.0) as f64;
+        pace.has_backlog && distance(moves) > (pace.largest_step + due) * PACE_FACTOR
+    }
+}
+
+/// The guest of a live move can commit any offset, so a group with a guest counts as stopped.
+fn hashes(member_ids: &[&str]) -> BTreeSet<u32> {
+    if member_ids.iter().any(|id| is_moving_guest(id)) {
+        return BTreeSet::new();
+    }
+    member_ids.iter().map(|id| crc32c::crc32c(id.as_bytes())).collect()
+}
+
+fn distance(moves: &[Move]) -> f64 {
+    moves.iter().filter_map(Move::offsets).map(|(before, after)| (after.0 - before.0) as f64).sum()
+}
+
+fn drops_epoch(moved: &Move) -> bool {
+    moved.has_epoch_before() && !moved.has_epoch_after()
+}
+
+impl Recorder {
+    /// Writes the stop of a group, or the jump that it hides. The driver calls this before
+    /// [`Recorder::observe`], with the same positions. Those must be newer than a turnover of the members.
+    pub fn observe_stop(
+        &mut self,
+        name: &str,
+        polled: &mut PolledGroup,
+        member_ids: &[&str],
+        positions: &BTreeMap<Place, Position>,
+        time: Timestamp,
+        context: &mut dyn Context,
+    ) {
+        let members = hashes(member_ids);
+        let has_lasting_member = polled.members.as_ref().is_some_and(|before| !before.is_disjoint(&members));
+        let (advances, unmoved): (Vec<Move>, Vec<Move>) =
+            self.moves_within_logs(name, positions).into_iter().partition(Move::is_forward);
+
+        let mut is_progress = has_lasting_member;
+        if !has_lasting_member && let Some(index) = self.groups.find(name) {
+            let series = &self.groups.at(index).series;
+            let had_members = series.membership.members() == Members::Active;
+            let has_members = !member_ids.is_empty();
+            let stop = Event {
+                group: Arc::from(name),
+                kind: EventKind::Start,
+                time,
+                previous: Some(series.time),
+                record: None,
+                members: if has_members { Members::Active } else { Members::Empty },
+                is_exact: false,
+                is_group_gone: false,
+                actor: None,
+                moves: advances.clone(),
+            };
+
+            if had_members && !has_members {
+                self.write_stop(index, polled, stop, unmoved, context);
+            } else if has_members {
+                self.write_stop(index, polled, stop, Vec::new(), context);
+            } else if series.membership.is_self_assigned && !advances.iter().any(drops_epoch) {
+                // A consumer with `assign()` shows its stop only by a pause of its commits.
+                let has_paused = polled.advanced_at != polled.polled_at;
+                is_progress = !has_paused || !polled.is_implausible(&advances, time);
+                if has_paused && !polled.is_usual(&advances) {
+                    let stop = Event { members: Members::Never, ..stop };
+                    self.write_stop(index, polled, stop, Vec::new(), context);
+                }
+            }
+        }
+
+        if is_progress && !advances.is_empty() {
+            polled.learn(&advances, self.waiting_after(&advances), time);
+        }
+        if !advances.is_empty() || polled.advanced_at.is_none() {
+            polled.advanced_at = Some(time);
+        }
+        polled.polled_at = Some(time);
+        polled.members = Some(members);
+    }
+
+    /// Returns the partitions that have stayed or advanced. All other changes are events of their own.
+    fn moves_within_logs(&mut self, name: &str, positions: &BTreeMap<Place, Position>) -> Vec<Move> {
+        let mut moves = Vec::new();
+        for (place, before) in self.positions(name) {
+            let Some(after) = positions.get(&place) else { continue };
+            let log_start = self.logs.start(&place.topic, place.partition).unwrap_or(Offset::ZERO);
+            let is_within =
+                before.offset == after.offset || (log_start..after.offset).contains(&before.offset);
+            if is_within && !before.is_of_other_topic(after) {
+                moves.push(Move::new(place, Some(before), Some(after.clone())));
+            }
+        }
+        moves
+    }
+
+    fn waiting_after(&self, moves: &[Move]) -> f64 {
+        let lag = |moved: &Move| {
+            let end = self.logs.end(&moved.place.topic, moved.place.partition)?;
+            Some((end.0 - moved.offset_after()?.0).max(0) as f64)
+        };
+        moves.iter().filter_map(lag).sum()
+    }
+
+    /// Writes the suspect advances of `stop` as a jump, and the others with `unmoved` as a stop.
+    fn write_stop(
+        &mut self,
+        index: usize,
+        polled: &PolledGroup,
+        mut stop: Event,
+        unmoved: Vec<Move>,
+        context: &mut dyn Context,
+    ) {
+        self.outbox.now = self.outbox.now.max(stop.time);
+        let quota = self.groups.at(index).quotas.consumers();
+
+        // A consumer without leader epochs drops the one that milepost has committed, and is no tool.
+        let shows_tool =
+            polled.pace.is_some_and(|pace| pace.has_epochs) && stop.moves.iter().any(drops_epoch);
+        let is_implausible = polled.is_implausible(&stop.moves, stop.time);
+        if shows_tool || is_implausible {
+            let mut jump = Event { kind: EventKind::Jump, ..stop.clone() };
+            // A consumer that is back may have replaced the tool's commit in any partition.
+            if !is_implausible && stop.members == Members::Empty {
+                jump.moves.retain(drops_epoch);
+            }
+            for moved in &mut jump.moves {
+                moved.began = moved.offset_after();
+            }
+            if self.outbox.push_event(&jump, quota) {
+                context.on_event(&jump);
+            }
+
+            // The stop keeps only its time, from which the offsets expire.
+            for moved in &mut stop.moves {
+                moved.before.clone_from(&moved.after);
+            }
+        }
+
+        let is_usual = polled.is_usual(&stop.moves);
+        stop.moves.extend(unmoved);
+        stop.moves.sort_by(|left, right| left.place.cmp(&right.place));
+        for moved in &mut stop.moves {
+            moved.began = if is_usual { moved.offset_before() } else { moved.offset_after() };
+        }
+        // A job that stops every minute must leave room for its jumps and rewinds.
+        let is_unusual = polled.pace.is_some() && !is_usual;
+        if !stop.moves.is_empty() && (is_unusual || quota.is_half_free(stop.time)) {
+            self.outbox.push_event(&stop, quota);
+        }
+    }
+}

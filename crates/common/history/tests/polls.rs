@@ -1,0 +1,156 @@
+//! What polls and milepost's own operations say about the stops of a group.
+
+use milepost_history::{
+    Event, EventKind, Evidence, History, LogEnds, Members, Move, NoContext, PolledGroup, Position, Query,
+    Reader, Recorder, Settings,
+};
+use milepost_model::{LeaderEpoch, Offset, Timestamp};
+
+use crate::rig::place;
+
+struct Polls {
+    recorder: Recorder,
+    group: PolledGroup,
+    now: Timestamp,
+    log_end: i64,
+    epoch: Option<LeaderEpoch>,
+    operations: Vec<Event>,
+}
+
+impl Polls {
+    /// The member `a` reads one record a second, and is at 30.
+    fn reading(backlog: i64) -> Self {
+        let mut polls = Self {
+            recorder: Recorder::new(Settings { is_polling: true, ..Settings::new("c", 1) }),
+            group: PolledGroup::default(),
+            now: Timestamp(1_000_000_000),
+            log_end: 0,
+            epoch: Some(LeaderEpoch(0)),
+            operations: Vec::new(),
+        };
+        for offset in [10, 20, 30] {
+            polls.log_end = offset + backlog;
+            polls.poll(&["a"], offset);
+        }
+        polls
+    }
+
+    fn poll(&mut self, ids: &[&str], offset: i64) {
+        self.now = self.now.plus_ms(10_000);
+        let ends = LogEnds { start: Offset::ZERO, end: Offset(self.log_end.max(offset)) };
+        self.recorder.note_log(&place(0).topic, place(0).partition, ends, self.now);
+        let positions =
+            [(place(0), Position { leader_epoch: self.epoch, ..Position::at(Offset(offset)) })].into();
+        let members = if ids.is_empty() { Members::Empty } else { Members::Active };
+        self.recorder.observe_stop("g", &mut self.group, ids, &positions, self.now, &mut NoContext);
+        self.recorder.observe("g", members, &positions, self.now, &mut NoContext);
+    }
+
+    fn operate(&mut self, from: i64, to: i64) {
+        self.now = self.now.plus_ms(3_000);
+        let moved = Move::new(place(0), Some(Position::at(Offset(from))), Some(Position::at(Offset(to))));
+        self.operations.push(Event::from_operation("g", self.now, vec![moved]));
+    }
+
+    fn history(mut self) -> History {
+        let mut reader = Reader::new(Query::default());
+        while self.recorder.has_chunks() {
+            for chunk in self.recorder.take_chunks() {
+                reader.take(&chunk.bytes).unwrap();
+            }
+        }
+        reader.add_operations(self.operations, None);
+        reader.finish()
+    }
+}
+
+fn alarms(history: &History) -> Vec<(i64, i64, Evidence)> {
+    let skips = history.unconfirmed_skips(Timestamp(0), &[]);
+    skips.iter().map(|skip| (skip.offsets.start.0, skip.offsets.end.0, skip.evidence)).collect()
+}
+
+fn changes(history: &History) -> Vec<(EventKind, i64, i64)> {
+    let change = |event: &Event| event.moves[0].offsets().map(|(from, to)| (event.kind, from.0, to.0));
+    history.events.iter().filter_map(change).collect()
+}
+
+#[test]
+fn a_slow_consumer_that_returns_far_ahead_may_have_skipped() {
+    for is_stop_seen in [true, false] {
+        let mut polls = Polls::reading(5_000);
+        if is_stop_seen {
+            polls.poll(&[], 30);
+        }
+        polls.poll(&["b"], 4_000);
+        assert_eq!(alarms(&polls.history()), [(30, 4_000, Evidence::Possible)]);
+    }
+}
+
+#[test]
+fn a_member_that_stays_proves_that_no_tool_has_committed() {
+    let mut polls = Polls::reading(5_000);
+    polls.poll(&["a", "b"], 4_000);
+    let history = polls.history();
+    assert_eq!(alarms(&history), []);
+    assert_eq!(history.stops_of("g").count(), 0);
+}
+
+#[test]
+fn a_quick_catch_up_is_no_alarm_but_can_be_taken_back() {
+    let mut polls = Polls::reading(0);
+    polls.poll(&[], 35);
+    polls.poll(&["b"], 4_000);
+    let mut history = polls.history();
+    assert_eq!(alarms(&history), []);
+    let doubts: Vec<bool> = history.stops_of("g").map(|stop| stop.moves[0].is_in_doubt()).collect();
+    assert_eq!(doubts, [false, true]);
+
+    let id = history.stops_of("g").next_back().unwrap().id();
+    history.suspect_stop("g", id);
+    assert_eq!(alarms(&history), [(35, 4_000, Evidence::Possible)]);
+}
+
+#[test]
+fn a_dropped_epoch_shows_even_a_small_reset() {
+    let mut polls = Polls::reading(0);
+    polls.epoch = None;
+    polls.poll(&[], 33);
+    assert_eq!(alarms(&polls.history()), [(30, 33, Evidence::Possible)]);
+}
+
+#[test]
+fn an_operation_replaces_what_the_polls_have_seen_of_it() {
+    let cases = [
+        (4_000, &["b"][..], 4_005),
+        (4_000, &["a"], 4_005),
+        (4_000, &[], 4_000),
+        (5, &["b"], 12),
+        (5, &["b"], 40),
+    ];
+    for (target, ids, polled) in cases {
+        let mut polls = Polls::reading(5_000);
+        polls.operate(33, target);
+        polls.poll(ids, polled);
+        let history = polls.history();
+        assert_eq!(changes(&history), [(EventKind::Reset, 33, target)], "{ids:?} at {polled}");
+        assert_eq!(alarms(&history), []);
+    }
+}
+
+#[test]
+fn an_operation_does_not_excuse_a_reset_right_after_it() {
+    let mut polls = Polls::reading(5_000);
+    polls.operate(30, 31);
+    polls.poll(&["b"], 4_000);
+    assert_eq!(alarms(&polls.history()), [(31, 4_000, Evidence::Possible)]);
+}
+
+#[test]
+fn an_undo_between_two_polls_ends_the_skip() {
+    let mut polls = Polls::reading(5_000);
+    polls.poll(&[], 30);
+    polls.poll(&[], 50);
+    polls.operate(50, 30);
+    polls.poll(&["b"], 60);
+    assert_eq!(alarms(&polls.history()), []);
+}
