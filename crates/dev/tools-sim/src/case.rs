@@ -22,8 +22,8 @@ const LOOK_INTERVAL_MS: i64 = 15 * SECOND;
 /// Every consumer that is not blocked catches up within this time.
 const CATCH_UP_MS: i64 = 30 * MINUTE;
 const LINE_CHARS_MAX: usize = 260;
-/// Marks the failures of consumers without membership, so that a known fault can be limited to them.
-pub(crate) const WITH_ASSIGN: &str = "with assign(): ";
+/// Marks the failures of consumers without membership.
+const WITH_ASSIGN: &str = "with assign(): ";
 
 pub(crate) fn offset_text(offset: Option<i64>) -> String {
     offset.map_or("none".to_owned(), |offset| offset.to_string())
@@ -288,6 +288,17 @@ impl Case {
         if self.is_announced(harm) {
             self.announced = Some(harm);
             return true;
+        }
+        let setup = &self.world.setup;
+        if harm == Harm::ComingExpiry && setup.cluster.is_restricted() && !setup.states_retention {
+            if self.doctor_of_cluster().await["assumed_offsets_retention_ms"].is_null() {
+                self.fail(
+                    Symptom::Unannounced,
+                    harm.name(),
+                    "doctor does not say which retention it assumes",
+                );
+            }
+            return false;
         }
         let Some(rule) = harm.hidden_check(self.world.setup.cluster) else {
             self.fail(Symptom::Unannounced, harm.name(), "no alert has come in time");

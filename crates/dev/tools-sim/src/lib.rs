@@ -8,7 +8,7 @@
 mod application;
 mod case;
 mod cluster;
-mod known_faults;
+
 mod operator;
 mod oracle;
 mod scheduler;

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::case::Report;
-use crate::known_faults::{Area, KNOWN_FAULTS, KnownFault};
+
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
 use crate::stories::{GATE_SEED_COUNT, STORIES, Story};
@@ -29,15 +29,12 @@ pub struct Search {
     clusters: Vec<String>,
     /// Each seed plays exactly these stories or families, in place of those that it draws.
     stories: Vec<String>,
-    /// The known faults of these areas count as failures.
-    repaired: Vec<String>,
+
     shows_all_timelines: bool,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Kind {
-    /// The area of its known fault.
-    area: Option<&'static str>,
     symptom: Symptom,
     subject: String,
     story: &'static str,
@@ -51,8 +48,6 @@ pub struct Summary {
     plays: BTreeMap<&'static str, usize>,
     failing_seeds: BTreeMap<Kind, BTreeSet<u64>>,
     panicked_seeds: Vec<u64>,
-    /// The known faults that these seeds must show, and have not shown.
-    absent_faults: Vec<&'static KnownFault>,
 }
 
 /// Reads a list of names from an environment variable.
@@ -91,7 +86,7 @@ impl Search {
     pub fn from_environment() -> Result<Self, String> {
         let clusters: Vec<_> = ClusterKind::ALL.iter().map(|cluster| cluster.name()).collect();
         let stories: Vec<_> = STORIES.iter().flat_map(|story| [story.family, story.name]).collect();
-        let areas: Vec<_> = Area::ALL.iter().map(|area| area.name()).collect();
+
         let seeds = match std::env::var("SIM_SEEDS").as_deref() {
             Ok("fresh") => None,
             Ok(text) => Some(parse_seeds(text)?),
@@ -101,19 +96,15 @@ impl Search {
             seeds,
             clusters: names("SIM_CLUSTERS", &clusters)?,
             stories: names("SIM_STORIES", &stories)?,
-            repaired: names("SIM_REPAIRED", &areas)?,
+
             shows_all_timelines: std::env::var_os("SIM_TIMELINES").is_some(),
         })
     }
 
-    /// Plays the seeds. `show` gets each failure that is no known fault, as soon as its seed has ended.
+    /// Plays the seeds. `show` gets each failure as soon as its seed has ended.
     pub fn run(&self, show: &dyn Fn(&str)) -> Summary {
         let begin = Instant::now();
         let mut summary = Summary::default();
-        if self.seeds == Some(GATE_SEEDS) && self.clusters.is_empty() && self.stories.is_empty() {
-            let unrepaired = KNOWN_FAULTS.iter().filter(|fault| !has(&self.repaired, fault.area.name()));
-            summary.absent_faults = unrepaired.filter(|fault| !fault.is_rare).collect();
-        }
 
         let seeds = self.seeds.clone().unwrap_or_else(|| fastrand::u64(1_000..1_000_000_000)..u64::MAX);
         show(&format!("the first seed is {}", seeds.start));
@@ -133,7 +124,7 @@ impl Search {
                 continue;
             };
             for report in reports {
-                let has_new_kind = self.count(seed, &report, &mut summary, show);
+                let has_new_kind = Self::count(seed, &report, &mut summary, show);
                 if has_new_kind || self.shows_all_timelines {
                     show(&describe(seed, &report));
                 }
@@ -169,27 +160,17 @@ impl Search {
         has(&self.stories, story.name) || has(&self.stories, story.family)
     }
 
-    /// Returns whether the report has the first failure of a kind that is no known fault.
-    fn count(&self, seed: u64, report: &Report, summary: &mut Summary, show: &dyn Fn(&str)) -> bool {
+    /// Returns whether the report has the first failure of a kind.
+    fn count(seed: u64, report: &Report, summary: &mut Summary, show: &dyn Fn(&str)) -> bool {
         let story = report.story;
         *summary.plays.entry(story).or_default() += 1;
 
         let mut has_new_kind = false;
         for failure in &report.failures {
-            let covers = |fault: &&KnownFault| fault.covers(ClusterKind::for_seed(seed), story, failure);
-            summary.absent_faults.retain(|fault| !covers(fault));
-            let known = KNOWN_FAULTS.iter().filter(covers);
-            let area = known.map(|fault| fault.area.name()).find(|area| !has(&self.repaired, area));
-            if area.is_none() {
-                show(&format!(
-                    "SIM_SEEDS={seed} FAILS: {:?} ({}) in {story}",
-                    failure.symptom, failure.subject
-                ));
-            }
-
-            let kind = Kind { area, symptom: failure.symptom, subject: failure.subject.clone(), story };
+            show(&format!("SIM_SEEDS={seed} FAILS: {:?} ({}) in {story}", failure.symptom, failure.subject));
+            let kind = Kind { symptom: failure.symptom, subject: failure.subject.clone(), story };
             let seeds = summary.failing_seeds.entry(kind).or_default();
-            has_new_kind |= area.is_none() && seeds.is_empty();
+            has_new_kind |= seeds.is_empty();
             seeds.insert(seed);
         }
         has_new_kind
@@ -206,18 +187,17 @@ fn describe(seed: u64, report: &Report) -> String {
 }
 
 impl Summary {
-    /// Whether something was played, each failure is a known fault, and no known fault is absent.
+    /// Whether something was played, and nothing has failed.
     #[must_use]
     pub fn has_passed(&self) -> bool {
-        let are_all_known = self.failing_seeds.keys().all(|kind| kind.area.is_some());
-        self.seeds > 0 && self.panicked_seeds.is_empty() && are_all_known && self.absent_faults.is_empty()
+        self.seeds > 0 && self.panicked_seeds.is_empty() && self.failing_seeds.is_empty()
     }
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "\n{} seeds, {} kinds of failure", self.seeds, self.failing_seeds.len())?;
-        for (Kind { area, symptom, subject, story }, seeds) in &self.failing_seeds {
+        for (Kind { symptom, subject, story }, seeds) in &self.failing_seeds {
             // The first seed on each kind of cluster shows where the failure occurs.
             let mut examples = BTreeMap::new();
             for seed in seeds {
@@ -226,15 +206,9 @@ impl fmt::Display for Summary {
             }
             let examples = examples.into_values().collect::<Vec<_>>().join(", ");
             let share = format!("{}/{}", seeds.len(), self.plays[story]);
-            let area = area.unwrap_or("FAILS");
-            writeln!(f, "{area:7} {share:>7} {symptom:?} ({subject}) in {story}: {examples}")?;
+            writeln!(f, "FAILS {share:>7} {symptom:?} ({subject}) in {story}: {examples}")?;
         }
-        for fault in &self.absent_faults {
-            writeln!(
-                f,
-                "FAILS because no seed shows {fault:?}; delete it if it is repaired, or else mark it as rare"
-            )?;
-        }
+
         if !self.panicked_seeds.is_empty() {
             writeln!(f, "FAILS with a panic: the seeds {:?}", self.panicked_seeds)?;
         }

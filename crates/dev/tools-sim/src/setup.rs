@@ -62,6 +62,8 @@ pub(crate) struct Setup {
     pub(crate) watcher_outage: Option<Range<i64>>,
     /// The watcher's outage begins without a chance to save anything.
     pub(crate) is_watcher_killed: bool,
+    /// The team's profile states the retention of offsets, which the cluster hides.
+    pub(crate) states_retention: bool,
 }
 
 impl Setup {
@@ -75,7 +77,9 @@ impl Setup {
             if rng.bool() { Some(begin_ms..end_ms) } else { None }
         });
         let is_watcher_killed = rng.u8(..4) > 0;
-        Self { seed, cluster: ClusterKind::for_seed(seed), broker_outage, watcher_outage, is_watcher_killed }
+        let cluster = ClusterKind::for_seed(seed);
+        let states_retention = cluster.is_restricted() && rng.u8(..4) > 0;
+        Self { seed, cluster, broker_outage, watcher_outage, is_watcher_killed, states_retention }
     }
 
     /// For how much of this period the broker or the watcher is down.

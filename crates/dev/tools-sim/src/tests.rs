@@ -1,7 +1,7 @@
 use crate::Search;
 
 #[test]
-fn seeds_have_only_known_faults() {
+fn seeds_have_no_failures() {
     let summary = Search::from_environment().unwrap().run(&|text| println!("{text}"));
     println!("{summary}");
     assert!(summary.has_passed(), "see contributing/tools-simulation.md");

@@ -27,8 +27,9 @@ fn arguments(world: &World, webhook: SocketAddr) -> Vec<String> {
 
     let mut line = format!("milepost ui --record --notify '{file}' {}", lag_limit_flag());
     line += &format!(" --interval {INTERVAL_FLAG_SECONDS} --timeout {TIMEOUT_SECONDS}");
-    if !world.setup.cluster.is_restricted() {
-        line += &format!(" --keep-offsets '*{KEPT_SUFFIX}'");
+    line += &format!(" --keep-offsets '*{KEPT_SUFFIX}'");
+    if world.setup.cluster.is_restricted() {
+        line += " --risk-overwriting-moves";
     }
     split_words(&line)
 }

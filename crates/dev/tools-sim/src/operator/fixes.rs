@@ -44,7 +44,11 @@ impl Case {
             self.fail(Symptom::RecipeFailed, "doctor", ran.last_error());
         }
         for rule in alerts::checks_off(&ran.document) {
-            if alerts::must_be_on(rule, self.world.setup.cluster) {
+            let cluster = self.world.setup.cluster;
+            // The recorder's folder is on the team's machine, and a restricted cluster tells nothing of the past.
+            let lacks_past = self.machine == Machine::Laptop && cluster.is_restricted();
+            let needs_past = matches!(rule, "skipped-records" | "lost-offsets" | "near-expiry");
+            if alerts::must_be_on(rule, cluster) && !(lacks_past && needs_past) {
                 self.fail(
                     Symptom::Unannounced,
                     &format!("{rule} must be on"),

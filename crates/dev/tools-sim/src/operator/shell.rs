@@ -13,7 +13,7 @@ use crate::oracle::change::{
     Change, Origin, is_about_loss, names, planned_moves, verified_moves, written_moves,
 };
 use crate::oracle::{Symptom, list, text};
-use crate::setup::ClusterKind;
+use crate::setup::{ClusterKind, OFFSETS_RETENTION_MS};
 use crate::time::{MINUTE, SECOND};
 use crate::world::World;
 
@@ -30,11 +30,20 @@ pub(crate) enum Machine {
 
 impl Machine {
     pub(crate) fn host(self, world: &World, confirmation_ms: i64) -> Host {
-        let variables = [
-            ("HOME", world.file(&format!("{self:?}"))),
-            ("USER", "operator".to_owned()),
-            ("MILEPOST_BOOTSTRAP", world.address.to_string()),
-        ];
+        let home = world.file(&format!("{self:?}"));
+        let mut cluster = ("MILEPOST_BOOTSTRAP", world.address.to_string());
+        if world.setup.states_retention {
+            let profile = format!(
+                "[profiles.team]\nbootstrap.servers = \"{}\"\noffsets_retention = \"{}m\"\n",
+                world.address,
+                OFFSETS_RETENTION_MS / MINUTE
+            );
+            let folder = format!("{home}/.config/milepost");
+            std::fs::create_dir_all(&folder).expect("the folder is writable");
+            std::fs::write(format!("{folder}/config.toml"), profile).expect("the folder is writable");
+            cluster = ("MILEPOST_PROFILE", "team".to_owned());
+        }
+        let variables = [("HOME", home), ("USER", "operator".to_owned()), cluster];
         Host {
             environment: variables.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             input: Vec::new(),

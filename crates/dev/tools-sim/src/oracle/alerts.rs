@@ -63,11 +63,7 @@ impl Harm {
 
     /// The rule that may be off, if the cluster's answers cannot reveal this harm.
     pub(crate) fn hidden_check(self, cluster: ClusterKind) -> Option<&'static str> {
-        match self {
-            Self::ComingExpiry if cluster.is_restricted() => Some("near-expiry"),
-            Self::ComingLoss if cluster == ClusterKind::Consumer => Some("near-loss"),
-            _ => None,
-        }
+        (self == Self::ComingLoss && cluster == ClusterKind::Consumer).then_some("near-loss")
     }
 }
 

@@ -77,7 +77,7 @@ pub(crate) const STORIES: &[Story] = &[
     story!(expiry::old_commit),
     story!(expiry::renew_and_run),
     story!(expiry::keep),
-    story!(expiry::keep_automatically).only_on(ClusterKind::UNRESTRICTED),
+    story!(expiry::keep_automatically),
     story!(expiry::keep_beyond_records).only_on(WITH_TOPIC_SETTINGS),
     story!(expiry::keep_partly_committed),
     story!(expiry::keep_and_move),
