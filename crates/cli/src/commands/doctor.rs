@@ -31,7 +31,7 @@ const HELP: &str = "\
 Exit codes:
   0    no findings, or only ones below --fail-on
   1    a group that you named does not exist
-  4    the same, but a broker did not answer
+  4    as 0, but a broker did not answer
   10   the most severe finding is a notice
   11   the most severe finding is a warning
   12   the most severe finding is critical";
@@ -117,9 +117,14 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     // `missed` says that a group which the user has named does not exist. It becomes the error of the command below.
     let unseen = examination.unseen();
     let missed = examination.parts.iter().find_map(|part| part.missed.clone());
-    for reason in &unseen {
-        if missed.as_ref() != Some(reason) {
-            say_wrapped(&format!("not checked: {reason}"));
+    for part in &examination.parts {
+        if let Some(checks_off) = part.coverage.sentence() {
+            say_wrapped(&checks_off);
+        }
+        for reason in &part.unseen {
+            if missed.as_ref() != Some(reason) && !part.coverage.explains(reason) {
+                say_wrapped(&format!("not checked: {reason}"));
+            }
         }
     }
 
@@ -168,6 +173,9 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         let mut summary = summary_without_findings(&examination, &query, no_findings);
         if examination.waiting_sentence().is_some() || !examination.undecided().is_empty() {
             summary += ", but records wait";
+        }
+        if examination.parts.iter().any(|part| part.coverage.sentence().is_some()) {
+            summary += "; some checks are off";
         }
         say_wrapped(&summary);
     }

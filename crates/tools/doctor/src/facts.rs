@@ -53,6 +53,10 @@ pub struct ClusterFacts {
     pub brokers: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: Option<i64>,
+    /// Whether that is only Kafka's default, because neither the cluster nor the profile tells it.
+    pub is_retention_assumed: bool,
+    /// Whether the times of commits come from polls, which do not show a commit of the same offset.
+    pub are_commits_polled: bool,
     /// `offset.metadata.max.bytes`.
     pub metadata_max_bytes: Option<i64>,
     /// `offsets.topic.num.partitions`.

@@ -56,12 +56,15 @@ pub const CHECK_FAILED: RuleInfo = RuleInfo {
 /// The check lacks a right.
 pub const CHECK_REFUSED: RuleInfo = RuleInfo {
     id: "check-refused",
-    severity: Severity::Warning,
-    exceptions: &[],
+    severity: Severity::Notice,
+    exceptions: &[(
+        Severity::Warning,
+        "if milepost has lost the right, or may not describe a group or topic that it should watch",
+    )],
     needs: None,
-    finds: "a Kafka cluster refuses a request of the check, for lack of [a right](../team.md#1-create-a-user-in-each-cluster)",
+    finds: "a Kafka cluster refuses a request of the check, or hides facts, so that [some checks are off](../rights.md#what-each-right-adds)",
     why: "some findings may go unnoticed",
-    fix: "give milepost the right that is missing",
+    fix: "give milepost the right or the setting that the finding names",
 };
 
 /// No warning can precede a loss.
@@ -72,7 +75,7 @@ pub const LOSS_UNKNOWN: RuleInfo = RuleInfo {
     needs: None,
     finds: "records wait, and milepost cannot read or measure a limit of their retention",
     why: "no warning precedes a loss to that limit",
-    fix: "let milepost read the limits and the records; in Kafka that needs DescribeConfigs and Read on the topic",
+    fix: "let milepost read the limits and the records; in Kafka that needs Read on the topic, and DescribeConfigs or `topic_retentions` in the profile",
 };
 
 /// The recorder of this process does not keep up.

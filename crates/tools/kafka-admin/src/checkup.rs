@@ -28,6 +28,17 @@ const MINUTE_MS: i64 = 60_000;
 /// The most groups and topics that are named in the message about a broker that did not answer.
 const NAMES_SHOWN: usize = 5;
 
+/// Facts without which milepost works, though with fewer checks.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Withheld {
+    /// The records of `__consumer_offsets`.
+    OffsetsTopic,
+    /// The settings of the brokers, and the state of a milepost server.
+    Cluster,
+    /// The settings of this topic.
+    TopicSettings(String),
+}
+
 /// The collected facts, and the gaps in them.
 #[derive(Debug, Default)]
 pub struct Checkup {
@@ -36,6 +47,8 @@ pub struct Checkup {
     /// Why facts are missing, except for brokers that did not answer. Each message has its position in the order of discovery, and
     /// its cause.
     refused: BTreeMap<String, (usize, Cause)>,
+    /// What a consumer's rights do not cover or a service hides, each with the message of its refusal.
+    pub withheld: BTreeMap<Withheld, BTreeSet<String>>,
     /// Groups that do not exist.
     pub absent: BTreeSet<String>,
     /// The groups and topics that a broker gave no answer about, by the error of that broker.
@@ -73,6 +86,15 @@ pub fn gather_with(
         checkup.look_at_groups(cluster, part, groups)?;
     }
 
+    // The first commit creates the topic, so a cluster with offsets and without the topic hides it.
+    let mut partitions = checkup.facts.groups.iter().flat_map(|group| &group.partitions);
+    let has_offsets = partitions.any(|facts| matches!(facts.position, doctor::Position::Committed { .. }));
+    if has_offsets
+        && checkup.offsets_topic.is_none()
+        && OffsetsTopic::find(cluster).is_err_and(|error| Reason::from(error).is_gone())
+    {
+        checkup.withheld.entry(Withheld::OffsetsTopic).or_default();
+    }
     checkup.look_at_retentions(cluster)?;
     checkup.look_at_holds(cluster)?;
     checkup.look_at_topics(cluster)?;
@@ -132,6 +154,14 @@ impl Checkup {
         }
     }
 
+    /// As [`Checkup::miss`], for facts that a cluster may well withhold.
+    pub fn miss_optional(&mut self, facts: Withheld, what: &str, reason: Reason) {
+        if reason.code().is_some_and(|code| code.contains("AUTHORIZATION") || code == "POLICY_VIOLATION") {
+            self.withheld.entry(facts).or_default().insert(reason.message.clone());
+        }
+        self.miss(what, reason);
+    }
+
     /// Returns the reasons why facts are missing. Everything that one broker did not answer makes a single reason.
     #[must_use]
     pub fn unseen(&self) -> Vec<Reason> {
@@ -167,7 +197,7 @@ impl Checkup {
             Some(Ok(settings)) => settings,
             Some(Err(ClientError::Stopped)) => return Err(ClientError::Stopped),
             Some(Err(error)) => {
-                self.miss("broker settings", Reason::from(error));
+                self.miss_optional(Withheld::Cluster, "broker settings", Reason::from(error));
                 Settings::new()
             }
             None => Settings::new(),
@@ -177,9 +207,12 @@ impl Checkup {
         match OffsetsTopic::in_metadata(cluster, &metadata).map_err(Reason::from) {
             Ok(topic) => self.offsets_topic = Some(topic),
             Err(reason) if reason.is_gone() => {}
-            Err(reason) => self.miss(OFFSETS_TOPIC, reason),
+            Err(reason) => self.miss_optional(Withheld::OffsetsTopic, OFFSETS_TOPIC, reason),
         }
         self.note_brokers(Layout::find(cluster, &metadata)?, &settings);
+        if self.facts.cluster.offsets_retention_ms.is_none() {
+            self.facts.cluster.offsets_retention_ms = cluster.options().stated.offsets_retention_ms;
+        }
         self.facts.cluster.offsets_topic =
             self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
         Ok(())
@@ -212,7 +245,7 @@ impl Checkup {
             // Only a milepost cluster has a store.
             Err(ClientError::NoVersion { .. }) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Err(error) => self.miss("the store", Reason::from(error)),
+            Err(error) => self.miss_optional(Withheld::Cluster, "the store", Reason::from(error)),
         }
         Ok(())
     }
@@ -224,7 +257,7 @@ impl Checkup {
                 self.facts.cluster.server = background.as_ref().map(server_facts).unwrap_or_default();
             }
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Err(error) => self.miss("background tasks", Reason::from(error)),
+            Err(error) => self.miss_optional(Withheld::Cluster, "background tasks", Reason::from(error)),
         }
         Ok(())
     }
@@ -470,7 +503,7 @@ impl Checkup {
         let mut found = BTreeMap::new();
         for (name, settings) in topics::settings_of_topics(cluster, &present)? {
             let settings = settings.unwrap_or_else(|error| {
-                self.miss(&name, Reason::from(error));
+                self.miss_optional(Withheld::TopicSettings(name.clone()), &name, Reason::from(error));
                 Settings::new()
             });
             let partitions = metadata.topic(&name).into_iter().flat_map(|topic| &topic.partitions);

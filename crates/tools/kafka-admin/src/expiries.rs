@@ -94,6 +94,10 @@ impl Expiries {
 
     /// Takes the expiries from facts that were read for the wanted groups.
     pub fn learn(&mut self, facts: &Facts, now: Timestamp) {
+        // A metric cannot say what it assumes.
+        if facts.cluster.is_retention_assumed {
+            return;
+        }
         for group in &facts.groups {
             // A group whose commits could not be read stays wanted.
             if group.partitions.iter().all(|partition| partition.commits.is_none()) {

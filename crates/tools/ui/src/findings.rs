@@ -140,6 +140,7 @@ fn visibility_findings(place: &WatchedCluster, poll: &Seen<Statuses>, checks: &S
         if let Some(last_check) = &checks.value {
             obstacles.check_failure = last_check.unreachable.as_deref();
             obstacles.check_refusal = last_check.refusal.as_deref();
+            obstacles.checks_off = last_check.off.as_deref();
         }
         // A check that has failed as a whole is newer than the last one with a result.
         if let Some(problem) = &checks.problem {

@@ -93,6 +93,8 @@ pub struct Checks {
     pub unreachable: Option<String>,
     /// The first thing that a server has refused to tell.
     pub refusal: Option<String>,
+    /// The line about the checks that are off.
+    pub off: Option<String>,
     /// Whether the findings that need the history may be missing.
     pub lacks_history: bool,
 }

@@ -21,6 +21,8 @@ pub(super) struct LastCheck {
     pub(super) failure: Option<String>,
     /// The first thing that the check was not allowed to read.
     pub(super) refusal: Option<String>,
+    /// The line about the checks that are off.
+    pub(super) off: Option<String>,
 }
 
 /// The thread of the checks, and their last result.
@@ -57,7 +59,12 @@ impl Checks {
 fn check(checker: &Checker) -> Result<LastCheck, Error> {
     let checked = checker.check()?;
     let failure = checked.examined.unreachable().map(|reason| reason.message.clone());
-    Ok(LastCheck { found: checked.examined.found, failure, refusal: checked.refusal })
+    Ok(LastCheck {
+        found: checked.examined.found,
+        failure,
+        refusal: checked.refusal,
+        off: checked.checks_off,
+    })
 }
 
 /// Starts the thread that reads the expiries which no check has found. It reports each problem once.

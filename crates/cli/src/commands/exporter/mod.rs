@@ -353,6 +353,7 @@ fn finding_series(
         obstacles.poll_gaps = &kafka.last_poll.ended.gaps;
         obstacles.check_failure = kafka.checks.last.failure.as_deref();
         obstacles.check_refusal = kafka.checks.last.refusal.as_deref();
+        obstacles.checks_off = kafka.checks.last.off.as_deref();
         series.add_cluster_findings(kafka.last_poll.findings.iter().chain(&kafka.checks.last.found));
     }
     if let Some(checks) = others.and_then(|others| others.checks.as_ref()) {

@@ -71,6 +71,7 @@ pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
         for lane in &mut subject.lanes {
             lane.skips_to = None;
             lane.has_known_result = false;
+            lane.expires_ms = None;
         }
     }
 

@@ -58,6 +58,18 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
         message += &format!("; the group has yet to read up to {} there", counted(waiting, "record"));
     }
 
+    let has_own_expiry =
+        |partition: &PartitionFacts| partition.commits.is_some_and(|commits| commits.expires.is_some());
+    let is_assumed =
+        facts.cluster.is_retention_assumed && !near.iter().all(|(partition, _)| has_own_expiry(partition));
+    if is_assumed {
+        message +=
+            "; this assumes Kafka's retention of 7d, and offsets_retention in the profile states another";
+    }
+    if facts.cluster.are_commits_polled {
+        message += "; polls may miss a renewal from another machine";
+    }
+
     // The offsets of a running group expire only in topics that it has stopped reading.
     // A group whose offsets are only a copy does not start from them.
     let needs_offsets = group.members == Some(0) && group.elsewhere.is_none();
@@ -65,7 +77,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
         near.iter().any(|(partition, end)| end.0 - now.0 < DAY_MS && partition.waiting().is_some());
     let severity = if GroupFacts::is_throw_away_name(&group.group) {
         Severity::Notice
-    } else if needs_offsets && is_urgent {
+    } else if needs_offsets && is_urgent && !is_assumed {
         Severity::Critical
     } else {
         Severity::Warning

@@ -56,6 +56,9 @@ fn exact_duration(ms: i64) -> String {
 }
 
 fn check(facts: &Facts) -> Vec<Hit> {
+    if facts.cluster.is_retention_assumed {
+        return Vec::new();
+    }
     let shortest = shortest_offset_retentions(facts);
     let mut hits = Vec::new();
     for (name, topic) in &facts.topics {

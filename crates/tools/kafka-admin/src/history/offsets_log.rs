@@ -36,7 +36,8 @@ pub fn is_forbidden(error: &ClientError) -> bool {
 }
 
 /// Whether the user may not read the topic, or the cluster does not show it.
-pub(super) fn is_hidden(error: &ClientError) -> bool {
+#[must_use]
+pub fn is_hidden(error: &ClientError) -> bool {
     is_forbidden(error) || Reason::from(error).is_gone()
 }
 
@@ -139,8 +140,16 @@ pub fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Ret
     retentions
 }
 
-/// Reads `offsets.retention.minutes` from a broker.
+/// Returns `offsets.retention.minutes`, or else what the profile states.
 fn broker_retention(cluster: &mut Cluster) -> Option<Retention> {
+    if let Some(retention) = read_broker_retention(cluster) {
+        return Some(retention);
+    }
+    let minutes = cluster.options().stated.offsets_retention_ms?.unsigned_abs().div_ceil(60_000);
+    Some(i32::try_from(minutes).map_or(Retention::Forever, Retention::Minutes))
+}
+
+fn read_broker_retention(cluster: &mut Cluster) -> Option<Retention> {
     let brokers = cluster.metadata(Some(&[])).ok()?.brokers;
     let settings = topics::settings_of_a_broker(cluster, &brokers)?.ok()?;
     settings.get(RETENTION)?.parse().ok().map(Retention::Minutes)

@@ -108,6 +108,8 @@ fn is_change(event: &Event, author: Author) -> bool {
         EventKind::Overtaken => false,
         // A first commit counts only if one of our commands added partitions to a group that had offsets.
         EventKind::Start => event.previous.is_some() && author != Author::Other,
+        // The first poll finds the offsets of a stopped group, which nobody has just set.
+        EventKind::Reset if event.is_polled() && event.previous.is_none() => false,
         _ => !event.is_renewal(),
     }
 }

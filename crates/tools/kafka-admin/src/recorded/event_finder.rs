@@ -43,6 +43,11 @@ impl EventFinder {
         Self { recorder: Recorder::new(settings), events, now }
     }
 
+    /// Sets the present time, before the batches that have come since the last read.
+    pub const fn resume(&mut self, now: Timestamp) {
+        self.now = now;
+    }
+
     /// Takes the next batch of a partition of `__consumer_offsets`.
     pub fn take(&mut self, log: PartitionIndex, batch: &BatchView<'_>) {
         self.recorder.take(log, batch, self.now, &mut self.events);
@@ -55,8 +60,8 @@ impl EventFinder {
 
     /// Returns the events of the partitions that were read to their end. In any other partition, an unread event may have undone them.
     #[must_use]
-    pub fn finish(self, read_to_end: &BTreeSet<PartitionIndex>) -> History {
-        let mut history = self.events.reader.finish();
+    pub fn finish(&self, read_to_end: &BTreeSet<PartitionIndex>) -> History {
+        let mut history = self.events.reader.clone().finish();
         history
             .events
             .retain(|event| event.record.is_some_and(|record| read_to_end.contains(&record.source)));

@@ -23,6 +23,8 @@ pub fn headline(event: &Event) -> String {
     let by = event.actor.as_ref().map(|actor| format!(" by {}", who(actor))).unwrap_or_default();
     let what = if event.is_in_live_move() {
         "commit in a live move"
+    } else if event.kind == EventKind::Jump && event.is_polled() {
+        "advance around a stop"
     } else if event.is_renewal() {
         "renewal"
     } else {

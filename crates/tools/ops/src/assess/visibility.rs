@@ -3,7 +3,7 @@
 use milepost_doctor::visibility::{
     CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, POLL_FAILED, POLL_INCOMPLETE, RECORDER_BEHIND, RENEWAL_FAILED,
 };
-use milepost_doctor::{Finding, RuleInfo, Subject};
+use milepost_doctor::{Finding, RuleInfo, Severity, Subject};
 use milepost_kafka_admin::shown_name;
 use milepost_model::words::counted;
 use milepost_positions::{Address, Problem};
@@ -24,6 +24,8 @@ pub struct Obstacles<'a> {
     pub check_failure: Option<&'a str>,
     /// The first thing that a server has refused to tell that check.
     pub check_refusal: Option<&'a str>,
+    /// The checks that are off, as they have always been.
+    pub checks_off: Option<&'a str>,
     /// Whether the recorder of this process is behind.
     pub is_recorder_behind: bool,
     /// Why this process cannot renew the offsets that it keeps from expiring.
@@ -78,13 +80,16 @@ pub fn findings(obstacles: &Obstacles<'_>) -> Vec<Finding> {
         findings.push(finding(CHECK_FAILED, failure));
     }
     if let Some(refusal) = obstacles.check_refusal {
-        findings.push(finding(CHECK_REFUSED, refusal));
+        findings.push(Finding { severity: Severity::Warning, ..finding(CHECK_REFUSED, refusal) });
     }
     if is_poll_whole && obstacles.is_recorder_behind {
         findings.push(finding(RECORDER_BEHIND, "the history lacks the newest changes"));
     }
     if let Some(failure) = obstacles.renewal_failure {
         findings.push(finding(RENEWAL_FAILED, failure));
+    }
+    if let (None, Some(checks_off)) = (obstacles.check_refusal, obstacles.checks_off) {
+        findings.push(finding(CHECK_REFUSED, checks_off));
     }
     if let Some(Unguarded { count, example: Some(example) }) = obstacles.unguarded {
         let message = format!(

@@ -8,6 +8,9 @@
 //! The renewal's deadline is far away, because in a quiet partition it also passes while the group runs. The offset
 //! would then expire at the shortest stop, which it survives without a renewal.
 //!
+//! Without `__consumer_offsets`, an offset without a leader epoch may have any retention time. The plan then carries over
+//! the one that this machine has set, or else sends the far deadline.
+//!
 //! A *ledger* is a summary of the records that were read from `__consumer_offsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +28,7 @@ use milepost_model::words::format_ms;
 use super::kept::{self, FOREVER_MS};
 use super::outlook::{self, Expiries};
 use super::stopped::{LOG_TIMEOUT, StoppedGroups};
+use crate::log::OwnCommits;
 use crate::{Code, Error, Remark, Session, snapshots};
 
 /// Who decides whether the commit of a plan has a retention time.
@@ -45,6 +49,15 @@ struct Clocks<'a> {
     counts_from_stop: bool,
     /// The group's records in `__consumer_offsets`, or why they cannot be read.
     log: Result<&'a Ledger, &'a Reason>,
+    unread_deadline: Option<UnreadDeadline>,
+}
+
+/// A deadline that the offsets may have, and that `__consumer_offsets` would show.
+#[derive(Clone, Copy)]
+enum UnreadDeadline {
+    /// This machine has set it.
+    Own(Timestamp),
+    Unknown,
 }
 
 /// Gives the plans of stopped groups the retention time that they need, and returns when their offsets will expire.
@@ -71,7 +84,7 @@ pub(super) fn settle(
         let may_be_kept = plan.kept_until.is_some() || may_have_own_expiry(plan);
         // In all other cases a plain commit keeps the offsets for the cluster's whole retention, so there is nothing to decide.
         if plan.is_renewal() || counts_from_stop(plan, description) || may_be_kept || !unwritten.is_empty() {
-            concerned.push((plan, description, unwritten));
+            concerned.push((plan, description, unwritten, group));
         }
     }
     let mut expiries = BTreeMap::new();
@@ -83,7 +96,7 @@ pub(super) fn settle(
     let retentions = offsets_log::retentions(cluster, &names);
     let with_old_records: BTreeSet<String> = concerned
         .iter()
-        .filter(|(plan, description, unwritten)| {
+        .filter(|(plan, description, unwritten, _)| {
             needs_old_records(plan, description, unwritten, &stopped.recent)
         })
         .map(|(plan, ..)| plan.group.clone())
@@ -94,7 +107,9 @@ pub(super) fn settle(
         None => snapshots::read_commits(session, cluster, &with_old_records, LOG_TIMEOUT)?,
     };
 
-    for (plan, description, unwritten) in concerned {
+    let own_commits = if whole_log.is_err() { Some(OwnCommits::read(session, cluster)?) } else { None };
+
+    for (plan, description, unwritten, group) in concerned {
         let retention_ms = match retentions.get(&plan.group) {
             Some(Retention::Forever) => continue,
             Some(Retention::Minutes(minutes)) => Some(i64::from(*minutes) * 60_000),
@@ -102,12 +117,16 @@ pub(super) fn settle(
         };
         let is_recent_enough = stopped.unseen.is_none() && !with_old_records.contains(&plan.group);
         let log = if is_recent_enough { Ok(&stopped.recent) } else { whole_log.as_ref() };
-        let clocks = Clocks {
+        let mut clocks = Clocks {
             now: session.clock.now(),
             retention_ms,
             counts_from_stop: counts_from_stop(plan, description),
             log,
+            unread_deadline: None,
         };
+        if let (Err(_), Some(own_commits), Choice::Automatic) = (log, &own_commits, choice) {
+            clocks.unread_deadline = unread_deadline(cluster, own_commits, plan, group, &clocks)?;
+        }
 
         plan.assumes_retention = retention_ms.is_none();
         if choice == Choice::Automatic {
@@ -120,6 +139,39 @@ pub(super) fn settle(
         expiries.insert(plan.group.clone(), clocks.expiries(plan, unwritten));
     }
     Ok(expiries)
+}
+
+/// Returns the deadline that a plain commit may cut short, or that a first offset beside kept ones would lack.
+fn unread_deadline(
+    cluster: &mut Cluster,
+    own_commits: &OwnCommits,
+    plan: &OffsetPlan,
+    group: &GroupFacts,
+    clocks: &Clocks<'_>,
+) -> Result<Option<UnreadDeadline>, ClientError> {
+    let has_first_offset = plan.written().any(|planned| planned.old.is_none());
+    if !may_have_own_expiry(plan) && !(has_first_offset && kept::may_have_deadline(group)) {
+        return Ok(None);
+    }
+    // Nobody can have set a retention time on a cluster without such commits.
+    match groups::check_retention_commits(cluster, &plan.group) {
+        Err(ClientError::NoVersion { .. }) => return Ok(None),
+        checked => checked?,
+    }
+
+    // A deadline that is near may have been extended by a colleague, and a renewal is meant to extend it.
+    let plain_expiry = clocks.now.plus_ms(clocks.assumed_retention_ms());
+    let has_foreign_commit = plan.written().any(|planned| {
+        let Some(old) = &planned.old else { return false };
+        old.leader_epoch.is_none() && own_commits.deadline(&plan.group, &planned.partition, old).is_none()
+    });
+    if has_foreign_commit {
+        return Ok(Some(UnreadDeadline::Unknown));
+    }
+    Ok(Some(match own_commits.last_deadline(group) {
+        Some(deadline) if deadline > plain_expiry && !plan.is_renewal() => UnreadDeadline::Own(deadline),
+        _ => UnreadDeadline::Unknown,
+    }))
 }
 
 /// Returns the partitions of the plan's topics that keep their commit, and so their expiry.
@@ -253,6 +305,11 @@ impl Clocks<'_> {
     /// Returns the expiry that the plan must keep, if an earlier commit has a retention time that outlasts a plain commit. A renewal starts
     /// that retention time again.
     fn own_expiry(&self, plan: &OffsetPlan) -> Option<Timestamp> {
+        match self.unread_deadline {
+            Some(UnreadDeadline::Own(deadline)) => return Some(deadline),
+            Some(UnreadDeadline::Unknown) => return Some(self.now.plus_ms(FOREVER_MS)),
+            None => {}
+        }
         let ledger = self.log.ok()?;
         // If the expiry after a plain commit is unknown, it may be at once, so any retention time is worth keeping.
         let plain_expiry = self.plain_expiry(&plan.group).unwrap_or(self.now);
@@ -283,7 +340,10 @@ impl Clocks<'_> {
 
         let lifetime_ms = if let Some(expiry) = own_expiry {
             // A plain commit would cut the earlier retention time short, so the plan carries it over.
-            let lifetime_ms = (expiry.0 - self.now.0).max(usual_ms);
+            let left_ms = expiry.0 - self.now.0;
+            // The cluster's retention may be longer than the assumed one, so that is never sent.
+            let lifetime_ms =
+                if left_ms >= usual_ms { left_ms } else { self.retention_ms.unwrap_or(FOREVER_MS) };
             plan.retain_for(lifetime_ms);
             lifetime_ms
         } else if !plan.is_renewal() {
@@ -308,7 +368,7 @@ impl Clocks<'_> {
             } else {
                 ""
             };
-            let time = if expiry.lifetime_ms == FOREVER_MS {
+            let time = if expiry.lifetime_ms > FOREVER_MS / 2 {
                 "ever".to_owned()
             } else {
                 format_ms(expiry.lifetime_ms)
@@ -317,7 +377,8 @@ impl Clocks<'_> {
         }
         if let Some(expiry) = plan.expiry
             && plan.assumes_retention
-            && expiry.lifetime_ms < FOREVER_MS
+            && expiry.lifetime_ms <= FOREVER_MS / 2
+            && self.unread_deadline.is_none()
         {
             let relation = if plan.retention_ms.is_some() { "at most " } else { "" };
             let message = format!(
@@ -330,10 +391,16 @@ impl Clocks<'_> {
                 "if it has another, set a time above it with `milepost group retention`",
             ));
         }
-        if let Err(reason) = self.log
-            && may_have_own_expiry(plan)
-        {
-            session.warn(unknown_deadline(&plan.group, reason));
+        if matches!(self.unread_deadline, Some(UnreadDeadline::Own(_))) {
+            session.note(&format!(
+                "{group}: that is the retention which was set on this machine; if a colleague has set a longer one since, set it again"
+            ));
+        }
+        if matches!(self.unread_deadline, Some(UnreadDeadline::Unknown)) {
+            session.note(&format!(
+                "{group}: the offsets may have a retention of their own that milepost cannot read, so it sends the longest; \
+                 `milepost group retention` sets another"
+            ));
         }
     }
 

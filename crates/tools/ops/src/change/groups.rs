@@ -263,6 +263,9 @@ impl GroupChange {
                 LaneChange::from_offsets(&planned.partition, planned.old.as_ref(), Some(&planned.new));
             let replaced = overwritten.and_then(|by_partition| by_partition.get(&planned.partition));
             lane.overwrote = replaced.copied().map(Into::into);
+            if plan.retention_ms.is_some() {
+                lane.expires_ms = plan.expiry.map(|expiry| expiry.time.0);
+            }
             lane.has_known_result = state == State::Incomplete
                 && matches!(states.get(&planned.partition), Some(State::Done | State::Unchanged));
             lanes.push(lane);

@@ -9,6 +9,7 @@ use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_model::Timestamp;
 
+use crate::log::OwnCommits;
 use crate::{Error, Session, snapshots};
 
 /// Kafka cannot keep an offset for ever, so a hundred years stand for that.
@@ -42,7 +43,12 @@ pub(super) fn find(
         Ok(ledger) => ledger,
         Err(reason) if must_know => return Err(reason.into()),
         Err(reason) => {
-            note_unknown(session, &reason);
+            let own_commits = OwnCommits::read(session, cluster)?;
+            let kept_by_us = candidates.iter().filter(|group| own_commits.last_deadline(group).is_some());
+            kept.extend(kept_by_us.map(|group| group.group.clone()));
+            if !names.is_subset(&kept) {
+                note_unknown(session, &reason);
+            }
             return Ok(kept);
         }
     };
@@ -78,8 +84,11 @@ pub(super) fn until(
     )? {
         Ok(ledger) => Ok(ledger.commits(&group.group).filter_map(|commit| commit.expires).max()),
         Err(reason) => {
-            note_unknown(session, &reason);
-            Ok(None)
+            let deadline = OwnCommits::read(session, cluster)?.last_deadline(group);
+            if deadline.is_none() {
+                note_unknown(session, &reason);
+            }
+            Ok(deadline)
         }
     }
 }

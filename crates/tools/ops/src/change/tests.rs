@@ -374,7 +374,7 @@ fn an_operation_of_format_1_is_read_and_a_newer_one_is_reported() {
     std::fs::write(bench.folder.path().join("undo-g-20260131T120000000Z.operation"), text).unwrap();
     std::fs::write(
         bench.folder.path().join("undo-g-20260131T130000000Z.operation"),
-        r#"{"version":2,"operation":7}"#,
+        r#"{"version":3,"operation":7}"#,
     )
     .unwrap();
     let log = Log::read_folder(&Store::at(bench.folder.path()), None).unwrap();
@@ -382,7 +382,7 @@ fn an_operation_of_format_1_is_read_and_a_newer_one_is_reported() {
         serde_json::json!(log.operations),
         serde_json::json!([serde_json::from_str::<serde_json::Value>(text).unwrap()["operation"]])
     );
-    assert!(log.unreadable[0].to_string().ends_with("the file has version 2; use a newer milepost"));
+    assert!(log.unreadable[0].to_string().ends_with("the file has version 3; use a newer milepost"));
 }
 
 #[test]

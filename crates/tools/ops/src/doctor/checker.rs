@@ -6,8 +6,10 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use milepost_client::Options;
+use milepost_kafka_admin::checkup::Withheld;
 
-use super::{Continuity, Examined, Judge, Query, examine_cluster, examine_readers};
+use super::followed::{self, FollowedLog};
+use super::{Continuity, Coverage, Examined, Judge, Query, examine_cluster, examine_readers};
 use crate::select::Selection;
 use crate::watcher::{Watcher, lock};
 use crate::{Error, KeptConnection, Session, ledger};
@@ -18,20 +20,45 @@ pub struct Checked {
     pub examined: Examined,
     /// What `doctor` would have said on standard error.
     pub notes: Vec<String>,
-    /// The first thing that the checks are not allowed to read.
+    /// The first right that the checks need and lack, or that they have lost.
     pub refusal: Option<String>,
+    /// The line about the checks that are off.
+    pub checks_off: Option<String>,
 }
 
 /// What the checks keep from one to the next.
 struct Checks {
     continuity: Continuity,
-    refusal: Option<String>,
+    /// What the last check that was to read `__consumer_offsets` could use.
+    coverage: Coverage,
+    /// What a check could read once, and the cluster still has.
+    granted: BTreeSet<Withheld>,
     reader: OffsetsTopicReader,
+    followed: FollowedLog,
 }
 
 impl Checks {
     fn new(session: &Session) -> Self {
-        Self { continuity: Continuity::default(), refusal: None, reader: OffsetsTopicReader::new(session) }
+        Self {
+            continuity: Continuity::default(),
+            coverage: Coverage::default(),
+            granted: BTreeSet::new(),
+            reader: OffsetsTopicReader::new(session),
+            followed: FollowedLog::default(),
+        }
+    }
+
+    fn note_coverage(&mut self, coverage: &Coverage) {
+        self.granted.retain(|facts| {
+            !matches!(facts, Withheld::TopicSettings(_)) || coverage.withheld.contains_key(facts)
+        });
+        self.granted.extend(coverage.granted.iter().cloned());
+        self.coverage.clone_from(coverage);
+    }
+
+    fn lost_right(&self) -> Option<String> {
+        let refusal = self.granted.iter().find_map(|facts| self.coverage.withheld.get(facts)?.first())?;
+        Some(format!("milepost has lost a right: {refusal}"))
     }
 }
 
@@ -74,7 +101,15 @@ impl Checker {
         let clock = &self.watcher.session.clock;
         let mut checks = lock(&self.checks);
 
-        let judge = Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier() };
+        // Reads that are far apart cannot continue each other, so their results need not stay in memory.
+        let reads_often = self
+            .watcher
+            .settings
+            .offsets_topic_interval
+            .is_some_and(|interval| interval < followed::PAUSE_MAX);
+        let followed = if reads_often { checks.followed.clone() } else { FollowedLog::default() };
+        let judge =
+            Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier(), followed };
         let mut query =
             Query { selection: self.watcher.settings.scope.selection.clone(), judge, ..Query::default() };
         if !self.may_read_offsets_topic(checks.reader.read_at) {
@@ -85,11 +120,13 @@ impl Checker {
 
         if checked.examined.has_read_offsets_topic {
             checks.reader.read_at = Some(clock.instant());
-        } else if checks.reader.read_at.is_some() && checked.refusal.is_none() {
-            // This check has left `__consumer_offsets` out, so it cannot tell that the right to it is there.
-            checked.refusal = checks.refusal.take();
         }
-        checks.refusal.clone_from(&checked.refusal);
+        // A check that has left `__consumer_offsets` out cannot tell whether the right to it is there.
+        if checked.examined.has_read_offsets_topic || checks.reader.read_at.is_none() {
+            checks.note_coverage(&checked.examined.coverage);
+        }
+        checked.refusal = checked.refusal.or_else(|| checks.lost_right());
+        checked.checks_off = checks.coverage.sentence();
 
         self.watcher.learn_skips(&checked.examined.facts);
         self.watcher.with_expiries(|expiries| expiries.learn(&checked.examined.facts, clock.now()));
@@ -107,7 +144,7 @@ impl Checker {
             &mut another_connection(&self.watcher.session),
             &Query {
                 selection: Selection { names: names.to_vec(), ..Selection::default() },
-                judge: Judge::Monitor { well_known, earlier: None },
+                judge: Judge::Monitor { well_known, earlier: None, followed: FollowedLog::default() },
                 ..Query::default()
             },
         )
@@ -132,7 +169,8 @@ impl Checker {
         }
         examined.found.sort_by_key(|finding| Reverse(finding.severity));
         let refusal = examined.refusal().map(|reason| reason.message.clone());
-        Ok(Checked { examined, notes: notes.take(), refusal })
+        let checks_off = examined.coverage.sentence();
+        Ok(Checked { examined, notes: notes.take(), refusal, checks_off })
     }
 
     fn may_read_offsets_topic(&self, last_read_at: Option<Instant>) -> bool {
@@ -149,7 +187,7 @@ impl Checker {
             return Ok(());
         }
         let groups = self.watcher.with_expiries(|expiries| expiries.wanted(clock.now()));
-        if groups.is_empty() {
+        if groups.is_empty() || lock(&self.checks).coverage.withheld.contains_key(&Withheld::OffsetsTopic) {
             return Ok(());
         }
 

@@ -70,9 +70,10 @@ impl Examined {
         self.unseen.iter().find(|reason| reason.cause == Cause::Unreachable)
     }
 
-    /// Returns the first thing that a Kafka cluster has refused to tell for lack of a permission.
+    /// Returns the first thing that a Kafka cluster has refused to tell, and that milepost cannot do without.
     pub fn refusal(&self) -> Option<&Reason> {
-        self.unseen.iter().find(|reason| reason.code().is_some_and(|code| code.contains("AUTHORIZATION")))
+        let mut needed = self.unseen.iter().filter(|reason| !self.coverage.explains(reason));
+        needed.find(|reason| reason.code().is_some_and(|code| code.contains("AUTHORIZATION")))
     }
 
     /// Whether this check had the facts to make `finding` again. Only then does its absence show that the finding has ended.

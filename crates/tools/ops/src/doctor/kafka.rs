@@ -5,6 +5,7 @@
 //! that milepost repeats for a *kept* group, so that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
@@ -13,20 +14,21 @@ use milepost_doctor::{
     is_about_position,
 };
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
-use milepost_kafka_admin::checkup::{self, Checkup};
+use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::recorded::event_finder::EventFinder;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
 use milepost_model::Timestamp;
 
+use super::followed::FollowedLog;
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
-use super::{Examined, FixFlags, Judge, Query, markers};
+use super::{Coverage, Examined, FixFlags, Judge, Query, expiries, markers};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
-use crate::ledger::{self, LedgerRead};
+use crate::ledger::LedgerRead;
 use crate::log::events;
 use crate::monitor::Memory;
 use crate::recorded::{self, Found, HistoryOrigin, OffsetsLog, Wanted, overwritten, past, removed};
@@ -85,6 +87,12 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     let truncated = truncation::find(cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(session.clock.now());
+    for (what, reason) in &offsets_topic.unseen {
+        checkup.miss_optional(Withheld::OffsetsTopic, what, reason.clone());
+    }
+    if !query.history.is_zero() {
+        expiries::estimate(session, cluster, &recorded, &mut checkup)?;
+    }
     note_history_problems(scope, &recorded, &mut checkup);
     note_skips(scope, cluster, &recorded, &mut checkup)?;
     note_lost_offsets(scope, cluster, &recorded, &mut checkup)?;
@@ -99,13 +107,12 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     }
     let lacks_history = if recorded.sources.is_empty() {
         // Without a recorded history, only `__consumer_offsets` shows skips.
-        !offsets_topic.unseen.is_empty() || query.history.is_zero()
+        !offsets_topic.unseen.is_empty()
+            || checkup.withheld.contains_key(&Withheld::OffsetsTopic)
+            || query.history.is_zero()
     } else {
-        !recorded.is_current || !recorded.damage.is_empty()
+        !recorded.is_followed() || !recorded.damage.is_empty()
     };
-    for (what, reason) in offsets_topic.unseen {
-        checkup.miss(&what, reason);
-    }
 
     let mut found = findings(session, &checkup, watch.as_ref(), outages);
     let cleared = markers::clear(cluster, &mut found);
@@ -127,6 +134,11 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
         pasts,
         poll: None,
         unseen: checkup.unseen(),
+        coverage: Coverage::new(
+            &checkup,
+            &cluster.options().stated,
+            !recorded.sources.is_empty() && recorded.stopped.is_none(),
+        ),
         has_read_offsets_topic: !query.history.is_zero(),
         lacks_history,
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
@@ -304,7 +316,7 @@ fn read_logs(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
     checkup: &Checkup,
-) -> Result<(LedgerRead, Found), Error> {
+) -> Result<(Arc<LedgerRead>, Found), Error> {
     let query = scope.query;
     let groups = if scope.groups.is_empty() { None } else { Some(scope.groups.iter().cloned().collect()) };
     let offsets_log =
@@ -312,7 +324,7 @@ fn read_logs(
     let wanted = Wanted { groups, offsets_log, ..Wanted::default() };
     let mut recorded = recorded::load(scope.session, cluster, &wanted)?;
     if query.history.is_zero() {
-        return Ok((LedgerRead::default(), recorded));
+        return Ok((Arc::default(), recorded));
     }
 
     // An `EventFinder` derives the events of a history from the records of `__consumer_offsets`.
@@ -321,27 +333,23 @@ fn read_logs(
         let retention_ms = checkup.facts.cluster.offsets_retention_ms;
         event_finder = Some(EventFinder::new(retention_ms, scope.session.clock.now(), recorded::seed()));
     }
-    let behind = checkup.facts.groups.iter().filter(|group| group.partitions.iter().any(suspects::has_lag));
-    let ledger = Ledger::tracing(behind.map(|group| group.group.clone()));
     // The *home* of a group is the partition of `__consumer_offsets` that has its commits.
     // Without a recorded history, only the topic tells of the groups that are gone, and those may be in any of its partitions.
     let partitions = match checkup.offsets_topic() {
         Some(topic) if event_finder.is_some() && scope.groups.is_empty() => topic.partitions().collect(),
         _ => checkup.homes(),
     };
-    let offsets_topic = ledger::read_with(
-        scope.session,
-        cluster,
-        &partitions,
-        Some(query.history),
-        ledger,
-        event_finder.as_mut(),
-    )?;
+    let followed = match &query.judge {
+        Judge::Monitor { followed, .. } => followed.clone(),
+        Judge::Check => FollowedLog::default(),
+    };
+    let (offsets_topic, events) =
+        followed.read(scope.session, cluster, &checkup.facts, &partitions, query.history, event_finder)?;
 
-    if let Some(event_finder) = event_finder {
+    if let Some(events) = events {
         // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
         let acknowledgements = std::mem::take(&mut recorded.history.acknowledgements);
-        recorded.history = event_finder.finish(&offsets_topic.whole);
+        recorded.history = events;
         recorded.history.acknowledgements = acknowledgements;
     }
     Ok((offsets_topic, recorded))
@@ -364,12 +372,13 @@ fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup
     if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
         checkup.miss("the history", Reason::other(format!("the history has a gap; {}", words::gap(gap))));
     }
-    if !found.sources.is_empty() && !found.is_current {
+    if !found.sources.is_empty() && !found.is_followed() {
         checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
     }
 
     let is_unrecorded = found.sources.is_empty() && found.damage.is_empty();
-    if is_unrecorded && !checkup.facts.groups.is_empty() && scope.query.is_for_people {
+    let has_log = !checkup.withheld.contains_key(&Withheld::OffsetsTopic);
+    if is_unrecorded && has_log && !checkup.facts.groups.is_empty() && scope.query.is_for_people {
         scope.session.note(
             "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
         );
@@ -412,7 +421,11 @@ fn note_skips(
     let is_from_recorder =
         matches!(found.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));
     if scope.query.is_for_people && is_from_recorder {
-        scope.session.note("a recorder sees no fetches, so a consumer that seeks forward leaves no finding");
+        let polls =
+            if found.history.is_polled { ", and its polls can miss a reset during a short stop" } else { "" };
+        scope.session.note(&format!(
+            "a recorder sees no fetches, so a consumer that seeks forward leaves no finding{polls}"
+        ));
     }
     Ok(checkup.note_skips(cluster, &verified)?)
 }

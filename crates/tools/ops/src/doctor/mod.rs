@@ -2,7 +2,10 @@
 
 mod checker;
 mod continuity;
+mod coverage;
+mod expiries;
 mod fixes;
+mod followed;
 mod ignored;
 mod kafka;
 mod markers;
@@ -29,7 +32,9 @@ use crate::{Error, Session};
 
 pub use checker::{Checked, Checker};
 pub(crate) use continuity::Continuity;
+pub use coverage::Coverage;
 pub use fixes::FixFlags;
+pub use followed::FollowedLog;
 pub use ignored::Ignored;
 pub use pipeline::examine_readers;
 
@@ -46,6 +51,8 @@ pub enum Judge {
         well_known: BTreeSet<String>,
         /// The poll that the caller's last check has made of systems other than Kafka.
         earlier: Option<Arc<Poll>>,
+        /// What the caller's earlier checks have read of `__consumer_offsets`.
+        followed: FollowedLog,
     },
 }
 
@@ -93,6 +100,8 @@ pub struct Examined {
     pub poll: Option<Arc<Poll>>,
     /// What could not be checked.
     pub unseen: Vec<Reason>,
+    /// Which checks are off for lack of a right or a setting.
+    pub coverage: Coverage,
     /// Whether `__consumer_offsets` was to be read.
     pub has_read_offsets_topic: bool,
     /// Whether the history may lack skips that a later check finds again.
@@ -232,6 +241,9 @@ impl Examination {
         let reasons: Vec<&Why> = self
             .parts
             .iter()
+            .filter(|part| {
+                !part.coverage.off.iter().any(|(rules, _)| rules.contains(&over_time::NEAR_LOSS.id))
+            })
             .flat_map(|part| &part.statuses.unknown_losses)
             .filter(|why| matches!(why, Why::NoRecord | Why::NoLimits))
             .collect();
@@ -315,6 +327,13 @@ impl Examination {
         let mut document =
             documents::Doctor::new(self.worst().map(Into::into), findings, self.ignored, &self.unseen());
         document.unknown_losses = self.parts.iter().map(|part| part.statuses.unknown_losses.len()).sum();
+        for (rules, needs) in self.parts.iter().flat_map(|part| &part.coverage.off) {
+            document
+                .checks_off
+                .extend(rules.iter().map(|rule| documents::CheckOff { rule, needs: needs.clone() }));
+        }
+        document.assumed_offsets_retention_ms =
+            self.parts.iter().find_map(|part| part.coverage.assumed_retention_ms);
         document.waiting = self.waiting().into_iter().cloned().collect();
         document.undecided = self.undecided().into_iter().map(documents::Undecided::from).collect();
         for status in self.parts.iter().flat_map(|part| &part.statuses.shown) {

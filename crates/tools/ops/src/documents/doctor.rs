@@ -27,6 +27,19 @@ pub struct Doctor {
     pub(crate) undecided: Vec<Undecided>,
     /// The readers without a warning for which old records wait, or records without a member.
     pub(crate) waiting: Vec<Waiting>,
+    /// The rules that are off, wholly or for some topics, because the cluster withholds their facts.
+    pub(crate) checks_off: Vec<CheckOff>,
+    /// The retention of offsets that `near-expiry` assumes; null if it is known, or the rule is off.
+    pub(crate) assumed_offsets_retention_ms: Option<i64>,
+}
+
+/// A rule that is off.
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub(crate) struct CheckOff {
+    /// Id of the rule.
+    pub(crate) rule: &'static str,
+    /// The right or the setting that turns it on.
+    pub(crate) needs: String,
 }
 
 /// A reader for which records wait.
@@ -121,6 +134,8 @@ impl Doctor {
             unseen: Problem::from_reasons(unseen),
             undecided: Vec::new(),
             waiting: Vec::new(),
+            checks_off: Vec::new(),
+            assumed_offsets_retention_ms: None,
         }
     }
 }

@@ -204,9 +204,11 @@ impl GroupHistory {
 fn shown_acknowledgements(history: &history::History) -> Vec<Acknowledgement> {
     let mut shown = Vec::new();
     for acknowledgement in &history.acknowledgements {
-        // Each forward move of milepost stores an acknowledgement without `until`.
+        // Each move of milepost stores an acknowledgement without `until`.
         let is_automatic = acknowledgement.until.is_none();
-        if is_automatic && acknowledgement.reason.is_empty() {
+        let is_rewind =
+            acknowledgement.ranges.iter().all(|range| range.from.is_some_and(|from| from > range.to));
+        if is_automatic && (acknowledgement.reason.is_empty() || is_rewind) {
             continue;
         }
         shown.push(Acknowledgement {

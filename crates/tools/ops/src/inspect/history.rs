@@ -51,6 +51,12 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
     let causes = Causes::read(session, &mut cluster, &found.history)?;
     let document = document(query, &found, &causes, group.as_ref(), recent, now);
 
+    if query.is_for_people
+        && let Some(group) = &group
+    {
+        past::offer_stops(session, &found.history, group);
+    }
+
     // Without the permission to describe a group, its history only looks empty.
     if let Some(why) = group.and_then(|group| group.unknown)
         && document.events.is_empty()

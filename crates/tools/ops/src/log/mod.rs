@@ -2,9 +2,11 @@
 //!
 //! A change writes its file before it changes anything, and replaces it at its end. Commands share no file, so they need no lock.
 
+mod commits;
 pub mod events;
 mod legacy;
 mod operation;
+pub(crate) mod recorded;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,13 +19,14 @@ use serde::{Deserialize, Serialize};
 use crate::addresses::{self, is_address, is_kafka};
 use crate::{Error, Session};
 
+pub(crate) use commits::OwnCommits;
 pub use operation::{Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
-/// The version of the files.
-const FORMAT_VERSION: u32 = 1;
+/// The newest version of the files. Version 2 adds the deadlines and the known results of lanes.
+const FORMAT_VERSION: u32 = 2;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 /// The longest wait of a live move for its members. It gets its id before that wait and its time afterwards, so the two can differ by this.
@@ -155,7 +158,9 @@ pub(crate) fn update(store: &Store, operation: &Operation) -> Result<(), StoreEr
 /// Writes the file of an operation durably. Unless `replaces` is set, it fails if the file exists.
 fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), StoreError> {
     let path = path(store, &operation.id)?;
-    let file = File { version: FORMAT_VERSION, operation };
+    let mut lanes = operation.subjects.iter().flat_map(|subject| &subject.lanes);
+    let needs_newest = lanes.any(|lane| lane.expires_ms.is_some() || lane.has_known_result);
+    let file = File { version: if needs_newest { FORMAT_VERSION } else { 1 }, operation };
     let written = store.write(&path, replaces, |out| {
         serde_json::to_writer(&mut *out, &file)?;
         out.write_all(b"\n")
@@ -169,7 +174,7 @@ fn load(store: &Store, id: &str) -> Result<Operation, StoreError> {
         let bytes = milepost_properties::input::read(&path, FILE_BYTES_MAX)?;
         // The version is read alone first, because the operation may have another form in another version.
         match serde_json::from_slice::<File<serde::de::IgnoredAny>>(&bytes)?.version {
-            FORMAT_VERSION => Ok(serde_json::from_slice::<File<Operation>>(&bytes)?.operation),
+            1..=FORMAT_VERSION => Ok(serde_json::from_slice::<File<Operation>>(&bytes)?.operation),
             version => Err(format!("the file has version {version}; use a newer milepost").into()),
         }
     };

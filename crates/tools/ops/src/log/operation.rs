@@ -127,6 +127,10 @@ pub struct LaneChange {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(skip)]
     pub has_known_result: bool,
+    /// When the retention time of the commit ends, if it has one. Only the file has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub expires_ms: Option<i64>,
 }
 
 /// A change that came between the last read of a renewal and its commit.
@@ -178,6 +182,11 @@ impl State {
 }
 
 impl Operation {
+    /// Whether its lanes say where it has moved positions. A snapshot alone has no targets.
+    pub(crate) fn has_moves(&self) -> bool {
+        self.origin.is_some() && !matches!(self.kind, Kind::Retention | Kind::Protect)
+    }
+
     /// Whether the operation takes back another change.
     pub(crate) fn is_undo(&self) -> bool {
         self.kind == Kind::Undo || self.undoes.is_some()
@@ -211,6 +220,7 @@ impl LaneChange {
             skips_to: None,
             overwrote: None,
             has_known_result: false,
+            expires_ms: None,
         }
     }
 
@@ -228,6 +238,7 @@ impl LaneChange {
             skips_to: is_forward.then(|| to.clone()),
             overwrote: None,
             has_known_result: false,
+            expires_ms: None,
         }
     }
 }

@@ -167,8 +167,8 @@ fn in_parts(mut whole: Acknowledgement) -> Vec<Acknowledgement> {
         .collect()
 }
 
-/// Acknowledges in a recorder's history the forward moves that these plans have made, so that nobody who reads that history takes
-/// them for accidental skips. A milepost server recognises such moves itself.
+/// Acknowledges in a recorder's history the moves that these plans have made, so that nobody who reads that history takes
+/// them for accidental skips, or misses an undo between two polls. A milepost server recognises such moves itself.
 pub(crate) fn acknowledge_own_moves(
     session: &Session,
     cluster: &mut Cluster,
@@ -180,7 +180,7 @@ pub(crate) fn acknowledge_own_moves(
         // A share group has no history.
         let is_share_group = plan.share.is_some();
         if !is_share_group {
-            parts.extend(in_parts(forward_moves(plan, operation)));
+            parts.extend(in_parts(own_moves(plan, operation)));
         }
     }
     if parts.is_empty() {
@@ -214,8 +214,8 @@ pub(crate) fn acknowledge_own_moves(
     Ok(())
 }
 
-/// Returns an acknowledgement of the partitions that a plan has moved forward, or given their first offset.
-fn forward_moves(plan: &OffsetPlan, operation: &Operation) -> Acknowledgement {
+/// Returns an acknowledgement of the partitions that a plan has moved, or given their first offset.
+fn own_moves(plan: &OffsetPlan, operation: &Operation) -> Acknowledgement {
     let ranges = plan.written().map(|change| AcknowledgedRange {
         place: Place::new(change.partition.topic.clone(), change.partition.partition),
         from: change.old.as_ref().map(|old| old.offset),
@@ -227,7 +227,7 @@ fn forward_moves(plan: &OffsetPlan, operation: &Operation) -> Acknowledgement {
         until: None,
         user: operation.user.clone().unwrap_or_default(),
         reason: operation.reason.clone().unwrap_or_default(),
-        ranges: ranges.filter(|range| range.from.is_none_or(|from| from < range.to)).collect(),
+        ranges: ranges.filter(|range| range.from != Some(range.to)).collect(),
     }
 }
 

@@ -57,6 +57,8 @@ pub enum HistoryOrigin {
     Topic(String),
     /// What `__consumer_offsets` still has.
     OffsetsLog,
+    /// The changes that milepost has made on this machine, if there is no other source.
+    Operations,
 }
 
 impl fmt::Display for HistoryOrigin {
@@ -66,6 +68,7 @@ impl fmt::Display for HistoryOrigin {
             Self::Folder(path) => write!(f, "the folder {}", path.display()),
             Self::Topic(name) => write!(f, "the topic {name}"),
             Self::OffsetsLog => f.write_str(TOPIC),
+            Self::Operations => f.write_str("the operations of this machine"),
         }
     }
 }
@@ -81,6 +84,8 @@ pub struct Found {
     pub is_current: bool,
     /// Whether the server records, but has not read the newest commits yet.
     is_server_behind: bool,
+    /// Why the cluster does not let this user read `__consumer_offsets`.
+    log_refusal: Option<String>,
     /// Sentences for standard error.
     pub notes: Vec<String>,
     /// The sentences about damage. `notes` has them too.
@@ -93,6 +98,22 @@ pub struct Found {
     pub unchecked_groups: Vec<(String, Doubt)>,
     /// Where acknowledgements are stored. This is `None` if the server stores them, or if there is no place for them.
     acknowledgements_location: Option<Location>,
+}
+
+impl Found {
+    /// Whether the history is as recent as it can be. A recorder is always some seconds behind, and only
+    /// `__consumer_offsets` can make up for that.
+    pub(crate) fn is_followed(&self) -> bool {
+        let has_recorder =
+            matches!(self.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));
+        self.is_current || (has_recorder && self.stopped.is_none() && self.lacks_log())
+    }
+
+    /// Whether the history must do without the newest records of `__consumer_offsets`.
+    pub(crate) fn lacks_log(&self) -> bool {
+        let has_no_access = self.history.is_polled || self.log_refusal.is_some();
+        has_no_access && !self.is_current && !self.is_server_behind
+    }
 }
 
 /// A history in a folder or topic.
@@ -127,7 +148,8 @@ pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result
 
 fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let named = session.named_history()?;
-    let cluster_id = offsets_log::cluster_id(&cluster.metadata(Some(&[]))?).to_owned();
+    let metadata = cluster.metadata(Some(&[]))?;
+    let cluster_id = offsets_log::cluster_id(&metadata).to_owned();
     let reader = wanted.reader(&cluster_id);
     let mut loading = Loading {
         session,
@@ -176,6 +198,7 @@ fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> R
             }
         }
     }
+    loading.add_operations(metadata.cluster_id.as_deref());
     Ok(loading.finish())
 }
 
@@ -247,7 +270,7 @@ impl Loading<'_> {
         Ok(None)
     }
 
-    /// Reads the wanted parts of a recorder's history, and notes whether that recorder has stopped or only polls.
+    /// Reads the wanted parts of a recorder's history, and notes whether that recorder has stopped.
     fn read_kept(&mut self, kept: &mut Kept) -> Result<(), Error> {
         let Kept { location, logs, last_written } = kept;
         self.extent = load::read_kept(&mut **logs, &self.cluster_id, self.wanted, &mut self.reader)?;
@@ -264,11 +287,7 @@ impl Loading<'_> {
             let time = write_time(end);
             self.note(format!("the history in {location} ends at {time}; `milepost record` continues it"));
         }
-        if self.extent.is_polled {
-            self.note(format!(
-                "the recorder of {location} polls, so it misses what is taken back between two polls"
-            ));
-        }
+
         Ok(())
     }
 
@@ -353,10 +372,33 @@ impl Loading<'_> {
         Ok(())
     }
 
+    /// Adds milepost's own changes. Our server knows them all, and findings need them only beside polls.
+    fn add_operations(&mut self, cluster_id: Option<&str>) {
+        let is_for_command = matches!(self.wanted.offsets_log, OffsetsLog::IfNeeded(_));
+        if self.found.sources.contains(&HistoryOrigin::Server) || !(is_for_command || self.extent.is_polled) {
+            return;
+        }
+
+        // The cluster's permissions do not guard the files, so they would show a person other people's topics.
+        let mut operations = Vec::new();
+        if self.session.identity.login.is_none() {
+            operations = crate::log::recorded::events(self.session, cluster_id, self.wanted.groups.as_ref());
+        }
+        if self.found.sources.is_empty() && !operations.is_empty() {
+            self.found.sources.push(HistoryOrigin::Operations);
+        }
+        let logged_until = if self.extent.is_polled { None } else { self.extent.through };
+        self.reader.add_operations(operations, logged_until);
+    }
+
     /// Turns an error of the cluster, or a missing permission for a file, into a note. It returns a stop and any other error.
     fn note_or_fail(&mut self, what: &str, error: HistoryError) -> Result<(), Error> {
         match &error {
             HistoryError::Cluster(ClientError::Stopped) => return Err(Error::Stopped),
+            HistoryError::Cluster(refusal) if what == TOPIC && offsets_log::is_hidden(refusal) => {
+                self.found.log_refusal = Some(format!("cannot read {what}: {error}"));
+                return Ok(());
+            }
             HistoryError::Cluster(_) => {}
             HistoryError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => {}
             _ => return Err(error.into()),

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use milepost_client::Cluster;
-use milepost_history::{Event, EventKind, History};
+use milepost_history::{Event, EventKind, History, Move};
 use milepost_kafka_admin::recorded::past::{self, Density};
 use milepost_kafka_admin::recorded::{Earlier, removed, words};
 use milepost_kafka_admin::target::{PastTarget, write_time};
-use milepost_kafka_admin::{Reason, TopicFilter, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 use milepost_model::Timestamp;
 
 use super::{Found, HistoryOrigin, OffsetsLog, Wanted};
@@ -19,6 +19,10 @@ const COARSE_AFTER_MS: i64 = 2 * 3_600_000;
 const FINE_AFTER_MS: i64 = 15 * 60_000;
 /// The longest time that a command reads `__consumer_offsets` only to explain a missing group.
 const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(2);
+
+const NO_HISTORY: &str = "found no history of this cluster; `milepost record` keeps one";
+/// The most stops of a group that a command offers.
+const STOPS_SHOWN_MAX: usize = 3;
 
 /// Returns the request for all events of one group.
 pub(crate) fn want_events(group: &str) -> Wanted {
@@ -33,12 +37,23 @@ pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) ->
         session.note(note);
     }
 
-    if !found.is_current {
-        if found.sources.is_empty() {
-            return Err(Error::Failed(
-                "found no history of this cluster; `milepost record` keeps one".to_owned(),
-            ));
+    if !found.is_current && found.sources.is_empty() {
+        if let Some(refusal) = &found.log_refusal {
+            session.note(refusal);
         }
+        return Err(Error::Failed(NO_HISTORY.to_owned()));
+    }
+
+    if found.sources == [HistoryOrigin::Operations] {
+        session.note(
+            "the history has only the changes that milepost has made on this machine; \
+             for those of others, run `milepost record`, or allow Read on the topic __consumer_offsets",
+        );
+    } else if found.history.is_polled {
+        session.note(
+            "the recorder polls, so it misses what is taken back between two polls, and can take a reset during a short stop for reading",
+        );
+    } else if !found.is_current {
         session.note("the history may lack the newest events");
     }
     Ok(found)
@@ -101,6 +116,9 @@ impl Past {
         };
         let found = load(session, cluster, &wanted)?;
         let reaches_time = found.is_current || found.history.through.is_some_and(|through| through >= time);
+        if found.sources == [HistoryOrigin::Operations] {
+            return Err(Error::Failed(NO_HISTORY.to_owned()));
+        }
         if !reaches_time {
             let time = write_time(time);
             return Err(Error::Failed(format!("the history ends before {time}; use an earlier time")));
@@ -184,6 +202,23 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
         ));
     }
     session.note_few(&sentences);
+}
+
+/// Offers the offsets from before the last stops of a polled group, in which a reset may hide.
+pub(crate) fn offer_stops(session: &Session, history: &History, group: &GroupFacts) {
+    let has_members = group.known().is_some_and(|known| !known.members.is_empty());
+    let stops = history.stops_of(&group.group).rev();
+    let mut advances: Vec<&Event> = stops.filter(|stop| stop.moves.iter().any(Move::is_forward)).collect();
+    advances.truncate(STOPS_SHOWN_MAX);
+    for stop in advances {
+        session.note(&format!(
+            "{}: polls cannot tell whether {} was reading ({}); if it was a reset, run: {}",
+            shown_name(&group.group),
+            words::headline(stop),
+            words::what(stop),
+            undo_command(session, stop, has_members)
+        ));
+    }
 }
 
 /// Returns the command line that undoes an event.

@@ -49,13 +49,18 @@ pub struct Skipped {
     pub(crate) events: BTreeSet<EventId>,
     /// Whether the history reaches the present.
     pub(crate) is_current: bool,
+    /// Whether the history cannot reach the present, because it lacks `__consumer_offsets`.
+    pub(crate) lacks_log: bool,
 }
 
 /// Finds in the history the skipped offsets that a query selects, and says in notes which events have skipped them.
 pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Result<Skipped, Error> {
     let group = gather::group_to_write(cluster, query.group)??;
     session.fail(Vec::from_iter(group.unknown.clone()))?;
-    let found = past::load(session, cluster, &past::want_events(query.group))?;
+    let mut found = past::load(session, cluster, &past::want_events(query.group))?;
+    if let Some(id) = query.event {
+        found.history.suspect_stop(query.group, id);
+    }
     let history = &found.history;
 
     let committed = gather::committed(&group);
@@ -102,6 +107,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let mut skipped = Skipped {
         events: history.events_of(query.group).map(milepost_history::Event::id).collect(),
         is_current: found.is_current,
+        lacks_log: found.lacks_log(),
         ..Skipped::default()
     };
     skipped.add(session, cluster, &chosen, unread_ranges)?;

@@ -10,6 +10,7 @@ use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::snapshot::{Row, Snapshot};
 
+use crate::log::OwnCommits;
 use crate::{Error, Session, ledger};
 
 /// How long a backup, a copy or a deletion waits for `__consumer_offsets`, which alone has the deadlines.
@@ -52,9 +53,19 @@ pub(crate) fn add_deadlines(
     let ledger = match read_commits(session, cluster, &groups, timeout)? {
         Ok(ledger) => ledger,
         Err(reason) => {
-            session.note(&format!(
-                "if `milepost group retention` has set a retention, it is not saved ({reason})"
-            ));
+            let own_commits = OwnCommits::read(session, cluster)?;
+            let mut knows_all = true;
+            for row in rows {
+                let Some(place) = &mut row.place else { continue };
+                let Some(committed) = &place.committed else { continue };
+                place.expire_time = own_commits.deadline(&row.group, &place.partition, committed);
+                knows_all &= place.expire_time.is_some();
+            }
+            if !knows_all {
+                session.note(&format!(
+                    "if `milepost group retention` has set a retention on another machine, it is not saved ({reason})"
+                ));
+            }
             return Ok(());
         }
     };

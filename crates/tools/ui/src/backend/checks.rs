@@ -103,16 +103,17 @@ fn with_only_gaps(checked: &Checked, address: &str) -> Checks {
     let is_here = |reason: &&Reason| reason.message.starts_with(address);
     let unreachable =
         examined.unseen.iter().filter(is_here).find(|reason| reason.cause == Cause::Unreachable);
-    let refusal = examined.refusal().filter(is_here);
 
     let message = |reason: &Reason| reason.message.clone();
-    let mut unseen: Vec<String> = examined.unseen.iter().map(message).collect();
+    let mut unseen: Vec<String> =
+        examined.unseen.iter().filter(|reason| !examined.coverage.explains(reason)).map(message).collect();
     unseen.extend_from_slice(notes);
 
     Checks {
         unseen,
         unreachable: unreachable.map(message),
-        refusal: refusal.map(message),
+        refusal: checked.refusal.clone().filter(|refusal| refusal.starts_with(address)),
+        off: checked.checks_off.clone(),
         lacks_history: examined.lacks_history,
         ..Checks::default()
     }

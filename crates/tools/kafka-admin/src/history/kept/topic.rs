@@ -10,7 +10,8 @@ use std::time::Duration;
 use milepost_client::offsets::{self, Moment};
 use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
-    ClientError, Cluster, Isolation, OutgoingRecord, Producer, ProducerOptions, Reader, TopicPartition,
+    BatchCache, ClientError, Cluster, Isolation, OutgoingRecord, Producer, ProducerOptions, Reader,
+    TopicPartition,
 };
 use milepost_history::{CHUNK_BYTES_MAX, Chunk, Damage, FormatError, Tier};
 use milepost_model::{Offset, PartitionIndex, SteadyTime, Timestamp};
@@ -33,6 +34,8 @@ pub(super) struct TopicLogs {
     /// The offsets of each log when the history was opened, indexed by tier.
     offsets: [Range<Offset>; 3],
     newest: [Option<Timestamp>; 3],
+    /// A watcher reads the history every few seconds, and must fetch only what is new.
+    cache: BatchCache,
 }
 
 fn partition(name: &str, tier: Tier) -> TopicPartition {
@@ -65,6 +68,7 @@ impl TopicLogs {
             name: name.to_owned(),
             offsets: Default::default(),
             newest: [None; 3],
+            cache: cluster.batch_cache().clone(),
         };
 
         // The events come last, so that they include all that a cursor among the samples promises.
@@ -74,7 +78,8 @@ impl TopicLogs {
             logs.offsets[tier as usize] = start..end;
 
             // Usually the last record tells the time. If it is damaged, the whole log is read to find the last intact one.
-            let mut newest = logs.newest_from(tier, start.max(end.plus(-1)))?;
+            let last_cached = logs.cache.resume_at(&partition(name, tier), &(start..end));
+            let mut newest = logs.newest_from(tier, last_cached.unwrap_or(start.max(end.plus(-1))))?;
             if newest.is_none() {
                 newest = logs.newest_from(tier, start)?;
             }
@@ -105,8 +110,17 @@ impl TopicLogs {
         reader.assign([(log.clone(), next)]);
 
         let mut forwarder = ChunkForwarder::new(tier, visit);
+        // The search for the newest chunk comes first, and compares the cache with the log.
+        let is_cache_checked = self.newest[tier as usize].is_some();
         while !reader.has_reached(&ends) {
-            let polled = match reader.poll(&mut self.cluster, WAIT) {
+            reader.check_progress(&ends)?;
+            let outcome = if is_cache_checked && let Some(cached) = self.cache.get(&log, next) {
+                reader.assign([(log.clone(), cached.next_offset())]);
+                Ok(vec![cached])
+            } else {
+                reader.poll(&mut self.cluster, WAIT).map(|polled| polled.fetched)
+            };
+            let batches = match outcome {
                 // A batch cannot be decoded. The writer sends one chunk in each batch, so the next offset may be readable again.
                 Err(ClientError::Damaged { .. } | ClientError::Records { .. }) => {
                     forwarder.is_after_damage = true;
@@ -117,7 +131,8 @@ impl TopicLogs {
                 outcome => outcome?,
             };
 
-            for fetched in polled.fetched {
+            for fetched in batches {
+                self.cache.add(&fetched);
                 next = fetched.next_offset();
                 let flow = fetched.each(|record| {
                     if record.offset >= end {

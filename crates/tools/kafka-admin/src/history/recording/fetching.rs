@@ -56,6 +56,17 @@ pub(super) fn positions(
     Ok(by_group)
 }
 
+/// Whether the answer for a group has an offset that the recorder does not know.
+pub(super) fn differs(commits: Commits, known: Positions) -> bool {
+    let mut fetched = to_positions(commits, &mut known.clone());
+    for (place, position) in known {
+        if fetched.remove(&place).is_some_and(|new| new.offset != position.offset) {
+            return true;
+        }
+    }
+    !fetched.is_empty()
+}
+
 /// Converts the answer for one group to positions, and removes the answered partitions from `known`.
 fn to_positions(commits: Commits, known: &mut Positions) -> Positions {
     let mut positions = Positions::new();

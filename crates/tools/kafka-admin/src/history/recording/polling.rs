@@ -2,12 +2,12 @@
 //!
 //! A *gap* is a note in the history that events may be missing. A *probe* is a new attempt to read `__consumer_offsets`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use milepost_client::groups::{self, GroupDescription, GroupKind, ListFilter};
+use milepost_client::groups::{self, GroupDescription, GroupKind, ListFilter, Pending};
 use milepost_client::{ClientError, Cluster};
-use milepost_history::Members;
+use milepost_history::{Members, PolledGroup};
 use milepost_model::{Instant, Now};
 
 use super::durable_recorder::DurableRecorder;
@@ -21,12 +21,17 @@ const WAIT: Duration = Duration::from_millis(250);
 const PROBE_INTERVAL_MS: u64 = 300_000;
 /// A poll that comes this much too late, as after the sleep of a laptop, leaves a gap.
 const LATE_MS: u64 = 60_000;
+/// People reset a group soon after its stop, and start it at once. So it is polled this often for a while.
+const QUICK_INTERVAL_MS: u64 = 1_000;
+const QUICK_FOR_MS: u64 = 15 * 60_000;
+/// The most groups that are polled that often. Those that have stopped last come first.
+const QUICK_GROUPS_MAX: usize = 50;
 
 /// Returns the warning that tells the user why the recorder polls, and what polling cannot see.
 pub(super) fn warning(refusal: &str, interval: Duration) -> String {
     format!(
         "{refusal}; so the recorder polls every {}s. It sees only the groups and topics that this user may describe, misses \
-         what is taken back between two polls, and knows the position before an event only from the last poll. Allow Read on \
+         what is taken back between two polls, and can take a reset during a short stop for reading. Allow Read on \
          the topic {TOPIC} for an exact history",
         interval.as_secs_f64()
     )
@@ -38,6 +43,15 @@ pub(super) struct Polling {
     next_probe: Option<Instant>,
     /// Whether the previous poll of this recorder was complete.
     was_last_poll_complete: bool,
+    next_quick_poll: Instant,
+    groups: BTreeMap<String, Watched>,
+}
+
+#[derive(Default)]
+struct Watched {
+    polled: PolledGroup,
+    /// When the polls first found the group without its members.
+    stopped_at: Option<Instant>,
 }
 
 impl Polling {
@@ -48,6 +62,8 @@ impl Polling {
             next_poll: Instant::default(),
             next_probe: refused_at.map(|time| time.monotonic.plus_ms(PROBE_INTERVAL_MS)),
             was_last_poll_complete: false,
+            next_quick_poll: Instant::default(),
+            groups: BTreeMap::new(),
         }
     }
 
@@ -63,6 +79,10 @@ impl Polling {
     ) -> Result<(), StepError> {
         let now = host.now();
         if now.monotonic < self.next_poll {
+            if self.next_quick_poll <= now.monotonic {
+                self.next_quick_poll = now.monotonic.plus_ms(QUICK_INTERVAL_MS);
+                self.poll_stopped(durable, cluster, host)?;
+            }
             let until_poll = Duration::from_micros(self.next_poll.us_since(now.monotonic));
             cluster.pause(WAIT.min(until_poll))?;
             return Ok(());
@@ -95,11 +115,12 @@ impl Polling {
             listed.groups.into_values().filter(|listing| listing.kind != Some(GroupKind::Share));
         let mut names: BTreeSet<String> = with_offsets.map(|listing| listing.group).collect();
         names.extend(durable.recorder.groups().map(ToString::to_string));
+        self.groups.retain(|name, _| names.contains(name));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
         let mut errors = listed.refused;
         for part in names.chunks(GROUPS_AT_ONCE) {
-            errors.extend(poll_groups(durable, cluster, host, part)?);
+            errors.extend(self.poll_groups(durable, cluster, host, part)?);
         }
 
         // A transient error fails the poll, which is then repeated. A lasting one, such as a missing right, only leads to a note.
@@ -115,35 +136,110 @@ impl Polling {
         self.next_poll = now.monotonic.plus_ms(self.interval_ms);
         Ok(())
     }
+
+    /// Polls the groups that have stopped lately. While they stand still, that takes two small requests.
+    fn poll_stopped(
+        &mut self,
+        durable: &mut DurableRecorder,
+        cluster: &mut Cluster,
+        host: &mut dyn Host,
+    ) -> Result<(), StepError> {
+        let now = host.now().monotonic;
+        let mut stopped: Vec<(u64, &str)> = self
+            .groups
+            .iter()
+            .filter_map(|(name, watched)| Some((now.ms_since(watched.stopped_at?), name.as_str())))
+            .filter(|(stopped_ms, _)| *stopped_ms < QUICK_FOR_MS)
+            .collect();
+        stopped.sort_unstable();
+        let names: Vec<&str> = stopped.into_iter().take(QUICK_GROUPS_MAX).map(|(_, name)| name).collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        // The next poll of all groups reports the errors of single ones.
+        let mut changed = BTreeSet::new();
+        for (name, commits) in groups::committed(cluster, &names, Pending::Passed)? {
+            if commits.is_ok_and(|commits| fetching::differs(commits, durable.recorder.positions(&name))) {
+                changed.insert(name);
+            }
+        }
+        for (name, description) in groups::describe(cluster, &names)? {
+            if description.is_ok_and(|description| !description.members.is_empty()) {
+                changed.insert(name);
+            }
+        }
+        if !changed.is_empty() {
+            durable.checked_metadata(cluster)?;
+            let changed: Vec<&str> = changed.iter().map(String::as_str).collect();
+            self.poll_groups(durable, cluster, host, &changed)?;
+        }
+        Ok(())
+    }
+
+    /// Passes the offsets of these groups to the recorder. Returns the errors of single groups.
+    fn poll_groups(
+        &mut self,
+        durable: &mut DurableRecorder,
+        cluster: &mut Cluster,
+        host: &mut dyn Host,
+        names: &[&str],
+    ) -> Result<Vec<ClientError>, StepError> {
+        let mut positions = fetching::positions(cluster, &mut durable.recorder, names)?;
+        // The members are read after the offsets, so that the commit of a member that has just joined does not look like a reset.
+        let descriptions = groups::describe(cluster, names)?;
+
+        // The last commit of a member, or a reset before its start, may lie between those two requests.
+        let mut turned_over = Vec::new();
+        for (name, description) in &descriptions {
+            if let (Some(watched), Ok(description)) = (self.groups.get(name), description)
+                && watched.polled.has_turned_over(&member_ids(description))
+            {
+                turned_over.push(name.as_str());
+            }
+        }
+        if !turned_over.is_empty() {
+            positions.extend(fetching::positions(cluster, &mut durable.recorder, &turned_over)?);
+        }
+
+        let now = host.now();
+        let mut errors = Vec::new();
+        for (group, description) in descriptions {
+            let (positions, description) = match (positions.remove(&group), description) {
+                (Some(Ok(positions)), Ok(description)) => (positions, description),
+                (Some(Err(error)), _) | (_, Err(error)) => {
+                    errors.push(error);
+                    continue;
+                }
+                (None, _) => continue,
+            };
+
+            let members = membership(&description);
+            let watched = self.groups.entry(group.clone()).or_default();
+            watched.stopped_at = match members {
+                Members::Empty => watched.stopped_at.or(Some(now.monotonic)),
+                Members::Active | Members::Never => None,
+            };
+            durable.with_context(cluster, |recorder, context| {
+                let member_ids = member_ids(&description);
+                recorder.observe_stop(
+                    &group,
+                    &mut watched.polled,
+                    &member_ids,
+                    &positions,
+                    now.wall,
+                    context,
+                );
+                recorder.observe(&group, members, &positions, now.wall, context);
+            });
+            durable.store_if_full(host)?;
+        }
+        Ok(errors)
+    }
 }
 
-/// Passes the offsets of these groups to the recorder. Returns the errors of single groups.
-fn poll_groups(
-    durable: &mut DurableRecorder,
-    cluster: &mut Cluster,
-    host: &mut dyn Host,
-    names: &[&str],
-) -> Result<Vec<ClientError>, StepError> {
-    let positions = fetching::positions(cluster, &mut durable.recorder, names)?;
-    let time = host.now().wall;
-    // The members are read after the offsets, so that the commit of a member that has just joined does not look like a reset.
-    let mut descriptions = groups::describe(cluster, names)?;
-
-    let mut errors = Vec::new();
-    for (group, positions) in positions {
-        let Some(description) = descriptions.remove(&group) else { continue };
-        match (positions, description) {
-            (Ok(positions), Ok(description)) => {
-                let members = membership(&description);
-                durable.with_context(cluster, |recorder, context| {
-                    recorder.observe(&group, members, &positions, time, context);
-                });
-                durable.store_if_full(host)?;
-            }
-            (Err(error), _) | (_, Err(error)) => errors.push(error),
-        }
-    }
-    Ok(errors)
+fn member_ids(group: &GroupDescription) -> Vec<&str> {
+    group.members.iter().map(|member| member.member_id.as_str()).collect()
 }
 
 /// Tells whether a group has members, has had some, or never had any. A classic group gets its protocol type from its first member.

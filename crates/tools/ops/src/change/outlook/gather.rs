@@ -88,6 +88,12 @@ pub(in crate::change) fn record_retentions_ms(
 
     let mut retentions_ms = BTreeMap::new();
     for (topic, answer) in answers {
+        if let (Err(_), Some(stated_ms)) = (&answer, cluster.options().stated.topic_retention_ms(&topic)) {
+            if stated_ms >= 0 {
+                retentions_ms.insert(topic, stated_ms);
+            }
+            continue;
+        }
         let Ok(settings) = answer.map_err(note_unknown) else { continue };
         let deletes = settings.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
         if deletes

@@ -14,8 +14,8 @@ mod skip;
 mod skip_message;
 mod stuck_partition;
 mod undo;
+mod undo_doubt;
 mod undo_share;
-mod unrecorded;
 
 use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;

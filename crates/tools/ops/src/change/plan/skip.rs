@@ -327,6 +327,7 @@ fn read(
     let mut reader = Reader::new(cluster.options(), isolation);
     reader.assign([(partition.clone(), offsets.start)]);
     while !reader.has_reached(&ends) {
+        reader.check_progress(&ends)?;
         let polled = match reader.poll(cluster, WAIT) {
             Err(ClientError::Damaged { offset, end, bytes, .. }) => {
                 return Ok(Some(CorruptBatch {

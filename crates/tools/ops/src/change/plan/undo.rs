@@ -5,8 +5,8 @@
 //!
 //! 1. **Choose the event:** the one that `--event` names, or else the group's last. In `kafka-admin`, `recorded/choice.rs` finds it,
 //!    and `recorded/undo.rs` explains how the history tells read records from skipped ones.
-//! 2. **Ask the log of operations** whether one of our commands has caused the event, and whether it has a later change that the history
-//!    lacks. In that case the undo would take back the wrong move, so it is refused.
+//! 2. **Ask the log of operations** whether one of our commands has caused the event. If a newer event may be missing,
+//!    `undo_doubt.rs` refuses the undo.
 //! 3. **Plan the reset** from the group's present offsets to those before the event. A partition that had no offset loses its offset.
 //! 4. **Report the effects:** which records come back, which repeat, and which retention has deleted.
 //! 5. **Guard scripts.** An undo is an event too, so a second undo takes back the first. Without a person who reads the plan (`--yes`),
@@ -36,19 +36,19 @@ use milepost_kafka_admin::recorded::scope::Scope;
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{partition, removed, words};
 use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
-use milepost_model::Timestamp;
+
 use milepost_systems::kafka::logs::partition_of;
 
-use super::unrecorded::snapshot_before_last_move;
+use super::undo_doubt::{refuse_after_doubtful_advance, refuse_after_unfinished_change};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::{Options, Prepared, passed};
 use crate::log::events::{self, Causes};
-use crate::log::{Kind, Log, Operation, State};
+use crate::log::{Kind, Operation, State};
 use crate::pipeline::{Pipeline, resolve_group};
-use crate::recorded::{past, readers};
-use crate::{Code, Error, Remark, Remedy, Session, quote};
+use crate::recorded::{Found, past, readers};
+use crate::{Code, Error, Remark, Remedy, Session};
 
 /// The remedy for a refused undo that would skip records which another event has brought back.
 const CONFIRM: &str = "to do it anyway, leave out --yes and confirm the plan, or use `milepost group reset`";
@@ -126,41 +126,6 @@ fn note_undo_of_undo(session: &Session, name: &str, undone: Option<&Operation>) 
     }
 }
 
-/// Looks in the log of operations for the last change of a group since a time, which the history may lack. If that change has a snapshot,
-/// a note names the command that restores it. Returns whether the log has such a change.
-fn note_last_logged_change(
-    session: &Session,
-    cluster: &mut Cluster,
-    group: &str,
-    since: Option<Timestamp>,
-) -> Result<bool, Error> {
-    // The names of files would tell a person with a login of other people's groups.
-    if session.identity.login.is_some() {
-        return Ok(false);
-    }
-
-    let log = Log::read_or_note(session, since);
-    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let last = events::changed(&log, cluster_id.as_deref())
-        .filter(|(operation, subject)| {
-            // A renewal moves nothing, and a pause has neither a snapshot nor lanes.
-            let has_positions = operation.snapshot.is_some() || !subject.lanes.is_empty();
-            subject.name == group && operation.kind != Kind::Retention && has_positions
-        })
-        .last();
-    let Some((operation, _)) = last else { return Ok(false) };
-
-    if let Some(snapshot) = operation.snapshot.as_deref() {
-        let flags = session.snapshots_flag() + &session.cluster_flags();
-        let command = quote::command("group snapshot restore", [snapshot, group], &flags);
-        session.note(&format!(
-            "{}: to take back the last change that milepost has logged here: {command}",
-            shown_name(group)
-        ));
-    }
-    Ok(true)
-}
-
 /// Plans the undo of the event `id` of a Kafka group, or else of its last event.
 fn plan_for_group(
     session: &Session,
@@ -178,28 +143,27 @@ fn plan_for_group(
     }
 
     // Step 1: choose the event.
-    let history = load_history(session, &mut cluster, name, id)?;
-    let causes = Causes::read(session, &mut cluster, &history)?;
-    if id.is_none()
-        && options.topics.is_empty()
-        && let Some(snapshot) = snapshot_before_last_move(session, &mut cluster, &group, &history, &causes)?
-    {
-        return super::restore::plan_group(session, &snapshot, name.to_owned(), options);
-    }
+    let found = load_history(session, &mut cluster, name, id)?;
+    let history = &found.history;
+    let causes = Causes::read(session, &mut cluster, history)?;
     let author = |event: &Event| causes.author(event);
-    let chosen = choice::choose(&history, name, id, &options.topics, author);
-    past::note_gap_after(session, &history, name, chosen.as_ref().ok().map(|event| event.time));
+    let chosen = choice::choose(history, name, id, &options.topics, author);
+    past::note_gap_after(session, history, name, chosen.as_ref().ok().map(|event| event.time));
+    if chosen.is_err() && !found.is_current {
+        past::offer_stops(session, history, &group);
+        refuse_after_unfinished_change(session, &mut cluster, name, None)?;
+    }
     // If the group itself cannot be read, that explains more than a missing event.
     let event = chosen.map_err(|why| group.unknown.clone().unwrap_or(why))?;
 
     // Step 2: ask the log of operations.
     let cause = causes.operation_behind(event);
-    if id.is_none() {
-        refuse_if_history_lacks_last_change(session, &mut cluster, name, event, cause)?;
+    if id.is_none() && event.record.is_none() {
+        refuse_after_unfinished_change(session, &mut cluster, name, Some((event, &causes)))?;
     }
 
     // Step 3: plan the reset.
-    let scope = Scope::new(&history, event, &options.topics, author);
+    let scope = Scope::new(history, event, &options.topics, author);
     let mut earlier = scope.earlier();
     if let Some(operation) = cause
         && id.is_none()
@@ -223,9 +187,12 @@ fn plan_for_group(
     let last_attempt = last_operation.filter(|last| last.undoes.as_ref() == Some(&undoes));
     let to_retry = last_attempt.map(|attempt| partitions_in_doubt(attempt, name)).unwrap_or_default();
     let settled_count = scope.leave_settled(&mut plan, &to_retry);
+    if id.is_none() {
+        refuse_after_doubtful_advance(session, &found, &group, event, &plan, options)?;
+    }
 
     // Step 4: report the effects.
-    let effects = report_effects(session, &history, event, &plan);
+    let effects = report_effects(session, history, event, &plan);
     if settled_count > 0 {
         session.note(&format!(
             "{}: nothing to undo in {}, because that is done already, or the group has read those records again",
@@ -234,13 +201,13 @@ fn plan_for_group(
         ));
     }
     let open_skip = if id.is_none() {
-        note_open_skip(session, &mut cluster, &history, event, &plan, options)?
+        note_open_skip(session, &mut cluster, history, event, &plan, options)?
     } else {
         None
     };
     note_undo_of_undo(session, &shown_name(name), cause);
     if id.is_none() && author(event) == Author::Other {
-        warn_of_uncertain_event(session, &history, event, open_skip);
+        warn_of_uncertain_event(session, history, event, open_skip);
     }
     if id.is_some() && event.kind == EventKind::Deletion {
         warn_of_ended_replay(session, &plan);
@@ -264,55 +231,19 @@ fn load_history(
     cluster: &mut Cluster,
     group: &str,
     id: Option<EventId>,
-) -> Result<History, Error> {
+) -> Result<Found, Error> {
     let found = past::load(session, cluster, &past::want_events(group));
-
-    // If there is no history, or it has only the start that a polling recorder has seen, a snapshot may still help the user.
-    let lacks_events = match &found {
-        Ok(found) => found
-            .history
-            .events_of(group)
-            .all(|event| event.record.is_none() && event.kind == EventKind::Start),
-        Err(error) => matches!(error, Error::Failed(_)),
-    };
-    if lacks_events {
-        note_last_logged_change(session, cluster, group, None)?;
+    // Without a history, a snapshot may still help the user.
+    if matches!(found, Err(Error::Failed(_))) {
+        refuse_after_unfinished_change(session, cluster, group, None)?;
     }
 
-    let found = found?;
-    if id.is_none() {
-        past::require_last_event(&found, group)?;
+    let mut found = found?;
+    match id {
+        Some(id) => found.history.suspect_stop(group, id),
+        None => past::require_last_event(&found, group)?,
     }
-    Ok(found.history)
-}
-
-/// Refuses to undo the history's last event if the log of operations has a later change of the group.
-///
-/// That happens with a recorder that polls, which takes a live move forward for progress.
-fn refuse_if_history_lacks_last_change(
-    session: &Session,
-    cluster: &mut Cluster,
-    group: &str,
-    last_event: &Event,
-    cause: Option<&Operation>,
-) -> Result<(), Error> {
-    // An event with a record was read from `__consumer_offsets`, where no move is missed.
-    if last_event.record.is_some() {
-        return Ok(());
-    }
-    // The search below would find the event's own operation, and take it for a later change.
-    if cause.is_some_and(|operation| operation.time_ms >= last_event.time.0) {
-        return Ok(());
-    }
-
-    let has_later_change = note_last_logged_change(session, cluster, group, Some(last_event.time))?;
-    if has_later_change {
-        return Err(Error::Failed(format!(
-            "{}: the history lacks the last change; to undo an earlier one, add --event",
-            shown_name(group)
-        )));
-    }
-    Ok(())
+    Ok(found)
 }
 
 fn partitions_changed_by(operation: &Operation, group: &str) -> BTreeSet<TopicPartition> {

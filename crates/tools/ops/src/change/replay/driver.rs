@@ -53,6 +53,10 @@ pub(super) struct ReplayDriver<'a> {
     report_after: Duration,
     /// Whether a member did not come back during the rewind.
     lacks_member: bool,
+    /// Whether only these polls can notice that somebody else moves the group.
+    lacks_log: bool,
+    /// The ids of the members at the last poll.
+    members: BTreeSet<String>,
 }
 
 impl<'a> ReplayDriver<'a> {
@@ -92,6 +96,8 @@ impl<'a> ReplayDriver<'a> {
             progressed_at,
             report_after: STANDSTILL,
             lacks_member,
+            lacks_log: skipped.lacks_log,
+            members: BTreeSet::new(),
             rewind,
         }
     }
@@ -190,9 +196,16 @@ impl<'a> ReplayDriver<'a> {
         let group = &self.rewind.group;
         let offsets = committed(self.cluster, group)?;
         // The history may lack another command's live move, because a recorder that polls misses it. So this looks for its guest.
-        if describe_one(self.cluster, group)?.guest().is_some() {
+        let description = describe_one(self.cluster, group)?;
+        if description.guest().is_some() {
             return Err(moved_by_others(group, "another command pauses it"));
         }
+        // Other tools can move only a group without members.
+        let members: BTreeSet<String> =
+            description.members.into_iter().map(|member| member.member_id).collect();
+        let has_stopped =
+            members.is_empty() || (!self.members.is_empty() && self.members.is_disjoint(&members));
+        self.members = members;
 
         for (partition, route) in &mut self.routes {
             let offset = match offsets.get(partition) {
@@ -201,6 +214,12 @@ impl<'a> ReplayDriver<'a> {
             };
             if offset == route.current {
                 continue;
+            }
+            if self.lacks_log && has_stopped {
+                return Err(moved_by_others(
+                    group,
+                    &format!("its offset in {partition} has advanced without a member"),
+                ));
             }
             // A commit at or after the original position proves nothing: a program that keeps its own offsets commits there too.
             if offset < route.original.offset {
@@ -238,7 +257,7 @@ impl<'a> ReplayDriver<'a> {
         // The plan has already reported what the history lacks, so the notes of this load are dropped.
         let (quiet_session, _) = self.session.with_notes();
         let found = past::load(&quiet_session, self.cluster, &past::want_events(group))?;
-        if !found.is_current {
+        if !found.is_current && !self.lacks_log {
             return Err(moved_by_others(group, "the history is not current, so milepost cannot tell"));
         }
 
@@ -292,6 +311,7 @@ impl<'a> ReplayDriver<'a> {
         let options = Options { is_strict: false, ..self.options.clone() };
         let prepared = Prepared::new(&session, &options, Kind::Replay, change).with_remarks(collector);
         let report = prepared.apply(self.approval.clone(), &mut |_| {})?.report;
+        self.members.clear();
         self.progressed_at = self.session.clock.instant();
 
         for warning in report.warnings {

@@ -62,7 +62,7 @@ impl Replay {
         if skipped.ranges.is_empty() {
             session.fail(skipped.missing.clone())?;
         }
-        if !skipped.is_current {
+        if !skipped.is_current && !skipped.lacks_log {
             return Err(Error::Failed(
                 "a replay needs a current history, to see whether others move the group; \
                  start `milepost record`, or wait until the history has caught up"
@@ -177,6 +177,10 @@ impl Steps for Replay {
 
     fn write(&mut self, notify: &mut dyn FnMut(Notice)) {
         self.rewind.write(notify);
+    }
+
+    fn share(&mut self, operation: &Operation) -> Result<(), Error> {
+        self.rewind.share(operation)
     }
 
     /// Watches the rewind. If it is complete, this leads the group through the skipped records and back to its position.

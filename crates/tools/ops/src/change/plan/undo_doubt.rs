@@ -1,0 +1,153 @@
+//! Refuses to undo the history's last event while a newer one may be missing. The undo would report success,
+//! and leave the records that the user means unread.
+
+use std::collections::BTreeMap;
+
+use milepost_client::groups::Committed;
+use milepost_client::{Cluster, TopicPartition};
+use milepost_history::{Event, Move, Place};
+use milepost_kafka_admin::plan::{OffsetPlan, Presence};
+use milepost_kafka_admin::recorded::{partition, words};
+use milepost_kafka_admin::{GroupFacts, gather, shown_name};
+use milepost_model::{Offset, Timestamp};
+
+use crate::change::Options;
+use crate::log::events::{self, Causes};
+use crate::log::{Kind, Log, State};
+use crate::recorded::{Found, past};
+use crate::{Error, Session, quote};
+
+/// Somebody who asks for an undo this soon after an own change means that change.
+const RECENT_MS: i64 = 3_600_000;
+
+/// Fails if the group's last logged change since a time is unfinished, and so may be missing in the history.
+/// A note then names the command that restores its snapshot.
+pub(super) fn refuse_after_unfinished_change(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    last_event: Option<(&Event, &Causes)>,
+) -> Result<(), Error> {
+    // The names of files would tell a person with a login of other people's groups.
+    if session.identity.login.is_some() {
+        return Ok(());
+    }
+    let since: Option<Timestamp> = last_event.map(|(event, _)| event.time.plus_ms(1));
+    let log = Log::read_or_note(session, since);
+    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    let changes = events::changed(&log, cluster_id.as_deref());
+    let moves = changes.filter(|(operation, subject)| {
+        subject.name == group && operation.kind != Kind::Retention && !subject.lanes.is_empty()
+    });
+    let Some((operation, subject)) = moves.last() else { return Ok(()) };
+
+    if let Some((event, causes)) = last_event {
+        let cause = causes.operation_behind(event).map(|cause| &cause.id);
+        let is_retry =
+            operation.undoes.as_ref().is_some_and(|id| Some(id) == cause || *id == event.id().to_string());
+        if subject.state == State::Done || cause == Some(&operation.id) || is_retry {
+            return Ok(());
+        }
+    }
+    let name = shown_name(group);
+    if let Some(snapshot) = operation.snapshot.as_deref() {
+        let flags = session.snapshots_flag() + &session.cluster_flags();
+        let command = quote::command("group snapshot restore", [snapshot, group], &flags);
+        session
+            .note(&format!("{name}: to take back the last change that milepost has logged here: {command}"));
+    }
+    if last_event.is_none() {
+        return Ok(());
+    }
+    Err(Error::Failed(format!(
+        "{name}: the history lacks the last change; to undo an earlier one, add --event"
+    )))
+}
+
+/// Fails if the group has advanced since `event` in a way that may be a reset, and the plan leaves it there.
+pub(super) fn refuse_after_doubtful_advance(
+    session: &Session,
+    found: &Found,
+    group: &GroupFacts,
+    event: &Event,
+    plan: &OffsetPlan,
+    options: &Options,
+) -> Result<(), Error> {
+    let mut offsets_after: BTreeMap<TopicPartition, Offset> = gather::committed(group)
+        .into_iter()
+        .map(|(partition, committed)| (partition, committed.offset))
+        .collect();
+    offsets_after.extend(plan.moves.iter().map(|planned| (planned.partition.clone(), planned.new.offset)));
+    let stays_beyond = |moved: &Move| {
+        let partition = partition(&moved.place);
+        let (Some(before), Some(offset)) = (&moved.before, offsets_after.get(&partition)) else {
+            return false;
+        };
+        options.takes(&partition) && *offset > before.offset
+    };
+
+    // Below its offset from before a rewind, the group can pass only records that it has read.
+    let passes_unread = |moved: &Move| {
+        let read_until = event.move_in(&moved.place).and_then(|undone| undone.before.as_ref());
+        moved.offsets().is_some_and(|(_, after)| read_until.is_none_or(|read| after > read.offset))
+    };
+    let hides_skip = |moved: &Move| moved.is_in_doubt() && stays_beyond(moved) && passes_unread(moved);
+    let mut later_stops = found.history.stops_of(&group.group).filter(|stop| stop.time > event.time);
+
+    let name = shown_name(&group.group);
+    let is_running = matches!(plan.presence, Presence::Members { .. });
+    let older = format!(
+        "to undo {}, run: {}",
+        words::headline(event),
+        past::undo_command(session, event, is_running)
+    );
+    if let Some(stop) = later_stops.find(|stop| stop.moves.iter().any(hides_skip)) {
+        return Err(Error::Failed(format!(
+            "{name}: nothing was changed, because {} may be a newer reset ({}); to undo that, run: {}; {older}",
+            words::headline(stop),
+            words::what(stop),
+            past::undo_command(session, stop, is_running)
+        )));
+    }
+
+    let has_gap = found.history.gaps_of(&group.group).any(|gap| gap.until > event.time);
+    if found.is_current && !(event.is_from_operation() && has_gap) {
+        return Ok(());
+    }
+    let planned = plan.all_partitions();
+    let has_gone_on =
+        event.moves.iter().any(|moved| stays_beyond(moved) && !planned.contains(&partition(&moved.place)));
+    let is_watched = found.is_followed() && !found.is_current;
+    let mut others = gather::committed(group);
+    others.retain(|partition, _| options.takes(partition) && !planned.contains(partition));
+
+    // A recorder that runs has seen all but small or very recent resets. Somebody who asks for an undo with
+    // nothing to do probably means one of those.
+    let is_in_doubt = if is_watched {
+        has_gone_on && plan.is_noop()
+    } else {
+        others.retain(|other, _| event.move_in(&Place::new(other.topic.clone(), other.partition)).is_none());
+        has_gone_on || may_have_moved_too(event, &others, session.clock.now())
+    };
+    if is_in_doubt {
+        past::offer_stops(session, &found.history, group);
+        return Err(Error::Failed(format!(
+            "{name}: nothing was changed, because milepost cannot tell whether another tool has moved the group \
+             since the last known change; {older}"
+        )));
+    }
+    Ok(())
+}
+
+/// Whether a reset that nobody has recorded may have moved the `others`, which the event has left alone.
+fn may_have_moved_too(event: &Event, others: &BTreeMap<TopicPartition, Committed>, now: Timestamp) -> bool {
+    if others.is_empty() {
+        return false;
+    }
+    // Kafka's tool commits no leader epochs.
+    let had_epochs =
+        event.moves.iter().flat_map(|moved| &moved.before).any(|before| before.leader_epoch.is_some());
+    let has_dropped_epoch =
+        others.values().any(|other| other.leader_epoch.is_none() && other.offset > Offset::ZERO);
+    now > event.time.plus_ms(RECENT_MS) || (had_epochs && has_dropped_epoch)
+}

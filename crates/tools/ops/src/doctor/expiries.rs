@@ -1,0 +1,189 @@
+//! Estimates when offsets expire on a cluster that hides `__consumer_offsets`, or its retention of offsets.
+//!
+//! Polls show when a group stopped and when each offset last changed. The log of operations adds our own
+//! renewals. An estimate ends when the offset outlives it.
+
+use std::collections::BTreeMap;
+
+use milepost_client::{Cluster, TopicPartition, history};
+use milepost_doctor::{
+    CommitFacts, Facts, GroupFacts, GroupKind, KAFKAS_DEFAULT_MS, PartitionFacts, Position, Retention,
+    expires,
+};
+use milepost_history::{History, Place, Point};
+use milepost_kafka_admin::checkup::{Checkup, Withheld};
+use milepost_kafka_admin::{Reason, few};
+use milepost_model::Timestamp;
+
+use super::suspects::has_lag;
+use crate::log::OwnCommits;
+use crate::recorded::{self, Found, Wanted};
+use crate::{Error, Session};
+
+/// Kafka looks for expired offsets every ten minutes by default, and later after a restart.
+const OUTLIVED_AFTER_MS: i64 = 3_600_000;
+/// Polls see a stop up to this much later than a command does.
+const POLL_DELAY_MS: i64 = 60_000;
+
+/// Completes the facts from which the rules compute expiries.
+pub(super) fn estimate(
+    session: &Session,
+    cluster: &mut Cluster,
+    recorded: &Found,
+    checkup: &mut Checkup,
+) -> Result<(), Error> {
+    let lacks_log = checkup.withheld.contains_key(&Withheld::OffsetsTopic);
+    let facts = &mut checkup.facts;
+    let lacks_retention = facts.cluster.offsets_retention_ms.is_none();
+    // Redpanda has other rules, and our server has a retention for each group.
+    if !(lacks_log || lacks_retention) || facts.cluster.is_redpanda || history::is_milepost(cluster)? {
+        return Ok(());
+    }
+    facts.cluster.is_retention_assumed = lacks_retention;
+    let retention_ms = *facts.cluster.offsets_retention_ms.get_or_insert(KAFKAS_DEFAULT_MS);
+    let now = session.clock.now();
+
+    if lacks_log && recorded.history.is_polled && recorded.is_followed() {
+        checkup.facts.cluster.are_commits_polled = true;
+        add_polled_commits(session, cluster, checkup, now.plus_ms(-retention_ms - OUTLIVED_AFTER_MS))?;
+    }
+    end_outlived(&mut checkup.facts, now);
+    Ok(())
+}
+
+/// Gives the stopped groups the times of their commits. A commit before `outlived` would have expired.
+fn add_polled_commits(
+    session: &Session,
+    cluster: &mut Cluster,
+    checkup: &mut Checkup,
+    outlived: Timestamp,
+) -> Result<(), Error> {
+    let stopped: Vec<&mut GroupFacts> =
+        checkup.facts.groups.iter_mut().filter(|group| group.members == Some(0)).collect();
+    if stopped.is_empty() {
+        return Ok(());
+    }
+    let now = session.clock.now();
+    let wanted = Wanted {
+        groups: Some(stopped.iter().map(|group| group.group.clone()).collect()),
+        coarse: Some(outlived..now),
+        fine: Some(now..now),
+        ..Wanted::default()
+    };
+    let history = recorded::load(session, cluster, &wanted)?.history;
+    let own_commits = OwnCommits::read(session, cluster)?;
+
+    let mut undated = Vec::new();
+    for group in stopped {
+        let is_dated = add_commits(group, &history, &own_commits, outlived..now);
+        if !is_dated && group.partitions.iter().any(has_lag) && !session.is_throw_away(&group.group) {
+            undated.push(group.group.clone());
+        }
+    }
+    if !undated.is_empty() {
+        let message = format!(
+            "when the offsets of {} expire, because the recorder has not seen their stop or their retention; \
+             `milepost group retention` keeps them",
+            few(undated.iter().map(String::as_str))
+        );
+        checkup.miss("the history", Reason::other(message));
+    }
+    Ok(())
+}
+
+/// Returns whether polls have seen the beginning of the group's retention. `lifetime` ends at the present.
+fn add_commits(
+    group: &mut GroupFacts,
+    history: &History,
+    own_commits: &OwnCommits,
+    lifetime: std::ops::Range<Timestamp>,
+) -> bool {
+    let name = group.group.as_str();
+    let points: BTreeMap<&Place, &[Point]> = history.points_of(name).collect();
+    let stopped_at = history.stopped_at(name);
+    let first_seen =
+        history.events_of(name).next().filter(|event| event.previous.is_none()).map(|event| event.time);
+    let renewal = history.events_of(name).rfind(|event| event.is_renewal() && Some(event.time) >= stopped_at);
+    let is_idle = group.kind == Some(GroupKind::OffsetsOnly) && !group.partitions.iter().any(has_lag);
+
+    let counts_from_stop = group.kind.is_some_and(GroupKind::counts_from_stop);
+    let mut is_dated = stopped_at.is_some();
+    let mut has_run_unseen = false;
+    for facts in &mut group.partitions {
+        let Position::Committed { offset, leader_epoch, .. } = facts.position else { continue };
+        let place = Place::new(facts.topic.as_str(), facts.partition);
+        let has_offset =
+            |point: &&Point| point.position.as_ref().is_some_and(|position| position.offset == offset);
+        let unchanged = points.get(&place).into_iter().copied().flatten().rev().take_while(has_offset);
+        let reached = unchanged.last().map_or(lifetime.end, |point| point.time);
+        is_dated |= !counts_from_stop && first_seen.is_none_or(|first_seen| reached > first_seen);
+
+        let mut commit = CommitFacts::first(offset, reached);
+        // Many consumers commit quiet partitions too, until they stop.
+        if reached < lifetime.start {
+            commit.last = stopped_at.unwrap_or(reached);
+        }
+        if let Some(own) =
+            own_commits.at(name, &TopicPartition::new(facts.topic.as_str(), facts.partition), offset)
+        {
+            commit.last = commit.last.max(own.last);
+            let has_run_since = stopped_at.is_some_and(|time| time > own.last.plus_ms(POLL_DELAY_MS));
+            if leader_epoch.is_none() && !has_run_since {
+                commit.expires = own.expires;
+            }
+            is_dated |= commit.expires.is_some();
+        } else if leader_epoch.is_some() {
+            // A short job can join, commit and leave between two polls.
+            has_run_unseen |= stopped_at.is_some_and(|time| reached > time.plus_ms(POLL_DELAY_MS));
+        }
+        facts.commits = Some(commit);
+    }
+
+    // A colleague's renewal may have any retention, and a consumer with `assign()` may commit unseen.
+    let has_deadline = group.partitions.iter().any(has_own_expiry);
+    let has_foreign_retention = renewal.is_some() && !has_deadline;
+    if has_foreign_retention || is_idle {
+        group.retention = Retention::Unknown;
+    }
+    if counts_from_stop && (has_run_unseen || stopped_at.is_none()) {
+        group.empty_since = group.partitions.iter().filter_map(|facts| Some(facts.commits?.reached)).max();
+        return has_deadline;
+    }
+    group.empty_since = stopped_at;
+    is_dated && !has_foreign_retention
+}
+
+fn has_own_expiry(partition: &PartitionFacts) -> bool {
+    partition.commits.is_some_and(|commits| commits.expires.is_some())
+}
+
+/// Gives up the expiries that offsets have outlived, and the assumed retention if one of them refutes it.
+fn end_outlived(facts: &mut Facts, now: Timestamp) {
+    let mut is_refuted = false;
+    for index in 0..facts.groups.len() {
+        let group = &facts.groups[index];
+        let is_outlived = |partition: &&PartitionFacts| {
+            expires(facts, group, partition).is_some_and(|end| end.plus_ms(OUTLIVED_AFTER_MS) < now)
+        };
+        let outlived: Vec<&PartitionFacts> = group.partitions.iter().filter(is_outlived).collect();
+        if outlived.is_empty() {
+            continue;
+        }
+
+        // No unseen commit can explain an offset with a leader epoch in a stopped classic group.
+        let has_epoch = |partition: &&PartitionFacts| {
+            matches!(partition.position, Position::Committed { leader_epoch: Some(_), .. })
+        };
+        let is_proof = group.kind.is_some_and(GroupKind::counts_from_stop) && outlived.iter().any(has_epoch);
+        is_refuted |= is_proof || !facts.cluster.are_commits_polled;
+
+        let group = &mut facts.groups[index];
+        group.retention = Retention::Unknown;
+        for commits in group.partitions.iter_mut().filter_map(|partition| partition.commits.as_mut()) {
+            commits.expires = commits.expires.filter(|end| *end > now);
+        }
+    }
+    if is_refuted && facts.cluster.is_retention_assumed {
+        facts.cluster.offsets_retention_ms = None;
+    }
+}

@@ -1,0 +1,70 @@
+//! The last commit that this machine has made for each partition. It stands in for `__consumer_offsets`.
+
+use std::collections::BTreeMap;
+
+use milepost_client::groups::Committed;
+use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_doctor::CommitFacts;
+use milepost_kafka_admin::GroupFacts;
+use milepost_kafka_admin::recorded::partition;
+use milepost_model::{Offset, Timestamp};
+
+use super::{Log, State, events};
+use crate::Session;
+
+pub(crate) struct OwnCommits(BTreeMap<String, BTreeMap<TopicPartition, CommitFacts>>);
+
+impl OwnCommits {
+    pub(crate) fn read(session: &Session, cluster: &mut Cluster) -> Result<Self, ClientError> {
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        // An unreadable file leaves a commit unknown, which all callers expect.
+        let log = Log::read_or_note(&session.with_notes().0, None);
+
+        let mut groups: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
+        for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
+            let commits = groups.entry(subject.name.clone()).or_default();
+            for lane in &subject.lanes {
+                let Some((place, [_, target])) = events::offsets(lane) else { continue };
+                match (subject.state, target) {
+                    (State::Done, Some(offset)) => {
+                        let commit = CommitFacts::first(offset, Timestamp(operation.time_ms));
+                        let expires = lane.expires_ms.map(Timestamp);
+                        commits.insert(partition(&place), CommitFacts { expires, ..commit });
+                    }
+                    // A deletion is logged before its snapshot, which asks for the deadlines.
+                    (State::Started, _) => {}
+                    _ => {
+                        commits.remove(&partition(&place));
+                    }
+                }
+            }
+        }
+        Ok(Self(groups))
+    }
+
+    /// Returns our last commit in a partition, if the group still has its offset.
+    pub(crate) fn at(&self, group: &str, partition: &TopicPartition, offset: Offset) -> Option<&CommitFacts> {
+        self.0.get(group)?.get(partition).filter(|commit| commit.offset == offset)
+    }
+
+    /// Returns the deadline that we have given this offset. A commit with a leader epoch has ended it.
+    pub(crate) fn deadline(
+        &self,
+        group: &str,
+        partition: &TopicPartition,
+        committed: &Committed,
+    ) -> Option<Timestamp> {
+        if committed.leader_epoch.is_some() {
+            return None;
+        }
+        self.at(group, partition, committed.offset)?.expires
+    }
+
+    /// Returns the last deadline that we have given any offset of a group.
+    pub(crate) fn last_deadline(&self, group: &GroupFacts) -> Option<Timestamp> {
+        let partitions = group.partitions.iter();
+        partitions
+            .filter_map(|facts| self.deadline(&group.group, &facts.partition, facts.position.committed()?))
+            .max()
+    }
+}

@@ -1,0 +1,90 @@
+//! Turns the logged operations on Kafka's groups into events of the history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_history::{Event, EventKind, Move, Place, Position, Tier};
+use milepost_kafka_admin::snapshot::Snapshot;
+use milepost_model::Timestamp;
+
+use super::{Kind, Log, Operation, State, Subject, events};
+use crate::Session;
+
+/// Returns the changes that this machine has made to these groups, or to all.
+pub(crate) fn events(
+    session: &Session,
+    cluster_id: Option<&str>,
+    groups: Option<&BTreeSet<String>>,
+) -> Vec<Event> {
+    let since = session.clock.now().plus_ms(-Tier::Events.default_retention_ms());
+    // `Causes` reports the files that cannot be read.
+    let log = Log::read_or_note(&session.with_notes().0, Some(since));
+
+    let mut found = Vec::new();
+    for (operation, subject) in events::changed(&log, cluster_id) {
+        // An unfinished change may have written nothing, and must not explain what somebody else has done.
+        let has_moved = operation.has_moves() && subject.state == State::Done;
+        if !has_moved || groups.is_some_and(|groups| !groups.contains(&subject.name)) {
+            continue;
+        }
+        let mut moves = moves(subject);
+        if moves.is_empty() {
+            continue;
+        }
+        // Only an undo needs more than the offsets, and that names a single group.
+        if groups.is_some_and(|groups| groups.len() == 1) {
+            add_saved_positions(session, operation, &subject.name, &mut moves);
+        }
+
+        let mut event = Event::from_operation(&subject.name, Timestamp(operation.time_ms), moves);
+
+        event.is_group_gone = operation.kind == Kind::Delete;
+        // With this, first offsets count as a change of the group, and not as its beginning.
+        if event.kind == EventKind::Start && operation.kind == Kind::Reset {
+            event.previous = Some(event.time);
+        }
+        found.push(event);
+    }
+    found
+}
+
+fn moves(subject: &Subject) -> Vec<Move> {
+    let changes = subject.lanes.iter().filter(|lane| lane.from != lane.to).filter_map(events::offsets);
+    changes
+        .map(|(place, [from, to])| Move::new(place, from.map(Position::at), to.map(Position::at)))
+        .collect()
+}
+
+/// Adds the leader epochs, the metadata and the topic ids from the snapshot of an operation.
+fn add_saved_positions(session: &Session, operation: &Operation, group: &str, moves: &mut [Move]) {
+    let Some(snapshot) = load_snapshot(session, operation) else { return };
+    let rows = snapshot.rows.iter().filter(|row| row.group == group).flat_map(|row| &row.place);
+    let saved: BTreeMap<Place, _> =
+        rows.map(|row| (Place::new(row.partition.topic.clone(), row.partition.partition), row)).collect();
+
+    for moved in moves {
+        let Some(row) = saved.get(&moved.place) else { continue };
+        for position in moved.before.iter_mut().chain(&mut moved.after) {
+            position.topic_id = row.topic_id();
+        }
+        if let (Some(before), Some(committed)) = (&mut moved.before, &row.committed)
+            && before.offset == committed.offset
+        {
+            before.leader_epoch = committed.leader_epoch;
+            if !committed.metadata.is_empty() {
+                before.metadata = Some(committed.metadata.as_str().into());
+            }
+        }
+    }
+}
+
+fn load_snapshot(session: &Session, operation: &Operation) -> Option<Snapshot> {
+    match session.store().ok()?.load(operation.snapshot.as_deref()?) {
+        Ok(snapshot) => Some(snapshot),
+        // People delete old snapshots.
+        Err(milepost_kafka_admin::snapshot::StoreError::Missing(_)) => None,
+        Err(error) => {
+            session.note(&format!("the history has only the offsets of {}: {error}", operation.id));
+            None
+        }
+    }
+}
