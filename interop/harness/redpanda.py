@@ -143,10 +143,10 @@ class Imitation(socketserver.ThreadingTCPServer):
 
 
 def forward(source: socket.socket, sink: socket.socket, change: Callable[[bytes], bytes]) -> None:
-    """Passes frames on until either side closes. `change` must keep the length of a frame."""
+    """Passes frames on until either side closes."""
     with contextlib.suppress(OSError), source.makefile("rb") as frames:
         while length := frames.read(4):
-            sink.sendall(length + change(frames.read(int.from_bytes(length, "big"))))
+            sink.sendall(wire.blob(change(frames.read(int.from_bytes(length, "big")))))
     with contextlib.suppress(OSError):
         sink.shutdown(socket.SHUT_RDWR)
 

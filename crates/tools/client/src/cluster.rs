@@ -7,6 +7,7 @@ use milepost_wire::ErrorCode;
 
 use crate::address::Address;
 use crate::backoff::Backoff;
+use crate::batch_cache::BatchCache;
 use crate::clock::Clock;
 use crate::connection::Connection;
 use crate::coordinators;
@@ -44,6 +45,7 @@ pub struct Cluster {
     coordinators: BTreeMap<String, Address>,
     /// Remembers which brokers did not answer.
     pub(crate) silent_brokers: SilentBrokers,
+    batch_cache: BatchCache,
 }
 
 /// The maximum number of remembered coordinators. Above it, all are forgotten and requested again.
@@ -63,6 +65,7 @@ impl Cluster {
             controller: None,
             coordinators: BTreeMap::new(),
             silent_brokers: SilentBrokers::default(),
+            batch_cache: BatchCache::default(),
         };
         let deadline = cluster.deadline();
         cluster.any_broker(deadline)?;
@@ -111,6 +114,12 @@ impl Cluster {
     #[must_use]
     pub fn bootstrap(&self) -> &[Address] {
         &self.bootstrap
+    }
+
+    /// The batches that callers keep with this instance. They outlast [`Cluster::reconnect`].
+    #[must_use]
+    pub fn batch_cache(&self) -> &BatchCache {
+        &self.batch_cache
     }
 
     /// The options of all connections.

@@ -319,13 +319,9 @@ fn fetch(
     let mut ends = BTreeMap::new();
     for topic in &response.responses {
         for result in &topic.partitions {
-            let is_stable = isolation == Isolation::ReadCommitted && result.last_stable_offset >= 0;
-            let end = if is_stable { result.last_stable_offset } else { result.high_watermark };
-            if end >= 0 {
-                ends.insert(
-                    TopicPartition::new(topic.topic, PartitionIndex(result.partition_index)),
-                    Offset(end),
-                );
+            let end = answer::readable_end(result, isolation);
+            if end >= Offset::ZERO {
+                ends.insert(TopicPartition::new(topic.topic, PartitionIndex(result.partition_index)), end);
             }
         }
     }

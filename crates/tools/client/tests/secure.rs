@@ -1,6 +1,6 @@
 //! Connections with TLS and SASL to a broker that the test simulates.
 
-use std::io::{Read as _, Write as _};
+use std::io::{Read, Write as _};
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -92,7 +92,7 @@ fn answer<'a>(asked: &Asked, response: &impl Response<'a>) -> Vec<u8> {
     out
 }
 
-fn read(stream: &mut impl std::io::Read) -> Option<Asked> {
+fn read(stream: &mut impl Read) -> Option<Asked> {
     let mut length = [0; 4];
     stream.read_exact(&mut length).ok()?;
     let mut frame = vec![0; u32::from_be_bytes(length) as usize];
@@ -251,5 +251,35 @@ fn a_broker_without_tls_causes_an_error_at_once() {
     });
     let error = open("localhost", port, &trusting()).unwrap_err();
     assert!(error.is_connection(), "{error}");
+    thread.join().unwrap();
+}
+
+#[test]
+fn a_login_that_msk_puts_off_is_repeated_and_a_refused_one_is_not() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address: Address = listener.local_addr().unwrap().to_string().parse().unwrap();
+    let thread = std::thread::spawn(move || {
+        for error_message in [Some("[7490]: Too many connects"), None, Some("[7491]: Access denied")] {
+            let (mut stream, _) = listener.accept().unwrap();
+            let error_code = error_message.map_or(ErrorCode::None, |_| ErrorCode::SaslAuthenticationFailed);
+            while let Some(asked) = read(&mut stream) {
+                let out = match asked.api {
+                    18 => answer(&asked, &versions()),
+                    17 => answer(&asked, &SaslHandshakeResponse::default()),
+                    _ => answer(
+                        &asked,
+                        &SaslAuthenticateResponse { error_code, error_message, ..Default::default() },
+                    ),
+                };
+                stream.write_all(&out).unwrap();
+            }
+        }
+    });
+
+    let login = Login::Plain(User { name: "ops".into(), password: "secret".into() });
+    let options = Options { security: Security { tls: None, login: Some(login) }, ..Options::default() };
+    let open = || Connection::open(&address, &options, Deadline::after(PATIENCE)).map(drop);
+    open().unwrap();
+    assert!(matches!(open(), Err(ClientError::Authentication { .. })));
     thread.join().unwrap();
 }

@@ -53,6 +53,8 @@ pub struct Ledger {
     /// The records of open transactions.
     open: Open<Entry>,
     logs: BTreeMap<PartitionIndex, LogFacts>,
+    /// The partitions whose size is no longer counted.
+    measured: BTreeSet<PartitionIndex>,
 }
 
 /// What the ledger needs of one record of the log.
@@ -141,6 +143,18 @@ impl Ledger {
         Self { traces: Traces::new(groups), ..Self::default() }
     }
 
+    /// Keeps a [`Trace`] of this group too, unless its first records have passed already.
+    pub fn trace_if_new(&mut self, group: &str) {
+        if !self.positions.contains_key(group) {
+            self.traces.add(group);
+        }
+    }
+
+    /// Stops counting the size of these partitions. A reader that follows a log does not see what compaction removes behind it.
+    pub fn keep_sizes(&mut self, logs: &BTreeSet<PartitionIndex>) {
+        self.measured.extend(logs);
+    }
+
     /// Returns the trace of a group, if the ledger was asked to keep one.
     #[must_use]
     pub fn trace(&self, group: &str) -> Option<&Trace> {
@@ -171,8 +185,10 @@ impl Ledger {
 
         let log_facts = self.logs.entry(log).or_default();
         log_facts.partition = log;
-        log_facts.bytes += u64::try_from(batch.size_bytes()).unwrap_or(u64::MAX);
-        log_facts.records += records;
+        if !self.measured.contains(&log) {
+            log_facts.bytes += u64::try_from(batch.size_bytes()).unwrap_or(u64::MAX);
+            log_facts.records += records;
+        }
         // `unreadable` counts batches, not records.
         if last_unreadable.is_some() {
             log_facts.unreadable += 1;

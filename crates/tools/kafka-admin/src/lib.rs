@@ -20,6 +20,7 @@ pub mod forecast;
 pub mod formats;
 pub mod gather;
 pub mod history;
+mod known_times;
 mod lag;
 pub mod ledger;
 mod name_map;

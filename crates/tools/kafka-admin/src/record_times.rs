@@ -2,8 +2,9 @@
 //!
 //! That takes a Fetch for each position, so commands that show it without being asked limit the number of them.
 //! A *watch* is a command that shows groups again and again. Each of its rounds is a *refresh*.
+//! Services bill traffic and reads of old records, so a watch estimates the ages at positions that keep moving.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -12,6 +13,7 @@ use milepost_client::{ClientError, Cluster, Isolation, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 
 use crate::facts::{GroupFacts, NextRecord, PartitionFacts};
+use crate::known_times::KnownTimes;
 use crate::reason::Reason;
 
 /// The positions that a command looks up without being asked: usually at most 32 MiB of records.
@@ -24,13 +26,25 @@ const ABORTED_FETCHES_MAX: usize = 16;
 const FORBIDDEN_MS: i64 = 900_000;
 /// The most positions that are remembered.
 const KNOWN_MAX: usize = 200_000;
-/// A watch does not fetch a record that it saw arrive within this time. So groups that keep up cause no Fetch.
+/// A watch never fetches a record that it saw arrive within this time.
 const FRESH_MS: i64 = 10_000;
-/// The shortest time between two remembered ends of a log, which bounds their number.
-const END_INTERVAL_MS: i64 = 500;
+/// A watch fetches the record before which a member has stood for this long. Most members commit more often.
+const STANDING_MS: i64 = 45_000;
 
-/// The ends of a log in the last seconds, the oldest first.
-type Ends = VecDeque<(Timestamp, Offset)>;
+/// Which ages a watch may estimate.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Estimates {
+    OnlyFresh,
+    WhileMoving,
+}
+
+/// A position with an estimated age.
+#[derive(Debug)]
+struct Estimated {
+    since: Timestamp,
+    /// The last refresh in which a group was at this position.
+    refreshed: Timestamp,
+}
 
 /// Finds and remembers the records at the positions of groups.
 #[derive(Debug, Default)]
@@ -44,8 +58,11 @@ pub struct RecordTimes {
     lookups_left: usize,
     /// Whether a position was not looked up because no lookups were left.
     is_cut: bool,
-    /// The recent ends of each log. Only a watch has them.
-    ends: Option<BTreeMap<TopicPartition, Ends>>,
+    /// The known times of each log. Only a watch has them.
+    logs: Option<BTreeMap<TopicPartition, KnownTimes>>,
+    estimated: BTreeMap<(TopicPartition, Offset), Estimated>,
+    /// When the current refresh began.
+    refreshed: Timestamp,
 }
 
 /// The result of a lookup.
@@ -68,7 +85,7 @@ impl RecordTimes {
     /// Creates the state for a watch, which must call [`RecordTimes::begin_refresh`] before each refresh.
     #[must_use]
     pub fn watching() -> Self {
-        Self { ends: Some(BTreeMap::new()), ..Self::default() }
+        Self { logs: Some(BTreeMap::new()), ..Self::default() }
     }
 
     /// Allows new lookups, and forgets the positions that groups have left.
@@ -85,10 +102,12 @@ impl RecordTimes {
             known.is_used = false;
         }
 
-        if let Some(logs) = &mut self.ends {
-            logs.retain(|_, ends| {
-                ends.retain(|(time, _)| (0..=FRESH_MS).contains(&(now.0 - time.0)));
-                !ends.is_empty()
+        self.estimated.retain(|_, position| position.refreshed == self.refreshed);
+        self.refreshed = now;
+        if let Some(logs) = &mut self.logs {
+            logs.retain(|_, times| {
+                times.forget_old(now);
+                !times.is_empty()
             });
         }
     }
@@ -109,9 +128,39 @@ impl RecordTimes {
         groups: &mut [GroupFacts],
         now: Timestamp,
     ) -> Result<(), ClientError> {
-        let wanted = self.choose_lookups(groups, now);
+        self.add(cluster, groups, Estimates::OnlyFresh, now)
+    }
+
+    /// Like [`RecordTimes::add_to`], but a watch estimates the ages at positions that keep moving.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn add_estimates_to(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &mut [GroupFacts],
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        self.add(cluster, groups, Estimates::WhileMoving, now)
+    }
+
+    /// Whether a group has an estimate that [`RecordTimes::add_to`] would replace.
+    #[must_use]
+    pub fn has_estimates(group: &GroupFacts) -> bool {
+        let mut records = group.partitions.iter().filter_map(|facts| facts.next_record);
+        records.any(|next| next.timestamp.is_none() && next.age_ms > FRESH_MS)
+    }
+
+    fn add(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &mut [GroupFacts],
+        estimates: Estimates,
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        let wanted = self.choose_lookups(groups, estimates, now);
         // Some consumers read aborted records. But a watch judges consumers, and must not accuse the others.
-        let is_watch = self.ends.is_some();
+        let is_watch = self.logs.is_some();
         if is_watch {
             self.look_up_committed(cluster, wanted, groups)?;
         } else {
@@ -119,7 +168,7 @@ impl RecordTimes {
         }
 
         for facts in groups.iter_mut().flat_map(|group| &mut group.partitions) {
-            facts.next_record = self.next_record(facts, now);
+            facts.next_record = self.next_record(facts, estimates, now);
         }
         Ok(())
     }
@@ -172,6 +221,7 @@ impl RecordTimes {
     fn choose_lookups(
         &mut self,
         groups: &[GroupFacts],
+        estimates: Estimates,
         now: Timestamp,
     ) -> BTreeMap<TopicPartition, BTreeSet<Offset>> {
         // Emptying the cache bounds its memory, and only costs new lookups.
@@ -184,7 +234,7 @@ impl RecordTimes {
             self.note_end(facts, now);
             let Some(unread) = unread_offsets(facts) else { continue };
             let needs_no_lookup = self.forbidden.contains(&facts.partition.topic)
-                || self.next_record(facts, now).is_some()
+                || self.next_record(facts, estimates, now).is_some()
                 || wanted.get(&facts.partition).is_some_and(|offsets| offsets.contains(&unread.start));
             if needs_no_lookup {
                 continue;
@@ -208,27 +258,38 @@ impl RecordTimes {
             {
                 self.forbidden.insert(Arc::clone(&partition.topic));
             }
+            if let Next::Record(stamp) = &next
+                && let Some(written) = stamp.timestamp
+                && let Some(times) = self.logs.as_mut().and_then(|logs| logs.get_mut(&partition))
+            {
+                times.note_record(offset, written, self.refreshed);
+            }
             self.known.insert((partition, offset), Known { next, is_used: true, is_unstable: false });
         }
     }
 
     /// Remembers the current end of a log, if this is a watch.
     fn note_end(&mut self, facts: &PartitionFacts, now: Timestamp) {
-        let (Some(logs), Ok(log)) = (&mut self.ends, &facts.log) else { return };
-        let ends = logs.entry(facts.partition.clone()).or_default();
-
-        // If the log has become shorter, the earlier ends beyond the current one no longer apply.
-        ends.retain(|(_, end)| *end <= log.end.offset);
-        if ends.back().is_none_or(|(time, _)| now.0 - time.0 >= END_INTERVAL_MS) {
-            ends.push_back((now, log.end.offset));
-        }
+        let (Some(logs), Ok(log)) = (&mut self.logs, &facts.log) else { return };
+        logs.entry(facts.partition.clone()).or_default().note_end(log.end.offset, now);
     }
 
     /// Returns what is known of a group's next record without a further lookup. Also marks the position as used in this refresh.
-    fn next_record(&mut self, facts: &PartitionFacts, now: Timestamp) -> Option<NextRecord> {
+    fn next_record(
+        &mut self,
+        facts: &PartitionFacts,
+        estimates: Estimates,
+        now: Timestamp,
+    ) -> Option<NextRecord> {
         let unread = unread_offsets(facts)?;
         let Some(known) = self.known.get_mut(&(facts.partition.clone(), unread.start)) else {
-            return self.estimate_from_ends(&facts.partition, unread.start, now);
+            let written = self.estimate(facts, estimates, now)?;
+            // The age must be at least 1, because 0 means that nothing waits.
+            return Some(NextRecord {
+                timestamp: None,
+                age_ms: (now.0 - written.0).max(1),
+                is_unstable: false,
+            });
         };
         known.is_used = true;
 
@@ -256,26 +317,39 @@ impl RecordTimes {
         }
     }
 
-    /// Estimates the age of a record from the remembered ends of its log. A record that appeared between two refreshes is taken to be
-    /// from the middle of that time.
-    fn estimate_from_ends(
-        &self,
-        partition: &TopicPartition,
-        offset: Offset,
+    /// Estimates when a group's next record was written. Returns `None` if the record must be fetched.
+    fn estimate(
+        &mut self,
+        facts: &PartitionFacts,
+        estimates: Estimates,
         now: Timestamp,
-    ) -> Option<NextRecord> {
-        let ends = self.ends.as_ref()?.get(partition)?;
-        let first_with_record = ends.partition_point(|(_, end)| *end <= offset);
-        // The record was already there at the oldest remembered refresh, so it may have any age.
-        if first_with_record == 0 {
+    ) -> Option<Timestamp> {
+        let unread = unread_offsets(facts)?;
+        let times = self.logs.as_ref()?.get(&facts.partition)?;
+        let arrival = times.arrival(unread.start, unread.end, now);
+        if arrival.is_some_and(|time| now.0 - time.0 <= FRESH_MS) {
+            return arrival;
+        }
+        // Only a fetch tells whether a single offset is the marker of a transaction.
+        if estimates == Estimates::OnlyFresh || unread.end.0 - unread.start.0 == 1 {
             return None;
         }
 
-        let (absent_at, _) = ends[first_with_record - 1];
-        let present_at = ends.get(first_with_record).map_or(now, |(time, _)| *time);
-        let written_ms = absent_at.0.midpoint(present_at.0);
-        // The age must be at least 1, because 0 means that nothing waits.
-        Some(NextRecord { timestamp: None, age_ms: (now.0 - written_ms).max(1), is_unstable: false })
+        let written = arrival.or_else(|| times.in_backlog(unread.start, self.refreshed))?;
+        let key = (facts.partition.clone(), unread.start);
+        if self.estimated.len() >= KNOWN_MAX && !self.estimated.contains_key(&key) {
+            return None;
+        }
+        let position =
+            self.estimated.entry(key).or_insert(Estimated { since: now, refreshed: self.refreshed });
+        position.refreshed = self.refreshed;
+
+        // One fetch serves for as long as a position stands, and shows whether only aborted records follow it.
+        let standing_ms = if facts.member.is_some() { STANDING_MS } else { FRESH_MS };
+        if now.0 - position.since.0 >= standing_ms {
+            return None;
+        }
+        Some(written)
     }
 }
 
@@ -347,11 +421,14 @@ mod tests {
     ) -> (bool, Option<i64>) {
         let (now, groups) = (Timestamp(now_ms), [group(offset, end)]);
         times.begin_refresh(now);
-        let wanted = times.choose_lookups(&groups, now);
+        let wanted = times.choose_lookups(&groups, Estimates::WhileMoving, now);
         times.remember(
             wanted.keys().map(|partition| ((partition.clone(), Offset(offset)), next.clone())).collect(),
         );
-        (!wanted.is_empty(), times.next_record(&groups[0].partitions[0], now).map(|next| next.age_ms))
+        (
+            !wanted.is_empty(),
+            times.next_record(&groups[0].partitions[0], Estimates::WhileMoving, now).map(|next| next.age_ms),
+        )
     }
 
     #[test]
@@ -361,7 +438,11 @@ mod tests {
                 (0..10_000).map(|number| group(number % positions, 20_000)).collect();
             let mut times = RecordTimes::new(is_asked);
             (
-                times.choose_lookups(&groups, Timestamp(0)).values().map(BTreeSet::len).sum::<usize>(),
+                times
+                    .choose_lookups(&groups, Estimates::OnlyFresh, Timestamp(0))
+                    .values()
+                    .map(BTreeSet::len)
+                    .sum::<usize>(),
                 times.is_cut(),
             )
         };
@@ -379,7 +460,54 @@ mod tests {
         );
         assert_eq!(refresh(&mut times, 60_000, (5, 100), &old), (true, Some(60_000)));
         assert_eq!(refresh(&mut times, 62_000, (5, 110), &old), (false, Some(62_000)));
-        assert_eq!(refresh(&mut times, 64_000, (105, 120), &old), (false, Some(3_000)));
+        assert_eq!(refresh(&mut times, 64_000, (105, 120), &old), (false, Some(2_900)));
+    }
+
+    fn record(offset: i64, written_ms: i64) -> Next {
+        Next::Record(Stamp { offset: Offset(offset), timestamp: Some(Timestamp(written_ms)) })
+    }
+
+    /// Counts the lookups in an hour, for a group that stays behind a log with a record in each millisecond.
+    fn lookups_in_an_hour(behind_ms: i64, poll_ms: usize) -> usize {
+        let mut times = RecordTimes::watching();
+        let mut lookups = 0;
+        for now_ms in (100_000_000..103_600_000).step_by(poll_ms) {
+            let offset = now_ms / 5_000 * 5_000 - behind_ms;
+            let (is_fetched, age_ms) = refresh(&mut times, now_ms, (offset, now_ms), &record(offset, offset));
+            assert_eq!(age_ms, Some(now_ms - offset));
+            if is_fetched {
+                lookups += 1;
+            }
+        }
+        lookups
+    }
+
+    #[test]
+    fn the_720_commits_of_an_hour_cause_few_lookups() {
+        assert_eq!(lookups_in_an_hour(7_200_000, 2_000), 12);
+        assert!(lookups_in_an_hour(600_000, 2_000) <= 60);
+        for poll_ms in [2_000, 15_000, 60_000] {
+            assert_eq!(lookups_in_an_hour(1_000, poll_ms), 1);
+        }
+    }
+
+    #[test]
+    fn the_records_of_a_burst_seem_at_most_a_tenth_younger() {
+        let mut times = RecordTimes::watching();
+        for offset in 0..1_000 {
+            let now_ms = 7_200_000 + offset * 2_000;
+            let (_, age_ms) = refresh(&mut times, now_ms, (offset, 1_000), &record(offset, 0));
+            assert!((now_ms / 10 * 9..=now_ms).contains(&age_ms.unwrap()), "{offset}: {age_ms:?}");
+        }
+    }
+
+    #[test]
+    fn a_position_that_stands_is_fetched_once() {
+        let mut times = RecordTimes::watching();
+        refresh(&mut times, 900_000, (5, 1_000), &record(5, 0));
+        let fetches = [902_000, 904_000, 912_000, 2_000_000]
+            .map(|now_ms| refresh(&mut times, now_ms, (6, 1_000), &record(6, 0)).0);
+        assert_eq!(fetches, [false, false, true, false]);
     }
 
     #[test]

@@ -51,6 +51,10 @@ impl Traces {
         Self { groups: groups.into_iter().map(|group| (group, Trace::default())).collect(), partitions: 0 }
     }
 
+    pub(crate) fn add(&mut self, group: &str) {
+        self.groups.entry(group.to_owned()).or_default();
+    }
+
     pub(crate) fn get(&self, group: &str) -> Option<&Trace> {
         self.groups.get(group)
     }

@@ -29,6 +29,10 @@ pub(crate) struct LedgerRead {
     pub(crate) whole: BTreeSet<PartitionIndex>,
     /// What could not be read, and why.
     pub(crate) unseen: Vec<(String, Reason)>,
+    /// The offset after the last batch that the ledger has of each partition.
+    pub(crate) next: BTreeMap<PartitionIndex, Offset>,
+    /// The last unreadable batch of each partition.
+    damaged: BTreeMap<PartitionIndex, String>,
 }
 
 /// Reads these partitions from start to end, for at most this long if there is a limit.
@@ -53,6 +57,20 @@ pub(crate) fn read_with(
     ledger: Ledger,
     event_finder: Option<&mut EventFinder>,
 ) -> Result<LedgerRead, ClientError> {
+    read_on(session, cluster, partitions, time, LedgerRead { ledger, ..LedgerRead::default() }, event_finder)
+}
+
+/// As [`read_with`], from where an earlier read has ended.
+pub(crate) fn read_on(
+    session: &Session,
+    cluster: &mut Cluster,
+    partitions: &BTreeSet<PartitionIndex>,
+    time: Option<Duration>,
+    earlier: LedgerRead,
+    event_finder: Option<&mut EventFinder>,
+) -> Result<LedgerRead, ClientError> {
+    let LedgerRead { mut ledger, whole, next, damaged, .. } = earlier;
+    ledger.keep_sizes(&whole);
     let mut history = LedgerRead::default();
     let until = time.map_or(Until::End, |time| Until::EndOr(Deadline::after(time)));
 
@@ -62,7 +80,8 @@ pub(crate) fn read_with(
     for (partition, bounds) in offsets::bounds(cluster, asked)? {
         match bounds {
             Ok(bounds) => {
-                starts.insert(partition.clone(), bounds.start.offset);
+                let unread = next.get(&partition.partition).copied().unwrap_or_default();
+                starts.insert(partition.clone(), unread.max(bounds.start.offset));
                 ends.insert(partition, bounds.end.offset);
             }
             Err(error) => history.unseen.push((partition.to_string(), Reason::from(error))),
@@ -73,7 +92,7 @@ pub(crate) fn read_with(
     let progress = session
         .reporter
         .progress("reading __consumer_offsets", usize::try_from(offset_count).unwrap_or_default());
-    let mut reading = LedgerSink { ledger, event_finder, progress: Some(progress), ..LedgerSink::default() };
+    let mut reading = LedgerSink { ledger, event_finder, progress: Some(progress), next, damaged };
 
     let readable: Vec<TopicPartition> = ends.keys().cloned().collect();
     for chunk in readable.chunks(PARTITIONS_AT_ONCE) {
@@ -165,7 +184,7 @@ impl LedgerRead {
                 time.as_secs_f64()
             ));
         }
-        for (log, reason) in reading.damaged {
+        for (log, reason) in &reading.damaged {
             self.miss(format!("{TOPIC}:{log}: skipped: {reason}"));
         }
         if reading.ledger.left_out() > 0 {
@@ -175,6 +194,8 @@ impl LedgerRead {
             ));
         }
         self.ledger = reading.ledger;
+        self.next = reading.next;
+        self.damaged = reading.damaged;
     }
 
     fn miss(&mut self, message: String) {
@@ -188,6 +209,7 @@ struct LedgerSink<'a> {
     ledger: Ledger,
     event_finder: Option<&'a mut EventFinder>,
     progress: Option<Progress>,
+    next: BTreeMap<PartitionIndex, Offset>,
     /// The last unreadable batch of each partition.
     damaged: BTreeMap<PartitionIndex, String>,
 }
@@ -202,6 +224,7 @@ impl Sink for LedgerSink<'_> {
         batch: &BatchView<'_>,
     ) -> Result<(), ClientError> {
         let log = log.unwrap_or_default();
+        self.next.insert(log, batch.next_offset());
         if let Some(progress) = &self.progress {
             progress(usize::try_from(batch.last_offset_delta()).unwrap_or_default() + 1);
         }

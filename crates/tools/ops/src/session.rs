@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_client::{Address, ClientError, Clock, Cluster, Login, Options, Stop};
+use milepost_client::{Address, ClientError, Clock, Cluster, Login, Options, Stated, Stop};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
 use milepost_kafka_admin::snapshot::Store;
 use milepost_systems::{Context, Opened, System};
@@ -63,6 +63,8 @@ pub struct Session {
     pub lag_limits: Vec<LagLimit>,
     /// Patterns for the groups whose offsets this process keeps from expiring.
     pub kept_groups: Vec<String>,
+    /// Whether to renew the kept groups even where `__consumer_offsets` cannot show an overwritten move.
+    pub may_renew_without_log: bool,
     /// The addresses of the schema registry.
     pub schema_registry: Option<String>,
     /// The registries in use, with their schemas.
@@ -93,6 +95,7 @@ impl Session {
             snapshots: None,
             lag_limits: Vec::new(),
             kept_groups: Vec::new(),
+            may_renew_without_log: false,
             schema_registry: None,
             registries: Registries::default(),
             identity: Identity::default(),
@@ -201,11 +204,13 @@ impl Session {
         default_timeout: Duration,
     ) -> Result<(Vec<Address>, Options), Error> {
         let properties = self.client_settings()?;
+        let stated = settings::stated(&properties)?;
         let settings = match &self.identity.login {
             Some(login) => ClientSettings::with_login(properties, login.clone())?,
             None => ClientSettings::new(properties)?,
         };
 
+        let own_brokers = settings.bootstrap.as_deref().and_then(|list| Address::parse_list(list).ok());
         let named_brokers = self.bootstrap.clone().or(settings.bootstrap);
         // A profile must name its own cluster, and never takes that of the environment.
         if named_brokers.is_none()
@@ -234,6 +239,9 @@ impl Session {
             );
         }
         let bootstrap = Address::parse_list(bootstrap)?;
+        // With --bootstrap, the profile may only lend its login to another cluster.
+        let is_own_cluster =
+            own_brokers.is_none_or(|own| own.iter().any(|broker| bootstrap.contains(broker)));
 
         let defaults = Options::default();
         let timeout = self.timeout.unwrap_or(default_timeout);
@@ -245,6 +253,7 @@ impl Session {
             security: settings.security,
             stop: self.stop.clone(),
             clock: self.clock.clone(),
+            stated: if is_own_cluster { stated } else { Stated::default() },
             ..defaults
         };
         Ok((bootstrap, options))

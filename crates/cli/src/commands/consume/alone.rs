@@ -50,6 +50,9 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     reader.assign(starts);
 
     while !(has_end && reader.has_reached(&ends)) {
+        if has_end {
+            reader.check_progress(&ends)?;
+        }
         reader.stop_at(&printer.until);
         let polled = match reader.poll(&mut cluster, WAIT) {
             Ok(polled) => polled,

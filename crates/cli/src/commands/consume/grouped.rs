@@ -114,6 +114,9 @@ fn say_where_from_is_ignored(
 impl Consumer<'_> {
     fn read_until_done(&mut self) -> Result<(), Failure> {
         loop {
+            if self.consume.until_end {
+                self.member.check_progress(&self.ends)?;
+            }
             match self.member.poll(&mut self.cluster, WAIT)? {
                 GroupEvent::Records(polled) => {
                     if self.print_and_commit(&polled)? == Demand::Enough {

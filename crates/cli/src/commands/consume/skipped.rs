@@ -30,6 +30,7 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
             reader.assign([(partition.clone(), range.start)]);
             printer.until.insert(partition.clone(), range.end);
             while !reader.has_reached(&printer.until) {
+                reader.check_progress(&printer.until)?;
                 let polled = reader.poll(&mut cluster, WAIT)?;
                 if !polled.moved.is_empty() {
                     missing.push(milepost_ops::Error::Failed(format!(

@@ -15,6 +15,7 @@ use milepost_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsRespo
 use milepost_wire::{ApiKey, ErrorCode, Request, Response, decode_response, encode_request};
 
 use crate::address::Address;
+use crate::backoff::Backoff;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::options::Options;
@@ -95,6 +96,16 @@ impl Connection {
             sasl::prepare(address, login, deadline)?;
         }
         let deadline = deadline.or_after(options.connect_timeout);
+        let mut backoff = Backoff::default();
+        loop {
+            match Self::open_once(address, options, deadline) {
+                Err(error) if sasl::is_rate_limit(&error) => backoff.wait(deadline, options, error)?,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    fn open_once(address: &Address, options: &Options, deadline: Deadline) -> Result<Self, ClientError> {
         let transport = Transport::connect(address, options, deadline)?;
         let mut connection = Self {
             address: address.clone(),

@@ -121,6 +121,14 @@ impl GroupMember {
         matches!(self.state, State::Active(_)) && self.reader.has_reached(ends)
     }
 
+    /// Makes sure that a read up to these offsets ends.
+    ///
+    /// # Errors
+    /// Those of [`Reader::check_progress`].
+    pub fn check_progress(&self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<(), ClientError> {
+        self.reader.check_progress(ends)
+    }
+
     /// Commits the next offset to read of each partition, with the leader epoch of the record before it (KIP-320). Call this only after
     /// those records were processed.
     ///

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use milepost_model::PartitionIndex;
+use milepost_model::{Offset, PartitionIndex};
 use milepost_wire::ErrorCode;
-use milepost_wire::messages::fetch::{AbortedTransaction, FetchResponse};
+use milepost_wire::messages::fetch::{AbortedTransaction, FetchResponse, PartitionData};
 
 use crate::connection::Answer;
 use crate::error::ClientError;
+use crate::isolation::Isolation;
 use crate::topic_partition::TopicPartition;
 
 /// The result for one partition.
@@ -31,12 +32,42 @@ pub(crate) enum PartitionResult {
     },
 }
 
-/// Decodes a response. Omits partitions without new data.
-pub(crate) fn read(answer: Answer<'_>) -> Result<Vec<PartitionResult>, ClientError> {
-    partition_results(&answer.decode()?)
+/// What a reader needs of a response.
+#[derive(Debug, Default)]
+pub(super) struct Received {
+    pub(super) results: Vec<PartitionResult>,
+    /// The ends of the logs that have returned nothing, although neither a quota nor a limit of size was in the way.
+    pub(super) empty: Vec<(TopicPartition, Offset)>,
 }
 
-/// As [`read`], for a decoded response.
+/// Decodes a response.
+pub(super) fn read(answer: Answer<'_>, isolation: Isolation) -> Result<Received, ClientError> {
+    let response: FetchResponse<'_> = answer.decode()?;
+    let mut received = Received { results: partition_results(&response)?, empty: Vec::new() };
+    if response.throttle_time_ms > 0 {
+        return Ok(received);
+    }
+
+    for topic in &response.responses {
+        for result in topic.partitions.iter().filter(|result| result.error_code == ErrorCode::None) {
+            // Only the first batch of a response may exceed the limits, so later partitions may lack room.
+            if !result.records.unwrap_or_default().is_empty() {
+                return Ok(received);
+            }
+            let partition = TopicPartition::new(topic.topic, PartitionIndex(result.partition_index));
+            received.empty.push((partition, readable_end(result, isolation)));
+        }
+    }
+    Ok(received)
+}
+
+/// Returns where a log ends for a reader. The offset is negative if the broker has not told it.
+pub(crate) fn readable_end(result: &PartitionData<'_>, isolation: Isolation) -> Offset {
+    let is_stable = isolation == Isolation::ReadCommitted && result.last_stable_offset >= 0;
+    Offset(if is_stable { result.last_stable_offset } else { result.high_watermark })
+}
+
+/// Returns the results of the partitions that have new data or an error.
 pub(crate) fn partition_results(answer: &FetchResponse<'_>) -> Result<Vec<PartitionResult>, ClientError> {
     if answer.error_code != ErrorCode::None {
         return Err(ClientError::refused("Fetch", answer.error_code, None));

@@ -8,7 +8,7 @@ pub(crate) mod answer;
 mod fetched;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use milepost_model::Offset;
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
@@ -26,7 +26,7 @@ use crate::isolation::Isolation;
 use crate::offsets;
 use crate::options::Options;
 use crate::topic_partition::{TopicPartition, by_topic};
-use answer::PartitionResult;
+use answer::{PartitionResult, Received};
 
 /// How long a broker may wait for records before it returns none. A stop is noticed meanwhile.
 const WAIT_MS: i32 = 500;
@@ -42,6 +42,10 @@ const WAIT_PER_LEADER: Duration = Duration::from_millis(5);
 const EMPTY_ANSWER_PAUSE: Duration = Duration::from_millis(1);
 /// How long a broker may take for a Fetch beyond the requested wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// So many empty answers in a row are no accident.
+const EMPTY_ANSWERS_MIN: u32 = 3;
+/// On Redpanda, the end of a transaction takes an offset in this topic, but no Fetch returns it.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// A partition whose next record was deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,12 +78,43 @@ struct Position {
     next: Offset,
     /// The leader of the partition, as far as known.
     leader: Option<Address>,
+    stall: Option<Stall>,
+    /// The log has no batch from `next` to this offset. Fetches still begin at `next`, so they pass over nothing.
+    empty_until: Offset,
+}
+
+/// A row of answers without a batch, although the log goes on.
+#[derive(Debug)]
+struct Stall {
+    since: Instant,
+    /// The end of the log in the first answer.
+    end: Offset,
+    answers: u32,
+}
+
+impl Position {
+    /// Notes an answer without a batch from a log that ends at `end`.
+    fn note_empty_answer(&mut self, topic: &str, end: Offset, now: Instant) {
+        if end <= self.next {
+            self.stall = None;
+            return;
+        }
+        let stall = self.stall.get_or_insert(Stall { since: now, end, answers: 0 });
+        stall.answers = stall.answers.saturating_add(1);
+
+        // Any other topic may have records in remote storage, which gives the same answers when it is slow.
+        if topic == OFFSETS_TOPIC && stall.answers >= EMPTY_ANSWERS_MIN {
+            self.empty_until = stall.end;
+            self.stall = None;
+        }
+    }
 }
 
 /// The reader's own connection to one leader.
 #[derive(Debug)]
 struct Fetcher {
     connection: Connection,
+    isolation: Isolation,
     /// The deadline for the unanswered Fetch; `None` if no Fetch is unanswered.
     answer_deadline: Option<Deadline>,
 }
@@ -115,7 +150,8 @@ impl Reader {
 
     /// Reads only these partitions, from these offsets on.
     pub fn assign(&mut self, positions: impl IntoIterator<Item = (TopicPartition, Offset)>) {
-        let position = |(partition, next)| (partition, Position { next, leader: None });
+        let position =
+            |(partition, next)| (partition, Position { next, leader: None, stall: None, empty_until: next });
         self.positions = positions.into_iter().map(position).collect();
         // Pending responses belong to the previous partitions.
         self.fetchers.retain(|_, fetcher| fetcher.answer_deadline.is_none());
@@ -124,9 +160,37 @@ impl Reader {
     /// Whether all records before these offsets were returned, for the partitions that are read.
     #[must_use]
     pub fn has_reached(&self, ends: &BTreeMap<TopicPartition, Offset>) -> bool {
-        self.positions
-            .iter()
-            .all(|(partition, position)| ends.get(partition).is_none_or(|end| position.next >= *end))
+        self.unfinished(ends).next().is_none()
+    }
+
+    fn unfinished(
+        &self,
+        ends: &BTreeMap<TopicPartition, Offset>,
+    ) -> impl Iterator<Item = (&TopicPartition, &Position)> {
+        self.positions.iter().filter(move |(partition, position)| {
+            ends.get(*partition).is_some_and(|end| position.next.max(position.empty_until) < *end)
+        })
+    }
+
+    /// Makes sure that a read up to these offsets ends.
+    ///
+    /// # Errors
+    /// If all partitions that are not there yet have returned nothing for the time of an operation, although their logs go on.
+    pub fn check_progress(&self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<(), ClientError> {
+        let is_lasting = |stall: &Stall| {
+            stall.answers >= EMPTY_ANSWERS_MIN
+                && self.options.clock.since(stall.since) >= self.options.timeout
+        };
+        let Some((partition, first)) = self.unfinished(ends).next() else { return Ok(()) };
+        if !self.unfinished(ends).all(|(_, position)| position.stall.as_ref().is_some_and(is_lasting)) {
+            return Ok(());
+        }
+        let lacks = format!(
+            "the records of {partition} from offset {} on; either the last offsets of the log have none, \
+             or its storage is slow and needs a longer --timeout",
+            first.next
+        );
+        Err(ClientError::incomplete("Fetch", lacks))
     }
 
     /// Reads no further in the partitions that have reached these offsets.
@@ -172,7 +236,11 @@ impl Reader {
             let leader_deadline =
                 if addresses.len() > 1 { deadline.or_after(WAIT_PER_LEADER) } else { deadline };
             for address in &addresses {
-                let results = self.receive(address, leader_deadline)?;
+                let Received { results, empty } = self.receive(address, leader_deadline)?;
+                for (partition, end) in empty {
+                    let Some(position) = self.positions.get_mut(&partition) else { continue };
+                    position.note_empty_answer(&partition.topic, end, self.options.clock.instant());
+                }
                 let polled = self.apply_results(cluster, results)?;
                 if !polled.is_empty() {
                     return Ok(polled);
@@ -226,7 +294,10 @@ impl Reader {
             if !self.fetchers.contains_key(leader) {
                 let deadline = Deadline::after(self.options.timeout);
                 let connection = Connection::open(leader, &self.options, deadline)?;
-                self.fetchers.insert(leader.clone(), Fetcher { connection, answer_deadline: None });
+                self.fetchers.insert(
+                    leader.clone(),
+                    Fetcher { connection, isolation: self.isolation, answer_deadline: None },
+                );
             }
             let Some(fetcher) = self.fetchers.get_mut(leader) else { continue };
             if fetcher.answer_deadline.is_some() {
@@ -236,7 +307,7 @@ impl Reader {
             // The first partitions can fill a response, so each Fetch begins with another partition.
             let first = self.turn % partitions.len();
             partitions.rotate_left(first);
-            if let Err(error) = fetcher.send(&partitions, self.isolation) {
+            if let Err(error) = fetcher.send(&partitions) {
                 self.fetchers.remove(leader);
                 return Err(error);
             }
@@ -245,12 +316,8 @@ impl Reader {
     }
 
     /// Returns a leader's answer, or nothing if it has not arrived by the deadline. After an error, the connection is closed.
-    fn receive(
-        &mut self,
-        address: &Address,
-        deadline: Deadline,
-    ) -> Result<Vec<PartitionResult>, ClientError> {
-        let Some(fetcher) = self.fetchers.get_mut(address) else { return Ok(Vec::new()) };
+    fn receive(&mut self, address: &Address, deadline: Deadline) -> Result<Received, ClientError> {
+        let Some(fetcher) = self.fetchers.get_mut(address) else { return Ok(Received::default()) };
         let outcome = fetcher.receive(deadline);
         if outcome.is_err() {
             self.fetchers.remove(address);
@@ -272,6 +339,7 @@ impl Reader {
                     let Some(position) = self.positions.get_mut(&partition) else { continue };
                     if let Some(fetched) = Fetched::new(partition, position.next, bytes)? {
                         position.next = fetched.next_offset();
+                        position.stall = None;
                         polled.fetched.push(fetched.without(&aborted));
                     }
                 }
@@ -322,18 +390,15 @@ impl Reader {
             return Ok(None);
         }
         position.next = start;
+        position.stall = None;
         Ok(Some(Moved { partition: partition.clone(), from, to: start }))
     }
 }
 
 impl Fetcher {
-    fn send(
-        &mut self,
-        partitions: &[(&TopicPartition, Offset)],
-        isolation: Isolation,
-    ) -> Result<(), ClientError> {
+    fn send(&mut self, partitions: &[(&TopicPartition, Offset)]) -> Result<(), ClientError> {
         let version = self.connection.version(ApiKey::Fetch)?;
-        if isolation == Isolation::ReadCommitted && version < ISOLATION_FROM {
+        if self.isolation == Isolation::ReadCommitted && version < ISOLATION_FROM {
             let what = format!("{} cannot read committed records only", self.connection.address());
             return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
         }
@@ -353,7 +418,7 @@ impl Fetcher {
             max_wait_ms: WAIT_MS,
             min_bytes: 1,
             max_bytes: ANSWER_BYTES,
-            isolation_level: isolation.on_the_wire(),
+            isolation_level: self.isolation.on_the_wire(),
             topics: topics.collect(),
             ..FetchRequest::default()
         };
@@ -364,19 +429,19 @@ impl Fetcher {
     }
 
     /// Waits for the answer until `deadline`. A missing answer is an error only after the Fetch's own, longer deadline.
-    fn receive(&mut self, deadline: Deadline) -> Result<Vec<PartitionResult>, ClientError> {
-        let Some(answer_deadline) = self.answer_deadline else { return Ok(Vec::new()) };
+    fn receive(&mut self, deadline: Deadline) -> Result<Received, ClientError> {
+        let Some(answer_deadline) = self.answer_deadline else { return Ok(Received::default()) };
         let address = self.connection.address().clone();
         match self.connection.receive_if_there(deadline)? {
             Some(answer) => {
-                let results = answer::read(answer)?;
+                let received = answer::read(answer, self.isolation)?;
                 self.answer_deadline = None;
-                Ok(results)
+                Ok(received)
             }
             None if answer_deadline.left().is_none() => {
                 Err(ClientError::TimedOut { address, after: ANSWER_TIMEOUT })
             }
-            None => Ok(Vec::new()),
+            None => Ok(Received::default()),
         }
     }
 }

@@ -65,9 +65,12 @@ pub fn facts(
             Some(Ok(first)) => rate_by_timestamps(&start, first, now),
             _ => None,
         };
+        let stated =
+            cluster.options().stated.topic_retention_ms(&start.partition.topic).map(Deletion::by_age);
         let deletion = match settings.get(&*start.partition.topic) {
-            Some(Ok(settings)) => Deletion::from_settings(settings),
-            _ => None,
+            Some(Ok(settings)) => Deletion::from_settings(settings).or(stated),
+            Some(Err(_)) => stated,
+            None => None,
         };
         let bytes_per_offset = sizes.bytes_per_offset(&start.partition);
         facts.push(Facts { start, bytes_per_offset, next_time, stamped_per_second, deletion });

@@ -37,6 +37,12 @@ impl Deletion {
         Some(deletion)
     }
 
+    /// The limits of a topic of which only `retention.ms` is known.
+    #[must_use]
+    pub fn by_age(retention_ms: i64) -> Self {
+        Self { after_ms: (retention_ms >= 0).then_some(retention_ms), ..Self::default() }
+    }
+
     /// Whether retention removes segments.
     #[must_use]
     pub fn has_limit(self) -> bool {

@@ -79,7 +79,7 @@ pub(crate) use behaviour::ABANDONED_MS;
 pub use behaviour::Behaviour;
 pub use limits::{LagLimit, LagLimits};
 pub use observation::{
-    Holder, LaneObservation, LanePosition, Margin, Observation, Presence, System, Waiting,
+    Holder, LaneObservation, LanePosition, LimitSource, Margin, Observation, Presence, System, Waiting,
 };
 pub use past::{LanePast, Membership, Past, PastPosition};
 

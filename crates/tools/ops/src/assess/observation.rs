@@ -87,6 +87,20 @@ pub struct LaneObservation<'a> {
     pub margins: Vec<Margin>,
     /// Whether a limit could not be measured in this look.
     pub has_unknown_margin: bool,
+    /// How milepost knows the limits.
+    pub limit_source: LimitSource,
+}
+
+/// How milepost knows a limit of retention.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LimitSource {
+    /// The system has told it.
+    #[default]
+    System,
+    /// The profile states it.
+    Profile,
+    /// It is assumed from the deletions that the polls have seen.
+    Deletions,
 }
 
 /// A position.
@@ -162,6 +176,7 @@ impl<'a> LaneObservation<'a> {
             delivered: None,
             margins: Vec::new(),
             has_unknown_margin: false,
+            limit_source: LimitSource::System,
         }
     }
 

@@ -10,7 +10,7 @@ use milepost_positions::rules::shared::BELOW_LOG_START;
 use super::SECOND_MS;
 use super::danger::{Danger, Nearest};
 use super::misplacement::{LINGERS_MS, Misplacement};
-use super::observation::{Holder, LaneObservation, Observation, Presence, System};
+use super::observation::{Holder, LaneObservation, LimitSource, Observation, Presence, System};
 use super::wait::{LateStart, Wait};
 
 /// Makes a finding about one lane, which has held since `since_ms`.
@@ -247,10 +247,16 @@ pub(super) fn near_loss(
         None => "soon".to_owned(),
     };
     let used_percent = (100.0 - margin.left.max(0) as f64 * 100.0 / margin.limit.max(1) as f64).round();
+    let limit = match lane.limit_source {
+        LimitSource::System => margin.setting.to_owned(),
+        LimitSource::Profile => format!("the profile's retention of {}", format_ms(margin.limit)),
+        LimitSource::Deletions => {
+            format!("a retention of {}, assumed from earlier deletions,", format_ms(margin.limit))
+        }
+    };
     let message = format!(
-        "retention may delete unread records of {} {when}, as {used_percent}% of {} is used{}",
+        "retention may delete unread records of {} {when}, as {used_percent}% of {limit} is used{}",
         lane.name(),
-        margin.setting,
         lag_clause(observation, lane)
     );
 
@@ -262,7 +268,7 @@ pub(super) fn near_loss(
         danger.since_ms.unwrap_or(observation.time_ms),
     );
     finding.extent.loss_at = left_ms.map(|left_ms| Timestamp(observation.time_ms.saturating_add(left_ms)));
-    if danger.is_critical {
+    if danger.is_critical && lane.limit_source != LimitSource::Deletions {
         finding.severity = Severity::Critical;
     }
     if observation.system != System::Kafka {

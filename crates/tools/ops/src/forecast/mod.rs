@@ -14,9 +14,10 @@ use milepost_kafka_admin::forecast::gather::{self as facts, Depth};
 use milepost_kafka_admin::forecast::{self, Forecast};
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::reset::{self, Metadata};
-use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, collect, few, gather, shown_name};
 use milepost_model::Timestamp;
 
+use crate::assess::LimitSource;
 use crate::documents::group_forecast::GroupForecast as Document;
 use crate::documents::group_protect::Protection;
 use crate::monitor::{Monitor, ReaderStatus};
@@ -115,6 +116,17 @@ fn present_status(
     let mut statuses = monitor.observe_groups(cluster, vec![facts])?;
     if let Some(problem) = monitor.problem() {
         session.note(&problem.message);
+    }
+    let partitions = group.partitions.iter().map(|facts| &facts.partition);
+    let stated: BTreeSet<&str> = partitions
+        .filter(|partition| monitor.limit_source(partition) == Some(LimitSource::Profile))
+        .map(|partition| &*partition.topic)
+        .collect();
+    if !stated.is_empty() {
+        session.note(&format!(
+            "the retention of {} is from the profile; a limit of size is not checked",
+            few(stated)
+        ));
     }
     if let Some(hold) = monitor.hold_of(&group.group) {
         session.note(&format!(

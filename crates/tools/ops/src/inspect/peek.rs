@@ -206,7 +206,9 @@ fn read_windows(
     windows.retain(|_, window| window.from < window.to);
     reader.assign(starts(&windows));
 
-    while !windows.is_empty() {
+    let ends = windows.iter().map(|(partition, window)| (partition.clone(), window.to)).collect();
+    while !reader.has_reached(&ends) {
+        reader.check_progress(&ends)?;
         for fetched in reader.poll(cluster, WAIT)?.fetched {
             let Some(window) = windows.get_mut(fetched.partition()) else { continue };
             let _ = fetched.each(|record| {

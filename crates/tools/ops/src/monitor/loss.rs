@@ -4,7 +4,8 @@
 //! with its reason, and "unknown" sorts before "never", so a missing fact never makes a group look safe.
 //!
 //! 1. **The limits.** `retentions` reads `retention.ms` and `retention.bytes` of the topic, and samples the bytes that an offset takes.
-//! 2. **The age of the next record.** `timeline` finds it by a binary search with lookups by time, to a tenth of the time that is left.
+//! 2. **The age of the next record.** Unless that record is known and young,
+//!    `timeline` finds it by a binary search with lookups by time, to a tenth of the time that is left.
 //!    It takes the earliest time that the lookups allow, so a loss is announced too early rather than too late.
 //! 3. **The pace.** The formula of `group forecast` gets the present rates. The next record grows older while the group reads more slowly
 //!    than its backlog was written, and the backlog grows larger while the group reads more slowly than the log grows. The limit that
@@ -15,7 +16,7 @@
 //!
 //! In this example, times are minutes. It is minute 200, and the topic keeps records for 100 minutes. Since minute 100, producers have
 //! written 10 records a minute, so the log has the offsets 0 to 1000. The group is at offset 500, and reads 2 records a minute.
-//! Another group is further behind. For the group that is furthest behind, the search would go on until the range is one second.
+//! Another group is further behind. For the group that is furthest behind, the search may go on until the range is one second.
 //!
 //! ```text
 //! look up   finds offset   so offset 500 was written

@@ -198,6 +198,7 @@ impl Memory {
 
     /// Adds an observation of a reader, and returns its assessment. The patterns of the lag limits are matched against `short_name`.
     pub fn assess(&mut self, short_name: &str, observation: &Observation<'_>) -> &Assessment {
+        let limit_ms = self.lag_limit_ms(short_name, observation.reader);
         // `entry` would copy the name at every observation.
         if !self.readers.contains_key(observation.reader) {
             self.readers.insert(observation.reader.to_owned(), Remembered::default());
@@ -205,8 +206,6 @@ impl Memory {
         let known = self.readers.get_mut(observation.reader).expect("it is there or was put there");
         let lanes_before = known.behaviour.lane_count();
 
-        let saved_limit_ms = if self.uses_saved_limits { known.behaviour.lag_limit_ms } else { None };
-        let limit_ms = self.limits.limit_ms_for(short_name).or(saved_limit_ms);
         known.last = assess(observation, &mut known.behaviour, limit_ms);
         known.is_in_this_poll = true;
 
@@ -218,6 +217,25 @@ impl Memory {
         }
         self.lane_count = self.lane_count.saturating_sub(lanes_before) + known.behaviour.lane_count();
         &known.last
+    }
+
+    fn lag_limit_ms(&self, short_name: &str, reader: &str) -> Option<i64> {
+        let limit_ms = self.limits.limit_ms_for(short_name);
+        if limit_ms.is_none() && self.uses_saved_limits {
+            return self.behaviour(reader)?.lag_limit_ms;
+        }
+        limit_ms
+    }
+
+    /// Whether this observation of a group would raise a suspicion, or change the rules or severities of its findings.
+    pub(super) fn would_change_findings(&self, observation: &Observation<'_>) -> bool {
+        let Some(known) = self.readers.get(observation.reader) else { return true };
+        let limit_ms = self.lag_limit_ms(observation.reader, observation.reader);
+        let trial = assess(observation, &mut known.behaviour.clone(), limit_ms);
+
+        let kind = |finding: &Finding| (finding.rule, finding.severity);
+        let is_same = trial.findings.iter().map(kind).eq(known.last.findings.iter().map(kind));
+        !is_same || trial.needs_second_look || known.last.needs_second_look
     }
 
     /// Ends a poll. The readers that a partial poll lacks keep their findings, and the result is the number of these readers.

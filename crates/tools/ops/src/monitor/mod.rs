@@ -9,6 +9,8 @@
 //! A *hold* is a setting of milepost's own server that keeps the unread records of a group beyond their retention. Such a group is
 //! *protected*. A *keeper* is a reader that milepost has made only to keep a system from deleting records.
 
+mod ages;
+mod deletions;
 mod groups;
 mod lagging;
 mod loss;
@@ -28,18 +30,19 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use milepost_client::groups::{Committed, Hold, holds};
-use milepost_client::{ClientError, Clock, Cluster};
+use milepost_client::{ClientError, Clock, Cluster, TopicPartition};
 use milepost_doctor::Finding;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, RecordTimes, TopicFilter};
-use milepost_model::{Offset, Timestamp};
+use milepost_model::Offset;
 use milepost_positions::rules::Survey;
 use milepost_positions::{Address, keeper};
 
 use crate::KeptConnection;
 use crate::addresses::is_kafka;
+use crate::assess::LimitSource;
 use crate::pipeline::{Pipeline, Poll};
 use crate::select::Selection;
 use crate::silent::{Outages, SilentBrokers};
@@ -329,17 +332,11 @@ impl Monitor {
         let now = self.clock.now();
 
         self.place_protected(cluster, &mut groups);
-        let retentions_result = self.retentions.learn(cluster, &groups, now);
+        let limits_result = self.retentions.learn_limits(cluster, &groups, now);
+        self.note_problem(limits_result)?;
         // Only some next records are fetched, so the groups that are nearest to retention come first.
         groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
-        let times_result = self.add_next_records(cluster, &mut groups, now);
-        for result in [retentions_result, times_result] {
-            match result {
-                Ok(()) => {}
-                Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-                Err(error) => self.problem = Some(error.into()),
-            }
-        }
+        self.add_ages(cluster, &mut groups, now)?;
 
         if self.is_assessing {
             self.producers.learn(cluster, &groups, &self.memory)?;
@@ -377,31 +374,12 @@ impl Monitor {
         Ok(statuses)
     }
 
-    /// Looks up the next records, also at the positions that the assessment assumes where a commit is missing.
-    fn add_next_records(
-        &mut self,
-        cluster: &mut Cluster,
-        groups: &mut [GroupFacts],
-        now: Timestamp,
-    ) -> Result<(), ClientError> {
-        self.times.add_to(cluster, groups, now)?;
-
-        let mut uncommitted = Vec::new();
-        let mut partitions = Vec::new();
-        for group in groups {
-            let Some(behaviour) = self.memory.behaviour(&group.group) else { continue };
-            for facts in group.partitions.iter_mut().filter(|facts| facts.is_unbegun()) {
-                let assumed = behaviour.assumed_position(&facts.partition.topic, facts.partition.partition.0);
-                let Some(offset) = assumed.and_then(|offset| i64::try_from(offset).ok()) else { continue };
-                partitions.push(PartitionFacts { position: position_at(Offset(offset)), ..facts.clone() });
-                uncommitted.push(facts);
-            }
-        }
-
-        let mut assumed = [GroupFacts { group: String::new(), description: None, unknown: None, partitions }];
-        self.times.add_to(cluster, &mut assumed, now)?;
-        for (facts, found) in uncommitted.into_iter().zip(&assumed[0].partitions) {
-            facts.next_record = found.next_record;
+    /// Keeps an error as the problem of this poll. Only a stop is returned.
+    fn note_problem(&mut self, result: Result<(), ClientError>) -> Result<(), ClientError> {
+        match result {
+            Ok(()) => {}
+            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+            Err(error) => self.problem = Some(error.into()),
         }
         Ok(())
     }
@@ -435,6 +413,12 @@ impl Monitor {
                 }
             }
         }
+    }
+
+    /// Returns how the limits of a partition are known, or `None` if they are not.
+    pub(crate) fn limit_source(&self, partition: &TopicPartition) -> Option<LimitSource> {
+        self.retentions.deletion(partition)?;
+        Some(self.retentions.source(partition))
     }
 
     /// Returns the hold that protects a group from retention, as this poll has read it.

@@ -13,7 +13,9 @@ use milepost_positions::{self as model, Activity, Due, Listing, Loss, Measure, Q
 use super::loss::{hold_has_room, retention_start};
 use super::retentions::{Retention, Retentions};
 use super::transactions::Producers;
-use crate::assess::{Holder, LaneObservation, LanePosition, Margin, Observation, Presence, System, Waiting};
+use crate::assess::{
+    Holder, LaneObservation, LanePosition, LimitSource, Margin, Observation, Presence, System, Waiting,
+};
 
 /// The state in which all members of a group have their partitions.
 const STABLE: &str = "Stable";
@@ -104,6 +106,7 @@ fn observe_partition<'a>(
     let number = |offset: Offset| u64::try_from(offset.0).ok();
     lane.start = number(log.start.offset);
     lane.holder = holder(partition, description);
+    lane.limit_source = retention.unwrap_or_default().source;
     if lane.is_uncommitted {
         let end = log.stable_end.unwrap_or(log.end.offset);
         lane.end = number(end);
@@ -199,7 +202,8 @@ fn add_margins(
     now: Timestamp,
 ) {
     let Some(deletion) = retention.deletion else {
-        lane.has_unknown_margin = true;
+        // An unknown margin keeps a finding open, but one that rests on an assumption must end with it.
+        lane.has_unknown_margin = retention.source != LimitSource::Deletions;
         return;
     };
 

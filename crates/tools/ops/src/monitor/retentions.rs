@@ -1,4 +1,6 @@
 //! Learns when the logs of a cluster delete records: the settings of topics, and the sizes and times of records.
+//!
+//! If the cluster hides the settings of a topic, the profile counts, and without that the deletions that the polls have seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,14 +13,20 @@ use milepost_kafka_admin::forecast::Deletion;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts};
 use milepost_model::{Offset, Timestamp};
 
+use super::deletions::Deletions;
 use super::timeline::Timeline;
+use crate::assess::LimitSource;
 
 /// The settings of a topic are read again after this time.
 const SETTINGS_RENEWAL: Duration = Duration::from_secs(60);
 /// A refused request for settings is repeated less often, because the cluster logs each refusal.
 const SETTINGS_RENEWAL_AFTER_REFUSAL: Duration = Duration::from_secs(900);
-/// The sizes and times of the records in a log are learned again after this time.
-const LOG_RENEWAL: Duration = Duration::from_secs(300);
+/// The times of the records in a log are learned again after this time. On tiered storage, each lookup is a remote read.
+const LOG_RENEWAL: Duration = Duration::from_secs(1_800);
+/// The size of the records in a log is sampled again after this time.
+const SAMPLE_RENEWAL: Duration = Duration::from_secs(300);
+/// Kafka Streams itself deletes what it has read of the topics whose names end so.
+const PURGED_SUFFIX: &str = "-repartition";
 /// The most logs that one call samples for the size of their records.
 const SAMPLES_MAX: usize = 256;
 /// The longest time that one poll spends on lookups of times. The next poll continues them.
@@ -28,6 +36,7 @@ const LOOKUPS_MAX: Duration = Duration::from_secs(3);
 #[derive(Clone, Copy, Default)]
 pub(super) struct Retention {
     pub(super) deletion: Option<Deletion>,
+    pub(super) source: LimitSource,
     pub(super) bytes_per_offset: Option<f64>,
     /// The earliest time from which retention may count for the next record.
     pub(super) since: Option<Timestamp>,
@@ -60,6 +69,7 @@ struct RecordWait {
 struct Topic {
     /// This is `None` if the cluster refuses to show the settings, or lacks one of them.
     deletion: Option<Deletion>,
+    stated: Option<Deletion>,
     renew_at: Instant,
 }
 
@@ -70,7 +80,9 @@ struct Log {
     timeline: Timeline,
     /// The lowest position of any group in this poll.
     lowest_position: Option<Offset>,
-    is_sampled: bool,
+    /// Whether only lookups can tell the time of `lowest_position`.
+    needs_precision: bool,
+    sample_at: Instant,
     bytes_per_offset: Option<f64>,
 }
 
@@ -79,6 +91,8 @@ struct Log {
 pub(super) struct Retentions {
     topics: BTreeMap<Arc<str>, Topic>,
     logs: BTreeMap<TopicPartition, Log>,
+    /// The logs whose retention neither the cluster nor the profile tells.
+    deletions: BTreeMap<TopicPartition, Deletions>,
     /// The time that this poll has spent on lookups of times.
     spent_on_lookups: Duration,
 }
@@ -92,6 +106,7 @@ impl Retentions {
         let wait = self.wait_of_next_record(facts, now);
         Retention {
             deletion: self.deletion(&facts.partition),
+            source: self.source(&facts.partition),
             bytes_per_offset: self.logs.get(&facts.partition).and_then(|log| log.bytes_per_offset),
             since: wait.map(|wait| wait.since),
             waited_ms: wait.map(|wait| wait.at_least_ms).filter(|waited_ms| *waited_ms > 0),
@@ -121,7 +136,19 @@ impl Retentions {
 
     /// Returns the limits of a partition's topic, if they are known.
     pub(super) fn deletion(&self, partition: &TopicPartition) -> Option<Deletion> {
-        self.topics.get(&partition.topic)?.deletion
+        let topic = self.topics.get(&partition.topic)?;
+        let assumed = || self.deletions.get(partition)?.retention_ms().map(Deletion::by_age);
+        topic.deletion.or(topic.stated).or_else(assumed)
+    }
+
+    /// Returns where the limits of a partition come from, or came from until an assumption ended.
+    pub(super) fn source(&self, partition: &TopicPartition) -> LimitSource {
+        let have_deletions_agreed = self.deletions.get(partition).is_some_and(Deletions::have_agreed);
+        match self.topics.get(&partition.topic) {
+            Some(Topic { deletion: None, stated: Some(_), .. }) => LimitSource::Profile,
+            Some(Topic { deletion: None, .. }) if have_deletions_agreed => LimitSource::Deletions,
+            _ => LimitSource::System,
+        }
     }
 
     /// Forgets what is outdated, and refills the budget for lookups.
@@ -129,6 +156,7 @@ impl Retentions {
         // Each attempt to renew settings moves `renew_at`, also one that fails. So settings that are long overdue belong to a topic
         // that no group reads.
         self.topics.retain(|_, topic| now < topic.renew_at + SETTINGS_RENEWAL_AFTER_REFUSAL);
+        self.deletions.retain(|partition, _| self.topics.contains_key(&partition.topic));
         self.logs.retain(|_, log| now < log.renew_at && !log.timeline.is_full());
 
         for log in self.logs.values_mut() {
@@ -137,28 +165,80 @@ impl Retentions {
         self.spent_on_lookups = Duration::ZERO;
     }
 
-    /// Asks the cluster for what is missing about the logs that these groups read: settings, sizes of records, and times of positions.
-    pub(super) fn learn(
+    /// Learns the limits of the logs that these groups read.
+    pub(super) fn learn_limits(
         &mut self,
         cluster: &mut Cluster,
         groups: &[GroupFacts],
         now: Timestamp,
     ) -> Result<(), ClientError> {
         let partitions = groups.iter().flat_map(|group| &group.partitions).filter(|facts| facts.log.is_ok());
-        let topics = partitions.clone().map(|facts| &*facts.partition.topic).collect();
+        let topics = partitions.map(|facts| &*facts.partition.topic).collect();
         // An error about the settings of one topic must not keep the other topics from being learned, so it is returned last.
         let settings_result = self.renew_settings(cluster, topics);
+        self.watch_deletions(cluster, groups, now)?;
+        settings_result
+    }
 
+    /// Notes the starts of the logs without known limits, and looks up the first record after a deletion.
+    fn watch_deletions(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        let mut shortened = BTreeSet::new();
+        for PartitionFacts { partition, log, .. } in groups.iter().flat_map(|group| &group.partitions) {
+            let Ok(log) = log else { continue };
+            let is_untold =
+                matches!(self.topics.get(&partition.topic), Some(Topic { deletion: None, stated: None, .. }));
+            if !is_untold || partition.topic.ends_with(PURGED_SUFFIX) || shortened.contains(partition) {
+                continue;
+            }
+            let start = log.start.offset;
+            let deletions = self.deletions.entry(partition.clone()).or_insert(Deletions::new(start, now));
+            if deletions.note_start(start, now) {
+                shortened.insert(partition.clone());
+            }
+        }
+
+        for (partition, answer) in offsets::look_up_all(cluster, shortened, Moment::Time(Timestamp(0)))? {
+            // Without an answer, this deletion teaches nothing, and the retention stays as unknown as it was.
+            if let Ok(Some(first)) = answer
+                && let Some(written) = first.timestamp
+                && let Some(deletions) = self.deletions.get_mut(&partition)
+            {
+                deletions.note_first_record(written);
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the cluster for the sizes of records, and for the times of the positions whose next records do not settle them.
+    pub(super) fn learn_positions(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
         let mut positions = Positions::new();
-        for facts in partitions {
-            if let Some(offset) = self.note_position(facts, cluster.clock().instant()) {
-                positions.entry(&facts.partition).or_default().insert(offset);
+        for facts in groups.iter().flat_map(|group| &group.partitions) {
+            let Some(offset) = self.note_position(facts, cluster.clock().instant(), now) else { continue };
+            let open = positions.entry(&facts.partition).or_default();
+            if !self.is_far_from_retention(facts) {
+                open.insert(offset);
             }
         }
 
         self.sample_record_sizes(cluster, &positions)?;
-        self.look_up_times(cluster, positions, now)?;
-        settings_result
+        self.look_up_times(cluster, positions, now)
+    }
+
+    /// Whether the next record has more than half of its retention left. Lookups could only show that it stays even longer.
+    fn is_far_from_retention(&self, facts: &PartitionFacts) -> bool {
+        let Some(next_record) = facts.next_record else { return false };
+        let retention_ms = self.deletion(&facts.partition).and_then(|deletion| deletion.after_ms);
+        retention_ms.is_none_or(|retention_ms| next_record.age_ms < retention_ms / 2)
     }
 
     /// Reads the settings that are missing or old. It fails only after a stop, or if a topic is left without settings for a reason that may pass.
@@ -174,13 +254,16 @@ impl Retentions {
 
         let mut result = Ok(());
         for (name, answer) in answers {
+            let stated = cluster.options().stated.topic_retention_ms(&name).map(Deletion::by_age);
             let topic = match answer {
-                Ok(settings) => {
-                    Topic { deletion: Deletion::from_settings(&settings), renew_at: now + SETTINGS_RENEWAL }
-                }
+                Ok(settings) => Topic {
+                    deletion: Deletion::from_settings(&settings),
+                    stated,
+                    renew_at: now + SETTINGS_RENEWAL,
+                },
                 // The broker has refused for good, as when a permission is missing.
-                Err(error) if error.code().is_some() && !error.is_transient() => {
-                    Topic { deletion: None, renew_at: now + SETTINGS_RENEWAL_AFTER_REFUSAL }
+                Err(error) if is_lasting_refusal(&error) => {
+                    Topic { deletion: None, stated, renew_at: now + SETTINGS_RENEWAL_AFTER_REFUSAL }
                 }
                 // The failure may pass, so the old settings stay in use.
                 Err(error) => {
@@ -188,7 +271,7 @@ impl Retentions {
                         result = Err(error);
                         continue;
                     };
-                    Topic { deletion: old.deletion, renew_at: now + SETTINGS_RENEWAL }
+                    Topic { deletion: old.deletion, stated, renew_at: now + SETTINGS_RENEWAL }
                 }
             };
             self.topics.insert(name.into(), topic);
@@ -197,7 +280,12 @@ impl Retentions {
     }
 
     /// Notes a group's position in a log. Returns the position if the group has unread records there that retention can delete.
-    fn note_position(&mut self, facts: &PartitionFacts, now: Instant) -> Option<Offset> {
+    fn note_position(
+        &mut self,
+        facts: &PartitionFacts,
+        now: Instant,
+        wall_time: Timestamp,
+    ) -> Option<Offset> {
         let bounds = facts.log.as_ref().ok()?;
         let offsets = bounds.start.offset..bounds.end.offset;
 
@@ -219,12 +307,18 @@ impl Retentions {
             offsets: offsets.clone(),
             timeline: Timeline::default(),
             lowest_position: None,
-            is_sampled: false,
+            needs_precision: false,
+            sample_at: now,
             bytes_per_offset: None,
         });
         log.offsets = offsets;
-        if log.lowest_position.is_none_or(|lowest| position < lowest) {
+        if log.lowest_position.is_none_or(|lowest| position <= lowest) {
             log.lowest_position = Some(position);
+            // The age of a record says nothing if a clearly newer record precedes it.
+            let earliest_ms = log.timeline.bounds(position, wall_time).earliest_ms;
+            log.needs_precision = facts.next_record.is_none_or(|next| {
+                earliest_ms.is_some_and(|earliest_ms| wall_time.0 - earliest_ms < next.age_ms / 10 * 9)
+            });
         }
         Some(position)
     }
@@ -235,16 +329,19 @@ impl Retentions {
         cluster: &mut Cluster,
         positions: &Positions<'_>,
     ) -> Result<(), ClientError> {
+        let now = cluster.clock().instant();
         let request = positions
             .keys()
-            .filter_map(|&partition| Some((partition.clone(), self.offset_to_sample(partition)?)))
+            .filter_map(|&partition| Some((partition.clone(), self.offset_to_sample(partition, now)?)))
             .take(SAMPLES_MAX)
             .collect();
 
         for (partition, sample) in stamps::sizes_at(cluster, &request)? {
             let Some(log) = self.logs.get_mut(&partition) else { continue };
             // After a failure that may pass, the next call tries again.
-            log.is_sampled = !sample.as_ref().is_err_and(ClientError::is_transient);
+            if !sample.as_ref().is_err_and(ClientError::is_transient) {
+                log.sample_at = now + SAMPLE_RENEWAL;
+            }
             if let Ok(Some((bytes, offset_count @ 1..))) = sample {
                 log.bytes_per_offset = Some(bytes as f64 / offset_count as f64);
             }
@@ -253,10 +350,10 @@ impl Retentions {
     }
 
     /// Returns the middle of the largest backlog in a log, or `None` if the log needs no sample.
-    fn offset_to_sample(&self, partition: &TopicPartition) -> Option<Offset> {
+    fn offset_to_sample(&self, partition: &TopicPartition, now: Instant) -> Option<Offset> {
         let has_size_limit = self.deletion(partition)?.above_bytes.is_some();
         let log = self.logs.get(partition)?;
-        if !has_size_limit || log.is_sampled {
+        if !has_size_limit || now < log.sample_at {
             return None;
         }
         let lowest = log.lowest_position?;
@@ -322,7 +419,7 @@ impl Retentions {
         }
 
         while let Some(&position) = positions.first() {
-            let is_lowest = log.lowest_position == Some(position);
+            let is_lowest = log.needs_precision && log.lowest_position == Some(position);
             if let Some(time) = log.timeline.next_lookup(position, is_lowest, retention_ms, now) {
                 return Some(time);
             }
@@ -330,4 +427,8 @@ impl Retentions {
         }
         None
     }
+}
+
+fn is_lasting_refusal(error: &ClientError) -> bool {
+    matches!(error, ClientError::NoVersion { .. }) || (error.code().is_some() && !error.is_transient())
 }

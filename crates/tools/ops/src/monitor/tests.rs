@@ -73,8 +73,12 @@ fn a_loss_is_announced_and_a_group_that_keeps_up_is_never_accused() {
             let since = timeline.time(Offset(position), retention_s * 1000, now);
             let group = watched.note(Duration::from_secs(second as u64), facts.clone());
             group.members = (!has_members).then(Vec::new);
-            let retention =
-                Retention { deletion: Some(deletion), bytes_per_offset: Some(1.0), since, waited_ms: None };
+            let retention = Retention {
+                deletion: Some(deletion),
+                bytes_per_offset: Some(1.0),
+                since,
+                ..Retention::default()
+            };
             let status = groups::status(&|_| retention, None, &facts, group, now);
             let case = format!(
                 "seed {seed} at {second} s: {percent}%, commits {commit_s} s, polls {poll_s} s, by size {by_size}"
@@ -124,7 +128,7 @@ fn records_without_a_commit_or_a_member_are_not_called_safe() {
     let mut facts = facts(0, 0, 270);
     facts.partitions[0].position = Position::Never;
     let deletion = Some(Deletion { after_ms: Some(60_000), ..Deletion::default() });
-    let retention = Retention { deletion, bytes_per_offset: None, since: None, waited_ms: None };
+    let retention = Retention { deletion, ..Retention::default() };
     let mut watched = Watched::default();
     let group = watched.note(Duration::ZERO, facts.clone());
     let status = groups::status(&|_| retention, None, &facts, group, Timestamp(BEGIN_MS));

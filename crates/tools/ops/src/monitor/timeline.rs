@@ -26,7 +26,7 @@ struct Lookup {
 #[derive(Clone, Copy)]
 pub(super) struct TimeBounds {
     /// This is `None` until a lookup has found a record at or before the offset.
-    earliest_ms: Option<i64>,
+    pub(super) earliest_ms: Option<i64>,
     pub(super) latest_ms: i64,
 }
 

@@ -9,6 +9,7 @@ mod profile;
 mod profile_text;
 mod properties;
 mod registry;
+mod stated;
 mod tls;
 mod users;
 
@@ -27,6 +28,7 @@ pub(crate) use near_misses::near_misses;
 pub(crate) use profile::{profile, profiles};
 pub(crate) use profile_text::{ADDRESSES, INCLUDE, LAG_LIMITS};
 pub(crate) use registry::RegistrySettings;
+pub(crate) use stated::stated;
 pub use users::{Password, users};
 
 /// The settings in a file, by name.

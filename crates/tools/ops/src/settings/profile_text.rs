@@ -11,6 +11,8 @@ pub(crate) const INCLUDE: &str = "include";
 
 /// The setting with limits on the lags of readers, one on each line.
 pub(crate) const LAG_LIMITS: &str = "lag_limits";
+/// The setting with the retentions of topics, one on each line.
+pub(super) const TOPIC_RETENTIONS: &str = "topic_retentions";
 
 /// Returns the settings of the profile with this name.
 pub(super) fn parse(text: &str, name: &str) -> Result<Properties, String> {
@@ -57,6 +59,11 @@ fn flatten(prefix: &str, table: &toml::Table, settings: &mut Properties) -> Resu
     for (key, value) in table {
         let name = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
         let text = match value {
+            toml::Value::Array(_) | toml::Value::Table(_) if name == TOPIC_RETENTIONS => value
+                .as_array()
+                .and_then(|items| all_as_text(items))
+                .ok_or("topic_retentions: expected a list such as [\"orders.*=3d\"]")?
+                .join("\n"),
             toml::Value::Table(inner) => {
                 flatten(&name, inner, settings)?;
                 continue;

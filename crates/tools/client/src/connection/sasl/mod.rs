@@ -5,6 +5,8 @@
 
 mod scram;
 
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_login::bearer;
@@ -24,6 +26,8 @@ use scram::Scram;
 
 /// The first version of the handshake after which the messages of the mechanism are in SaslAuthenticate requests.
 const FRAMES_FROM: i16 = 1;
+/// Amazon MSK limits the rate of new connections, and reports that as a failed login with these words.
+const TOO_MANY_CONNECTS: &str = "Too many connects";
 
 /// The answer to a message of the mechanism.
 struct Answer {
@@ -89,6 +93,17 @@ fn current_credential<T: Clone>(
     credential.get(deadline.left().unwrap_or_default()).map_err(|why| refuse(address, why))
 }
 
+/// Whether the broker has only put the login off, so that the same credential works a moment later.
+pub(crate) fn is_rate_limit(error: &ClientError) -> bool {
+    matches!(error, ClientError::Connect { source, .. } if source.kind() == io::ErrorKind::QuotaExceeded)
+}
+
+fn forget_after_failure<T: Clone>(credential: &Renewed<T>, error: &ClientError) {
+    if !is_rate_limit(error) {
+        credential.forget();
+    }
+}
+
 fn refuse(address: &Address, why: impl Into<String>) -> ClientError {
     ClientError::Authentication { address: address.clone(), why: why.into() }
 }
@@ -111,7 +126,7 @@ fn scram(
     Ok(verdict)
 }
 
-/// Logs in with OAUTHBEARER. After any failure the token is forgotten, so that the next connection fetches a new one.
+/// Logs in with OAUTHBEARER. After a failure the token is forgotten, so that the next connection fetches a new one.
 fn with_token(
     connection: &mut Connection,
     token: &Renewed<String>,
@@ -127,7 +142,7 @@ fn with_token(
             .and_then(|_| Err(refuse(connection.address(), "the broker refused the token"))),
         answer => answer,
     };
-    answer.inspect_err(|_| token.forget())
+    answer.inspect_err(|error| forget_after_failure(token, error))
 }
 
 fn with_aws(
@@ -138,7 +153,8 @@ fn with_aws(
     let address = connection.address();
     let sign = current_credential(address, signer, deadline)?;
     let message = sign(&address.host).map_err(|why| refuse(address, why))?;
-    exchange(connection, message.as_bytes(), deadline).inspect_err(|_| signer.forget())
+    exchange(connection, message.as_bytes(), deadline)
+        .inspect_err(|error| forget_after_failure(signer, error))
 }
 
 /// Sends a message of the mechanism and returns the answer.
@@ -154,6 +170,10 @@ fn exchange(connection: &mut Connection, bytes: &[u8], deadline: Deadline) -> Re
         code => {
             let message = answer.error_message.unwrap_or("the broker rejected the login");
             let why = format!("{message} [{code}]");
+            if why.contains(TOO_MANY_CONNECTS) {
+                let source = Arc::new(io::Error::new(io::ErrorKind::QuotaExceeded, why));
+                return Err(ClientError::Connect { address: connection.address().clone(), source });
+            }
             Err(refuse(connection.address(), why))
         }
     }
