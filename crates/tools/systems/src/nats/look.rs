@@ -114,7 +114,7 @@ impl Look<'_> {
             if let Err(problem) = self.note_stream_troubles(&stream, all_consumers) {
                 self.listing.unseen.push(problem.about(format_args!("stream {}", stream.name())));
             }
-            match passed::find_jobs(self.api, &stream, &consumers, self.context.now()) {
+            match passed::find_jobs(self.api, &stream, &consumers, self.context) {
                 Ok(jobs) => self.streams.passed_jobs.extend(jobs),
                 Err(problem) => {
                     self.listing.unseen.push(problem.about(format_args!("the jobs of {}", stream.name())));

@@ -2,9 +2,8 @@
 //!
 //! No change of a setting delivers them. Only a move back does.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use milepost_model::Timestamp;
 use milepost_positions::rules::{
     Alarm, Fix, Hit, Rule, RuleInfo, Severity, command_in_words, each_reader, shared,
 };
@@ -14,9 +13,12 @@ use super::answers::{Consumer, Named as _, Retention, Stream, limit};
 use super::api::Api;
 use super::reader::{Facts, Log, lag, next_sequence, quiet_ms};
 use super::rules::{PassedJob, Streams};
+use crate::Context;
+use crate::retry::Retries;
 
 /// The time that a work queue gets to delete a job after its consumer shows the acknowledgement.
 const DELETION_MS_MAX: u64 = 500;
+const DELETION_POLL: Duration = Duration::from_millis(20);
 /// The most consumers of a work queue whose oldest job is looked up.
 const LOOKUPS_MAX: usize = 1024;
 
@@ -25,7 +27,7 @@ pub(super) fn find_jobs(
     api: &mut Api,
     stream: &Stream,
     consumers: &[Consumer],
-    now: Timestamp,
+    context: &Context,
 ) -> Result<Vec<PassedJob>, Problem> {
     let total_lag: u64 = consumers.iter().map(lag).sum();
     if stream.config.retention != Retention::Workqueue || stream.state.messages <= total_lag {
@@ -33,23 +35,19 @@ pub(super) fn find_jobs(
     }
 
     // The counts prove nothing in a busy queue, because the stream was read before its consumers.
-    let mut suspects = Vec::new();
     let past_start = consumers.iter().filter(|consumer| next_sequence(consumer) > stream.state.first_seq);
-    for consumer in past_start.take(LOOKUPS_MAX) {
-        if oldest_passed_job(api, stream, consumer)?.is_some() {
-            suspects.push(consumer);
-        }
-    }
-    if suspects
-        .iter()
-        .any(|consumer| quiet_ms(consumer, now).is_some_and(|quiet_ms| quiet_ms < DELETION_MS_MAX))
-    {
-        std::thread::sleep(Duration::from_millis(DELETION_MS_MAX));
-    }
-
+    let now = context.now();
+    let deadline = Instant::now() + Duration::from_millis(DELETION_MS_MAX);
+    let retries = Retries::new(context);
     let mut jobs = Vec::new();
-    for consumer in suspects {
-        jobs.extend(oldest_passed_job(api, stream, consumer)?);
+    for consumer in past_start.take(LOOKUPS_MAX) {
+        let may_be_deleting = quiet_ms(consumer, now).is_some_and(|quiet_ms| quiet_ms < DELETION_MS_MAX);
+        let mut job = oldest_passed_job(api, stream, consumer)?;
+        // The server announces no deletion, so this asks until the job is gone.
+        while job.is_some() && may_be_deleting && Instant::now() < deadline && retries.wait(DELETION_POLL) {
+            job = oldest_passed_job(api, stream, consumer)?;
+        }
+        jobs.extend(job);
     }
     Ok(jobs)
 }
