@@ -52,6 +52,11 @@ def given_up(request: Request, retention: str) -> None:
     [reset] = commands(orders.doctor.fix("gives-up-on-records"))
     if retention == "workqueue":
         orders.doctor.run(reset).ok()
+        # The position now ends before the jobs 5 and 6, which were finished earlier.
+        orders.check.processed(consumer.consume(2))
+        wait_until(lambda: consumer.state()["messages"] == 0)
+        assert orders.doctor.warnings() == {}
+        assert "whether they were finished" in orders.doctor.fix("unread-gap")
     else:
         orders.doctor.decide(reset)
     # The fix says that the finished messages come again if the stream still has them.
@@ -89,6 +94,23 @@ def jobs_behind_wider_filter(request: Request) -> None:
     for _ in range(2):
         orders.doctor.run(reset).ok()
         orders.judge(worker)
+
+
+def first_job_again(request: Request) -> None:
+    """A move back to the very first job looks like a purge, so the finding names both causes."""
+    orders = Orders(request, retention="workqueue", max_msgs=5)
+    worker = Consumer(orders.js, "ORDERS", filter_subject="ORDERS.a")
+    orders.check.wrote(worker.publish(3, "baa"))
+    orders.check.processed(worker.consume(2))
+    worker.declare(filter_subject="ORDERS.>")
+    orders.doctor.run(orders.doctor.fix("jobs-untaken")).ok()
+    orders.check.processed(worker.consume(1))
+    found = orders.doctor.wait_for_warning("below-log-start")
+    assert found["severity"] == "warning" and "finished before a move back" in found["says"]
+    orders.judge(worker)
+
+    worker.publish(8)
+    assert "below-log-start" in orders.doctor.warnings()
 
 
 def given_up_without_reset(request: Request) -> None:
@@ -207,6 +229,7 @@ ROWS: Rows = {
     "nats/gives-up-on-records/old-server": given_up_without_reset,
     "nats/jobs-untaken": jobs_without_filter,
     "nats/jobs-untaken/wider-filter": jobs_behind_wider_filter,
+    "nats/jobs-untaken/first-job": first_job_again,
     "nats/beyond-log-end": beyond_end,
     "nats/forgotten-keeper": keeper_after_undo,
     "nats/mirror-stopped": replaced_origin,

@@ -60,7 +60,7 @@ pub(crate) const SYSTEM: System = System {
         "inbox_prefix",
     ],
     rules: &[
-        shared::BELOW_LOG_START,
+        rules::BELOW_LOG_START,
         passed::BEYOND_LOG_END,
         shared::SHRINKING_MARGIN,
         shared::NEAR_EXPIRY,

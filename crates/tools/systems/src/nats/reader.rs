@@ -422,10 +422,8 @@ fn position_status(
         return PositionStatus::Within;
     }
     if !log.is_filtered && !limits::has_deleted_only_superseded(stream, now) {
-        // A move back restarts the count of deliveries. The jobs ahead may then be gone because they were finished.
-        let may_have_moved_back = consumer.delivered.consumer_seq < consumer.delivered.stream_seq;
-        if log.retention == Retention::Workqueue && may_have_moved_back {
-            return PositionStatus::BelowStart(Some(Measure::at_most(missing, Unit::Messages)));
+        if log.retention == Retention::Workqueue && facts.delivered > 0 {
+            return status_before_gone_jobs(stream, consumer, facts, missing, now);
         }
         return PositionStatus::BelowStart(Some(Measure::exact(missing, Unit::Messages)));
     }
@@ -439,6 +437,28 @@ fn position_status(
         return PositionStatus::BelowStart(Some(Measure::at_most(missing, Unit::Messages)));
     }
     PositionStatus::Unchecked
+}
+
+/// Judges a work queue's consumer whose next `missing` jobs are gone. After a move back, they are gone because it had finished them.
+fn status_before_gone_jobs(
+    stream: &Stream,
+    consumer: &Consumer,
+    facts: &Facts,
+    missing: u64,
+    now: Timestamp,
+) -> PositionStatus {
+    // A move back restarts the count of deliveries. That leaves no trace if it goes to the stream's very first job.
+    let seems_moved = consumer.delivered.consumer_seq < consumer.delivered.stream_seq;
+    if seems_moved && facts.deleted_unread_max == 0 {
+        return PositionStatus::Unchecked;
+    }
+
+    let has_deleting_limit =
+        limits::may_have_deleted_oldest(stream, now) || !limits::gap_settings(&stream.config).is_empty();
+    if seems_moved || !has_deleting_limit {
+        return PositionStatus::BelowStart(Some(Measure::at_most(missing, Unit::Messages)));
+    }
+    PositionStatus::BelowStart(Some(Measure::exact(missing, Unit::Messages)))
 }
 
 /// Returns the most messages that the stream's limits can have deleted before they were delivered to the consumer.

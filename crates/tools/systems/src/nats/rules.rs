@@ -4,8 +4,8 @@ use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane,
 use milepost_positions::{Lane, Listing, Measure, PositionStatus, Reader, Unit};
 use serde::{Deserialize, Serialize};
 
-use super::answers::limit;
-use super::reader::Facts;
+use super::answers::{Retention, limit};
+use super::reader::{Facts, Log};
 
 /// The native fields of a listing: the troubles of whole streams. Unless a field says otherwise, a pair is a stream's name and a message.
 #[derive(Default, Serialize, Deserialize)]
@@ -146,6 +146,9 @@ pub(super) const UNREAD_GAP: Rule = Rule {
 
 fn unread_gap(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     let deleted_max = reader.native.get::<Facts>()?.deleted_unread_max;
+    if lane.standing == PositionStatus::Unchecked && reads_whole_queue(lane) {
+        return Some(gone_jobs(lane, Severity::Notice));
+    }
     // A position below the start has a stronger finding of its own.
     if deleted_max == 0 || matches!(lane.standing, PositionStatus::BelowStart(_)) {
         return None;
@@ -154,6 +157,38 @@ fn unread_gap(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     let deleted = Measure::at_most(deleted_max, Unit::Messages);
     let message = format!("the limits of {} may have deleted {deleted} unread", lane.name);
     Some(Alarm::by_hand(Severity::Notice, message, UNREAD_GAP.info.fix))
+}
+
+/// This is the shared rule, except that it blames no retention for jobs that may have been finished.
+pub(super) const BELOW_LOG_START: Rule = Rule {
+    check: |listing, survey| {
+        let mut hits = (shared::BELOW_LOG_START.check)(listing, survey);
+        for hit in &mut hits {
+            let Some(lane) = listing.reader(&hit.address).and_then(|reader| reader.lanes.first()) else {
+                continue;
+            };
+            if hit.alarm.severity == Severity::Warning && reads_whole_queue(lane) {
+                hit.alarm = gone_jobs(lane, Severity::Warning);
+            }
+        }
+        hits
+    },
+    ..shared::BELOW_LOG_START
+};
+
+fn reads_whole_queue(lane: &Lane) -> bool {
+    lane.native.get::<Log>().is_some_and(|log| log.retention == Retention::Workqueue && !log.is_filtered)
+}
+
+fn gone_jobs(lane: &Lane, severity: Severity) -> Alarm {
+    let message = format!(
+        "the position is {}, and the next jobs of {} are gone: either they were finished before a move back, or a \
+         limit or a purge has deleted them unread",
+        lane.position, lane.name
+    );
+    let fix =
+        "check in the workers' log whether they were finished, and get only the others from their origin";
+    Alarm::by_hand(severity, message, fix)
 }
 
 pub(super) const READER_PAUSED: Rule = Rule {
