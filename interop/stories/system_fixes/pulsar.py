@@ -35,7 +35,10 @@ def expired(request: Request) -> None:
     doctor.decide(reset)
     assert commands(doctor.fix("records-expired")) == []
     rig.judge(replays=frozenset({1}), has_retention=True)
-    assert "stays after the repair" in doctor.fix("records-expired")
+    assert "end this finding with pulsar-admin topics unload" in doctor.fix("records-expired")
+    rig.unload()
+    rig.judge(replays=frozenset({1}), has_retention=True)
+    assert doctor.warnings() == {}
 
 
 def partition_without_cursor(request: Request) -> None:

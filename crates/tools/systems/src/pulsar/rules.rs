@@ -66,6 +66,10 @@ const RECORDS_EXPIRED: Rule = Rule {
     check: |listing, _| each_lane(listing, check_expired),
 };
 
+/// The last step of the fix. Only this step clears Pulsar's count of expired entries.
+const END_EXPIRED: &str = "When all subscriptions of the topic are repaired and have caught up, end this finding with \
+    pulsar-admin topics unload; the clients reconnect, and unacknowledged messages come again";
+
 fn check_expired(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     let facts: LaneFacts = lane.native.get()?;
     if facts.expired_entries == 0 {
@@ -73,20 +77,26 @@ fn check_expired(reader: &Reader, lane: &Lane) -> Option<Alarm> {
     }
 
     let expired = Measure::exact(facts.expired_entries, Unit::Entries);
-    let message = format!("{expired} of {} expired without an acknowledgement", lane.name);
+    let message = format!(
+        "{expired} of {} expired without an acknowledgement; Pulsar does not tell whether a move has brought them back",
+        lane.name
+    );
     let is_at_start =
         lane.start.get().is_some_and(|start| lane.position.is_same(&Position::At(start.clone())));
     if is_at_start {
-        let fix = "raise messageTTL; Pulsar has nothing before the position, so get what is missing from its origin";
+        let fix = format!(
+            "raise messageTTL. Pulsar has nothing before the position, so let the consumers catch up, and get what \
+             they still lack from its origin. {END_EXPIRED}"
+        );
         return Some(Alarm::by_hand(Severity::Critical, message, fix));
     }
 
     // Pulsar's count stays after a move back, and does not tell which entries have expired.
     let lane_name = format!("'{}'", lane.name.replace('\'', r"'\''"));
     let fix = format!(
-        "raise messageTTL. This finding stays after the repair, so check whether the consumers still lack \
+        "raise messageTTL. Check whether the consumers still lack \
          the entries. {} shows what a move back would deliver, with the finished entries; a time in place of \
-         earliest repeats fewer. Get older entries from their origin",
+         earliest repeats fewer. Get older entries from their origin. {END_EXPIRED}",
         command_in_words("group reset", &reader.address, &["earliest", "--lane", &lane_name, "--dry-run"])
     );
     Some(Alarm::by_hand(Severity::Critical, message, fix))
