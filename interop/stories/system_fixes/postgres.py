@@ -92,6 +92,26 @@ def new_table(request: Request) -> None:
         pair.judge("invoices")
 
 
+def unchecked_table(request: Request) -> None:
+    """Another server has a slot of the same name. Before PostgreSQL 15, the version alone prevents the check."""
+    pair = Replication(request)
+    pair.create_table("invoices")
+    pair.insert(3, "invoices")
+    other = start(request)
+    other.sql("select pg_create_logical_replication_slot('copy', 'pgoutput')", database=DATABASE)
+    doctor = Doctor(request, *pair.servers, other.server)
+    if pair.subscriber.version() < 15:
+        ran = doctor.cli.run("doctor", *doctor.addresses)
+        assert len(re.findall("not checked: .*subscriptions in shop, which needs PostgreSQL 15", ran.err)) == 1, ran
+        return
+
+    [found] = [finding for finding in doctor.findings() if finding["rule"] == "table-unsubscribed"]
+    assert found["severity"] == "notice" and "not checked" in found["says"]
+    assert "only this subscriber and its publisher" in found["fix"]
+    pair.at_copy(*commands(pair.doctor.fix("table-unsubscribed")))
+    pair.judge("invoices")
+
+
 def new_partition(request: Request) -> None:
     """A partition needs its own place in the subscription, unless a publication sends its rows under its root's name."""
     pair = Replication(request)
@@ -220,6 +240,7 @@ def keeper_after_undo(request: Request) -> None:
 ROWS: Rows = {
     "postgres/table-unsubscribed": new_table,
     "postgres/table-unsubscribed/partition": new_partition,
+    "postgres/table-unsubscribed/unchecked": unchecked_table,
     "postgres/slot-missing": missing_slot,
     "postgres/position-invalid": invalid_slot,
     "postgres/subscription-failing/publication": dropped_publication,

@@ -59,6 +59,9 @@ const STATISTICS: &str = "select jsonb_build_object(
       'has_worker', exists (select from pg_stat_subscription w where w.subid = s.oid and w.pid is not null))), '[]')
     from pg_subscription s join pg_stat_subscription_stats e on e.subid = s.oid join pg_database d on d.oid = s.subdbid))::text";
 
+const SUBSCRIBING_DATABASES: &str = "select coalesce(jsonb_agg(distinct d.datname), '[]')::text
+  from pg_subscription s join pg_database d on d.oid = s.subdbid";
+
 const MAY_READ_ORIGINS: &str = "select (has_table_privilege('pg_replication_origin_status', 'select')
   and has_function_privilege('pg_show_replication_origin_status()', 'execute'))::text";
 const ORIGINS: &str =
@@ -265,6 +268,14 @@ impl Database {
     #[cfg_attr(not(feature = "connect"), allow(dead_code, reason = "only Connect reads them"))]
     pub(super) fn publications(&mut self) -> Result<Vec<Publication>, Problem> {
         self.query_json(PUBLICATIONS, &[])
+    }
+
+    /// Returns the databases whose subscriptions [`Self::statistics`] leaves out, because the server is too old.
+    pub(super) fn unchecked_subscribers(&mut self, server: &Server) -> Result<Vec<String>, Problem> {
+        if server.version >= STATISTICS_SINCE {
+            return Ok(Vec::new());
+        }
+        self.query_json(SUBSCRIBING_DATABASES, &[])
     }
 
     pub(super) fn tables(&mut self) -> Result<Tables, Problem> {

@@ -16,6 +16,8 @@ use crate::{Context, System};
 const DATABASES_MAX: usize = 32;
 /// The most tables that a finding names.
 const NAMED_TABLES_MAX: usize = 5;
+const COMPARE_BY_HAND: &str =
+    "compare the publisher's pg_publication_tables with the subscriber's pg_subscription_rel";
 
 /// Adds the tables of the address's publishers and subscribers to a look. Returns what could not be read.
 pub(super) fn read(
@@ -24,7 +26,7 @@ pub(super) fn read(
     address: &Address,
     context: &Context,
 ) -> Vec<Problem> {
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(check_version(look, connected, address).err());
     for (index, name) in databases_to_compare(look, address, context).into_iter().enumerate() {
         if index == DATABASES_MAX {
             let message =
@@ -56,6 +58,21 @@ pub(super) fn read(
     problems
 }
 
+/// Fails if the address has subscriptions that no rule can examine.
+fn check_version(look: &Look, connected: &mut Database, address: &Address) -> Result<(), Problem> {
+    let names = connected.unchecked_subscribers(&look.server);
+    let mut names = names.map_err(|problem| problem.about("the subscriptions are unknown"))?;
+    names.retain(|name| address.part(0).is_none_or(|selected| selected == name));
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(Problem::other(format!(
+        "the tables and errors of the subscriptions in {}, which needs PostgreSQL 15; read the subscriber's log, and \
+         {COMPARE_BY_HAND}",
+        names.join(", ")
+    )))
+}
+
 /// Returns the databases of an address that may be one side of a subscription whose other side is in sight.
 fn databases_to_compare(look: &Look, address: &Address, context: &Context) -> BTreeSet<String> {
     let subscriptions = &look.server.statistics.subscriptions;
@@ -77,7 +94,10 @@ pub(super) const TABLE_UNSUBSCRIBED: Rule = Rule {
     info: RuleInfo {
         id: "table-unsubscribed",
         severity: Severity::Warning,
-        exceptions: &[],
+        exceptions: &[(
+            Severity::Notice,
+            "if it cannot be checked, because the name of the slot is not unique",
+        )],
         needs: None,
         finds: "with the publisher and the subscriber in the same command: a subscription lacks a table of its publications",
         why: "the subscriber drops every change of that table, without an error and without lag",
@@ -92,13 +112,32 @@ pub(super) const TABLE_UNSUBSCRIBED: Rule = Rule {
     },
 };
 
+/// Says that a subscription was not checked, although its publisher may be in the command.
+fn ambiguous_publisher(
+    subscriber: &ServerFacts,
+    subscription: &Subscription,
+    primaries: &Primaries,
+) -> Option<Alarm> {
+    // Without any slot of that name, the user has not named the publisher, or `slot-missing` reports it.
+    primaries.slots_for(subscriber, subscription).next()?;
+    let message = format!(
+        "not checked: the tables of the subscription {}, because several servers or subscriptions have a slot named {}",
+        subscription.name,
+        subscription.slot.as_ref()?
+    );
+    let fix = format!("run doctor with only this subscriber and its publisher, or {COMPARE_BY_HAND}");
+    Some(Alarm::by_hand(Severity::Notice, message, fix))
+}
+
 fn unsubscribed(
     subscriber: &ServerFacts,
     subscription: &Subscription,
     primaries: &Primaries,
 ) -> Option<Alarm> {
     let name = &subscription.name;
-    let (publisher, slot) = primaries.publisher_of(subscriber, subscription)?;
+    let Some((publisher, slot)) = primaries.publisher_of(subscriber, subscription) else {
+        return ambiguous_publisher(subscriber, subscription, primaries);
+    };
     let subscribed = &subscriber.server.tables.get(&subscription.database)?.subscribed;
     let all_published = &publisher.server.tables.get(&slot.database)?.published;
     let published =
