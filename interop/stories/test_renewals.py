@@ -108,7 +108,24 @@ def test_without_the_log_a_renewal_says_what_it_assumes_and_the_process_keeps_no
 
     ui = Ui(service.cli, "--listen=0", "--metrics=0", "--interval=0.2", "--keep-offsets=g")
     wait_until(lambda: any('rule="renewal-failed"' in series for series in ui.metrics()))
-    assert "keeps no offsets" in ui.log()
+    assert "keeps no offsets" in ui.log() and "--record --risk-overwriting-moves" in ui.log()
+    assert "--keep-offsets" not in service.cli.run("group", "operations", "g").ok()
+
+
+def test_where_the_log_is_hidden_the_process_renews_with_the_further_flag(proxy):
+    proxy.hides_log = True
+    flags = ("--listen=0", "--keep-offsets=g", "--risk-overwriting-moves")
+    refused = proxy.cli.run("ui", *flags)
+    assert refused.code == 2 and "--record" in refused.err, refused
+
+    # Before the first group, a hidden topic looks like one that is not created yet.
+    ui = Ui(proxy.cli, *flags, "--record")
+    service = stopped(proxy)
+    wait_until(lambda: "g: renewed its offsets" in ui.log(), pause_seconds=1)
+    proxy.hides_log = False
+    [group] = proxy.cli.run("group", "describe", "g", "--commit-times", "--format", "json").json()["groups"]
+    assert min(partition["expires_at_ms"] for partition in group["partitions"]) > time.time() * 1000 + 52 * WEEK_MS
+    service.check.judge(service.run)
 
 
 def test_a_kept_group_without_an_offset_in_some_partition_is_a_warning(proxy):

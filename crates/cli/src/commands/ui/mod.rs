@@ -81,6 +81,12 @@ pub(crate) struct Ui {
     /// late. That needs the rights of a reset, and to read __consumer_offsets. Can be given several times.
     #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new(), help_heading = TEAM)]
     keep_offsets: Vec<String>,
+    /// Keep offsets also without __consumer_offsets
+    ///
+    /// A renewal can overwrite a move or a deletion that somebody makes at the same moment, and without that topic milepost cannot
+    /// notice it. It renews seldom there, and restores nothing. Needs --record, which reports offsets that vanish.
+    #[arg(long, requires_all = ["keep_offsets", "record"], help_heading = TEAM, hide_short_help = true)]
+    risk_overwriting_moves: bool,
     /// Tell the webhooks in this file of findings
     #[arg(long, value_name = "FILE", help_heading = TEAM)]
     notify: Option<PathBuf>,
@@ -236,7 +242,11 @@ impl Ui {
     fn session(&self) -> Result<Session, Failure> {
         let session = self.cluster.session_with(&self.recorded, &self.store)?;
         let session = self.lag_limits.apply(self.registry.apply(session));
-        Ok(Session { kept_groups: self.keep_offsets.clone(), ..session })
+        Ok(Session {
+            kept_groups: self.keep_offsets.clone(),
+            may_renew_without_log: self.risk_overwriting_moves,
+            ..session
+        })
     }
 
     fn webhooks(&self, setup: &Setup) -> Result<Option<Webhooks>, Failure> {

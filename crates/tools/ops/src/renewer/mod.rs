@@ -5,9 +5,12 @@
 //! due, and restores those that have certainly expired. Both are ordinary changes, with an entry in the log of operations.
 //!
 //! A *look* at a group is one such read of `__consumer_offsets`, and a *ledger* is the summary of what it has read.
+//! Where that topic is hidden, `polled.rs` makes the steps instead.
 
 mod decision;
+mod polled;
 mod restore;
+mod schedule;
 mod status;
 mod topic_ids;
 mod unfinished;
@@ -16,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milepost_client::groups::{self, Commits, ListFilter, Pending};
+use milepost_client::groups::{self, Commits, GroupListing, ListFilter, Pending};
 use milepost_client::{Cluster, Stop, TopicPartition};
 use milepost_doctor::retention_ms;
 use milepost_kafka_admin::checkup::Checkup;
@@ -33,6 +36,7 @@ use crate::log::{Origin, State};
 use crate::state::stable_hash;
 use crate::{Error, KeptConnection, Session};
 use decision::Decision;
+use polled::PolledGroups;
 pub use status::RenewalStatus;
 use topic_ids::TopicIds;
 
@@ -100,11 +104,26 @@ impl Connected<'_> {
     }
 }
 
+/// How the renewer learns what its groups need.
+enum Source {
+    Log(TopicIds),
+    Polls,
+}
+
+/// The result of a write that has not failed.
+#[derive(PartialEq, Eq)]
+enum Written {
+    Done,
+    /// A consumer has started meanwhile, and keeps the offsets itself.
+    LeftToMembers,
+}
+
 /// Keeps the groups of one cluster that [`Session::kept_groups`] names.
 pub struct Renewer {
     connection: KeptConnection,
     /// This is `None` after a failure, so that the next step begins as after a restart.
-    topic_ids: Option<TopicIds>,
+    source: Option<Source>,
+    polled: PolledGroups,
     status: RenewalStatus,
     due: Instant,
     kept: KeptGroups,
@@ -134,7 +153,14 @@ impl Renewer {
             unverified: BTreeMap::new(),
         };
         let connection = KeptConnection::new(&kept.quiet_session(), TIMEOUT);
-        Self { connection, topic_ids: None, status, due: kept.session.clock.instant(), kept }
+        Self {
+            connection,
+            source: None,
+            polled: PolledGroups::default(),
+            status,
+            due: kept.session.clock.instant(),
+            kept,
+        }
     }
 
     /// Repeats the steps until `stop`.
@@ -156,7 +182,7 @@ impl Renewer {
             Ok(()) => self.kept.problem_of_groups(),
             Err(error) => {
                 self.connection.note_failure();
-                self.topic_ids = None;
+                self.source = None;
                 Some(format!("milepost keeps no offsets: {error}"))
             }
         };
@@ -175,11 +201,14 @@ impl Renewer {
 
     fn connect_and_step(&mut self, stop: &Stop) -> Result<(), Error> {
         let cluster = self.connection.cluster()?;
-        let topic_ids = match &mut self.topic_ids {
-            Some(topic_ids) => topic_ids,
-            None => self.topic_ids.insert(self.kept.begin(cluster)?),
+        let source = match &mut self.source {
+            Some(source) => source,
+            None => self.source.insert(self.kept.begin(cluster)?),
         };
-        self.kept.step(&mut Connected { cluster, topic_ids }, stop)
+        match source {
+            Source::Log(topic_ids) => self.kept.step(&mut Connected { cluster, topic_ids }, stop),
+            Source::Polls => self.polled.step(&mut self.kept, cluster, stop),
+        }
     }
 }
 
@@ -200,17 +229,27 @@ impl KeptGroups {
         self.session.with_notes().0
     }
 
-    /// Checks the renewals that an earlier process or step has left unverified, and loads the ids of topics.
-    fn begin(&self, cluster: &mut Cluster) -> Result<TopicIds, Error> {
+    /// Chooses the source. With the log, it checks the renewals that an earlier process or step has left unverified.
+    fn begin(&self, cluster: &mut Cluster) -> Result<Source, Error> {
+        if let Err(error) = offsets_log::check_readable(cluster) {
+            let problem = format!("__consumer_offsets cannot be read: {error}");
+            // An outage passes, and is no reason to take the risk.
+            if !offsets_log::is_hidden(&error) {
+                return Err(Error::Failed(problem));
+            }
+            if self.session.may_renew_without_log {
+                return Ok(Source::Polls);
+            }
+            return Err(Error::Failed(format!(
+                "{problem}; without it, a renewal can overwrite somebody's move unnoticed; get Read on that topic, \
+                 or accept this with --record --risk-overwriting-moves"
+            )));
+        }
+
         let session = self.quiet_session();
-        offsets_log::check_readable(cluster).map_err(|error| {
-            Error::Failed(format!(
-                "only __consumer_offsets shows when they expire, and it cannot be read: {error}"
-            ))
-        })?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         unfinished::check(&session, cluster, &self.unverified)?;
-        TopicIds::load(&self.session, cluster_id.as_deref().unwrap_or_default())
+        TopicIds::load(&self.session, cluster_id.as_deref().unwrap_or_default()).map(Source::Log)
     }
 
     /// Lists the kept groups once, and renews or restores the offsets that need it.
@@ -225,8 +264,7 @@ impl KeptGroups {
         let mut is_running: BTreeMap<String, bool> =
             connected.topic_ids.groups().map(|name| (name.clone(), false)).collect();
         for (name, group) in &listed.groups {
-            let has_members = group.state.as_deref().is_some_and(|state| !matches!(state, "Empty" | "Dead"));
-            is_running.insert(name.clone(), has_members);
+            is_running.insert(name.clone(), has_members(group));
         }
         is_running.retain(|name, _| self.session.keeps_offsets_of(name));
         self.groups.retain(|name, _| is_running.contains_key(name));
@@ -299,9 +337,13 @@ impl KeptGroups {
         let session = self.quiet_session();
         let (checkup, history) =
             ledger::with_ledger(&session, connected.cluster, names, Ledger::tracing(names.to_vec()))?;
+        // The right may have been withdrawn, or a new cluster turns out to hide the topic. The next step then begins anew.
+        if history.whole.is_empty() {
+            offsets_log::check_readable(connected.cluster)?;
+        }
         let Some(cluster_ms) = checkup.facts.cluster.offsets_retention_ms else {
             return Err(Error::Failed(
-                "the cluster does not tell offsets.retention.minutes; reading it needs DescribeConfigs on the cluster".to_owned(),
+                "the cluster does not tell offsets.retention.minutes; get DescribeConfigs on the cluster, or set offsets_retention in the profile".to_owned(),
             ));
         };
 
@@ -435,16 +477,15 @@ impl KeptGroups {
         request: Request,
         options: Options,
         done: &str,
-    ) -> Result<(), Error> {
+    ) -> Result<Written, Error> {
         let Err(error) = self.plan_and_apply(name, request, options) else {
             self.session.note(&format!("{}: {done}", shown_name(name)));
-            return Ok(());
+            return Ok(Written::Done);
         };
 
-        // A consumer that has started meanwhile keeps the offsets itself.
         let has_members =
             gather::group(cluster, name)?.known().is_some_and(|group| !group.members.is_empty());
-        if has_members { Ok(()) } else { Err(error) }
+        if has_members { Ok(Written::LeftToMembers) } else { Err(error) }
     }
 
     /// Applies a request without asking. If the write could not be checked in `__consumer_offsets`, the next step makes up for that.
@@ -460,6 +501,10 @@ impl KeptGroups {
         }
         session.fail(outcome.report.errors)
     }
+}
+
+fn has_members(group: &GroupListing) -> bool {
+    group.state.as_deref().is_some_and(|state| !matches!(state, "Empty" | "Dead"))
 }
 
 /// Says why the expiry of a group is unknown: the first thing that could not be read, or else a missing commit.
