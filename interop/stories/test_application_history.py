@@ -1,0 +1,191 @@
+"""Resets by other tools, and expiries, on Kafka with only Read on the groups and topics. The records of a consumer judge."""
+
+import contextlib
+import json
+import time
+from functools import partial
+
+from confluent_kafka import Consumer
+
+from harness import wire, wire_admin
+from harness.application import guarded_kafka
+from harness.cli import Cli
+from harness.groups import move_from_outside
+from harness.patience import wait_until
+from harness.service import KINDS, Service
+from harness.team import Ui
+from stories.test_expiry import RETENTION_SECONDS, SETTINGS, play, wait_for_expiry
+
+STATED = f'offsets_retention = "{RETENTION_SECONDS}s"'
+BACKLOG = 4100
+
+
+def doctor(cli):
+    return json.loads(cli.run("doctor", "--format", "json").out)
+
+
+def read(service, slowly, quickly=0):
+    """A consumer reads some records at one a second, then some as fast as it can, and stops."""
+    settings = {"bootstrap.servers": service.server.bootstrap, "group.id": service.name, "auto.offset.reset": "earliest"}
+    settings |= {"enable.auto.commit": False, "log_level": 2, "group.protocol": "consumer" if service.kind == "kip-848" else "classic"}
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe([service.name])
+        for number in range(slowly + quickly):
+            [message] = wait_until(lambda: consumer.consume(1, 1))
+            service.check.processed([int(message.value())])
+            if number < slowly:
+                consumer.commit(message, asynchronous=False)
+                time.sleep(1)
+        consumer.commit(message, asynchronous=False)
+
+
+def with_backlog(kafka, cli, name, kind="classic"):
+    service = Service(kafka.server, cli, name, kind)
+    service.ask(wire.wait_for_leaders, 2)
+    service.ask(wire.commit, {(name, 0): (0, ""), (name, 1): (0, "")})
+    service.write(BACKLOG, (0,))
+    return service
+
+
+def reset_during_a_stop(service, stop_seconds):
+    read(service, 20)
+    time.sleep(stop_seconds)
+    move_from_outside(service.server, service.name, service.name, 4000)
+    time.sleep(3)
+    read(service, 15)
+
+
+def catch_up_after_a_stop(service, slowly):
+    read(service, 20)
+    time.sleep(18)
+    read(service, slowly, 4000)
+
+
+def test_the_recorder_tells_resets_from_quick_reading(pytestconfig, tmp_path):
+    with guarded_kafka(pytestconfig, tmp_path, {}) as kafka:
+        cli = kafka.machine()
+        moved = [with_backlog(kafka, cli, f"app-moved-{number}", KINDS[number % 2]) for number in range(10)]
+        quick = [with_backlog(kafka, cli, f"app-quick-{number}") for number in range(3)]
+        recorder = cli.start("record")
+        wait_until(lambda: "polls" in recorder.process.stderr.readline())
+
+        # The resets fall into each second between two of the recorder's ordinary polls.
+        scenes = {service.name: partial(reset_during_a_stop, service, 15 + number) for number, service in enumerate(moved)}
+        scenes["at once"] = partial(catch_up_after_a_stop, quick[0], 0)
+        scenes["after a slow start"] = partial(catch_up_after_a_stop, quick[1], 3)
+        scenes["without a stop"] = partial(read, quick[2], 35, 4000)
+        play(scenes)
+
+        warnings = [finding for finding in doctor(cli)["findings"] if finding["severity"] != "notice"]
+        skipping = {finding["group"] for finding in warnings if finding["rule"] == "skipped-records"}
+        noticed = [service for service in moved if service.name in skipping]
+        print(f"the recorder noticed {len(noticed)} of {len(moved)} resets")
+        assert len(noticed) >= 9, warnings
+        for service in noticed:
+            cli.run("group", "undo", service.name, "--yes").ok()
+            service.check.judge(service.run, replays=frozenset(range(4000, 4015)))
+        for service in quick:
+            assert [finding for finding in warnings if finding["group"] == service.name] == []
+            service.check.judge(service.run)
+
+
+def stopped(kafka, cli, name, kind="classic"):
+    service = Service(kafka.server, cli, f"app-{name}", kind)
+    service.ask(wire.wait_for_leaders, 2)
+    service.stop_with_backlog()
+    return service
+
+
+def outlast_retention(kafka, service):
+    """Waits until Kafka has removed the offsets of a group that stopped later."""
+    wait_for_expiry(stopped(kafka, service.cli, f"twin-of-{service.name}"))
+
+
+def days_left(kafka, service):
+    """The deadlines of the group's offsets in `__consumer_offsets`."""
+    shown = Cli(kafka.binary, kafka.server).run("group", "describe", service.name, "--commit-times", "--format", "json").json()
+    return [round((partition["expires_at_ms"] / 1000 - time.time()) / 86_400) for partition in shown["groups"][0]["partitions"]]
+
+
+def move_after_retention(kafka, name, owner, mover):
+    service = stopped(kafka, owner, name)
+    owner.run("group", "retention", service.name, "90d", "--yes").ok()
+    outlast_retention(kafka, service)
+    moved = mover.run("group", "reset", service.name, "3", "--all-topics", "--yes")
+    assert moved.code == 0 and "keeps the offsets for" in moved.err, moved
+    for days in days_left(kafka, service):
+        assert days == 90 if mover is owner else days >= 365, (days, moved)
+    wait_for_expiry(stopped(kafka, owner, f"after-{name}"))
+    service.check.judge(service.run, replays=4)
+
+
+def announced_expiry(kafka, cli, kind):
+    service = stopped(kafka, cli, f"expiring-{kind}", kind)
+    time.sleep(RETENTION_SECONDS * 0.7)
+    [near] = wait_until(lambda: service.findings("near-expiry"), "no warning came before the expiry", 2)
+    assert near["severity"] == "critical", near
+    [lost] = wait_until(lambda: service.findings("lost-offsets"), "the expiry was not reported", 3)
+    assert lost["severity"] == "critical", lost
+    service.apply(lost["fix"])
+    service.check.judge(service.run)
+
+
+def checks_that_are_off(kafka):
+    cli = kafka.machine()
+    stopped(kafka, cli, "unwatched")
+    needs = {check["rule"]: check["needs"] for check in doctor(cli)["checks_off"]}
+    assert needs["near-expiry"] and needs["near-loss"], needs
+
+
+def kept(kafka, cli, kind):
+    service = stopped(kafka, cli, f"kept-{kind}", kind)
+    outlast_retention(kafka, service)
+    service.check.judge(service.run)
+
+
+def kept_beyond_the_process(kafka):
+    """Nothing is stated here, so the first renewal would come too late with the real retention. A first retention bridges that."""
+    cli = kafka.machine()
+    service = stopped(kafka, cli, "assumed")
+    cli.run("group", "retention", service.name, "8d", "--yes").ok()
+    ui = Ui(cli, "--listen=0", "--record", f"--keep-offsets={service.name}", "--risk-overwriting-moves")
+    wait_until(lambda: "renewed its offsets" in ui.log(), pause_seconds=1)
+    assert ui.stop() == 0
+    cli.run("group", "reset", service.name, "3", "--all-topics", "--yes").ok()
+    assert min(days_left(kafka, service)) > 36_000
+    service.check.judge(service.run, replays=4)
+
+
+def deleted_while_kept(kafka, cli, ui):
+    service = stopped(kafka, cli, "kept-deleted")
+    wait_until(lambda: f"{service.name}: renewed" in ui.log(), pause_seconds=1)
+    outlast_retention(kafka, service)
+    service.ask(wire_admin.delete_group)
+    wait_until(lambda: any(f'reader="{service.name}",rule="lost-offsets"' in series for series in ui.metrics()), pause_seconds=2)
+    assert service.offsets() == [None, None]
+    [lost] = service.findings("lost-offsets")
+    assert lost["severity"] == "warning", lost
+    cli.run("group", "undo", service.name, "--yes").ok()
+    service.check.judge(service.run)
+
+
+def test_offsets_are_kept_or_their_expiry_is_announced(pytestconfig, tmp_path):
+    with guarded_kafka(pytestconfig, tmp_path, SETTINGS) as kafka:
+        watcher = kafka.machine(more=STATED)
+        recorder = watcher.start("record", "--poll-interval=1")
+        wait_until(lambda: "polls" in recorder.process.stderr.readline())
+        keeper = kafka.machine(more=STATED)
+        ui = Ui(keeper, "--listen=0", "--metrics=0", "--record", "--keep-offsets=app-kept-*", "--risk-overwriting-moves")
+        owner = kafka.machine()
+        scenes = {
+            "own move": partial(move_after_retention, kafka, "own", owner, owner),
+            "colleague's move": partial(move_after_retention, kafka, "colleague", owner, kafka.machine()),
+            "checks off": partial(checks_that_are_off, kafka),
+            "assumed retention": partial(kept_beyond_the_process, kafka),
+            "deleted": partial(deleted_while_kept, kafka, keeper, ui),
+        }
+        for kind in KINDS:
+            scenes[f"expiring {kind}"] = partial(announced_expiry, kafka, watcher, kind)
+            scenes[f"kept {kind}"] = partial(kept, kafka, keeper, kind)
+        play(scenes)
+        assert "restored" not in ui.log() and "keeps no offsets" not in ui.log(), ui.log()
