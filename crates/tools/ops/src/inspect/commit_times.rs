@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_doctor::expires;
 use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::checkup::Withheld;
 
 use crate::documents::group_describe::Times;
 use crate::{Error, Session, ledger};
@@ -21,7 +22,7 @@ impl CommitTimes {
         groups: &[String],
     ) -> Result<(Self, Vec<Reason>), Error> {
         let checkup = ledger::with_commits(session, cluster, groups)?;
-        let mut by_group = BTreeMap::new();
+        let mut by_group: BTreeMap<_, BTreeMap<_, Times>> = BTreeMap::new();
         for group in &checkup.facts.groups {
             let mut by_partition = BTreeMap::new();
             for facts in &group.partitions {
@@ -33,7 +34,23 @@ impl CommitTimes {
             }
             by_group.insert(group.group.clone(), by_partition);
         }
-        Ok((Self(by_group), checkup.unseen()))
+
+        // A refused setting is a failure only if an expiry is unknown, and may depend on it.
+        let mut all_times = by_group.values().flat_map(BTreeMap::values);
+        let lacks_expiry = all_times.any(|times| times.committed.is_some() && times.expires.is_none());
+        let lacks_retention = checkup.facts.cluster.offsets_retention_ms.is_none();
+        let mut unseen = checkup.unseen();
+        for (withheld, messages) in &checkup.withheld {
+            let is_needed = match withheld {
+                Withheld::OffsetsTopic => true,
+                Withheld::Cluster => lacks_expiry && lacks_retention,
+                Withheld::TopicSettings(_) => false,
+            };
+            if !is_needed {
+                unseen.retain(|reason| !messages.contains(&reason.message));
+            }
+        }
+        Ok((Self(by_group), unseen))
     }
 
     /// Returns the times of a group's offset in one partition. They are empty if they were not read.
