@@ -105,10 +105,12 @@ def doctor_needs_no_more_than_to_look(run_as):
     rules, unseen, ran = doctor(run_as("alice", "doctor", "--format", "json"))
     assert "offsets-topic-one-replica" not in rules or ran.code > 0
     assert {"CLUSTER_AUTHORIZATION_FAILED", "TOPIC_AUTHORIZATION_FAILED"} <= unseen, ran
-    assert "not checked: settings of t: not authorized to access the topic [TOPIC_AUTHORIZATION_FAILED]" in ran.err, ran
     assert rules == set() and ran.code == 0, ran
-    log = [line for line in ran.err.splitlines() if "not checked: __consumer_offsets" in line]
-    assert len(log) == 1 and "[TOPIC_AUTHORIZATION_FAILED]" in log[0], ran
+    [line] = ran.err.splitlines()
+    assert "checks that are off" in line and "Read on __consumer_offsets" in line and "DescribeConfigs" in line, ran
+    checks_off = json.loads(ran.out)["checks_off"]
+    assert {"near-expiry", "near-loss"} <= {check["rule"] for check in checks_off}, ran
+    assert all(check["rule"] in line and check["needs"] in line for check in checks_off), ran
     _, unseen, ran = doctor(run_as("carol", "doctor", "--format", "json"))
     assert unseen == set(), ran
 

@@ -104,7 +104,7 @@ def test_without_the_log_a_renewal_says_what_it_assumes_and_the_process_keeps_no
     proxy.hides_log = True
     ran = renew(service)
     assert "assumed to be kept until" in ran.ok() and "verified" not in ran.out, ran
-    assert "retention time of their own" in service.cli.run("group", "reset", "g", "3", "--all-topics", "--dry-run").err
+    assert "keeps the offsets for ever" in service.cli.run("group", "reset", "g", "3", "--all-topics", "--dry-run").err
 
     ui = Ui(service.cli, "--listen=0", "--metrics=0", "--interval=0.2", "--keep-offsets=g")
     wait_until(lambda: any('rule="renewal-failed"' in series for series in ui.metrics()))

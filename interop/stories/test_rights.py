@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from harness import wire_admin
 from harness.beside import Brokers, asks_for_passwords
 from harness.cli import Cli
 from harness.page import DOCS
@@ -143,7 +144,7 @@ def login(pytestconfig, tools, tmp_path, users):
     brokers = Brokers(pytestconfig, str(tmp_path))
     server = brokers.start(asks_for_passwords([user.name for user in users]), f",USERS://localhost:{port}")
     cli = Cli(pytestconfig.getoption("--cli"), server)
-    prepare(cli, users)
+    prepare(cli, server, users)
     shell = Shell(tools, server)
     given = {}
     for user in users:
@@ -171,7 +172,7 @@ def login(pytestconfig, tools, tmp_path, users):
     brokers.end()
 
 
-def prepare(cli, users):
+def prepare(cli, server, users):
     """Two topics, and for each user a group that has committed for both. A snapshot has an earlier state of them."""
     for topic in (ORDERS, AUDIT):
         cli.run("topic", "create", topic).ok()
@@ -184,7 +185,10 @@ def prepare(cli, users):
     cli.run("group", "snapshot", "create", "--all", "--name", "before").ok()
     write(rows(users, ORDERS, 2), rows(users, AUDIT, 1))
     deleted = [user.name for user in users if user.command == "group undelete"]
-    cli.run("group", "delete", *deleted, "--yes").ok()
+    # Another tool deletes them, because milepost finds its own deletions without `__consumer_offsets`.
+    with server.connect() as connection:
+        for group in deleted:
+            wire_admin.delete_group(connection, group)
 
 
 def test_cve_2026_41115_the_page_lists_what_each_command_needs(users, login):
