@@ -48,7 +48,8 @@ fn check_without_findings(checked: &Checked, group: &GroupFacts) -> Check {
         .any(|partition| partition.position != doctor::Position::Never && partition.commits.is_none());
     Check {
         findings: Vec::new(),
-        lacks_commits,
+        // Polls date only the commits of stopped groups, and a member ends their expiry.
+        lacks_commits: lacks_commits && !checked.examined.facts.cluster.are_commits_polled,
         expiry: first_expiry(checked, group),
         skips: group.skips.iter().map(convert_skip).collect(),
         removals: BTreeSet::new(),
