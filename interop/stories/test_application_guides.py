@@ -72,7 +72,12 @@ def test_the_quick_start(reader):
 
 @pytest.mark.parametrize(
     "story",
-    [repair.test_the_start_on_kafka, repair.test_the_guide_to_lag, repair.test_the_guide_to_a_stuck_consumer, repair.test_the_guide_to_a_replay],
+    [
+        repair.test_the_start_on_kafka,
+        repair.test_the_guide_to_lag,
+        repair.test_the_guide_to_a_stuck_consumer,
+        repair.test_the_guide_to_a_replay,
+    ],
 )
 def test_a_repair(reader, story):
     story(reader)

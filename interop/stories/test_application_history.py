@@ -24,16 +24,16 @@ def doctor(cli):
     return json.loads(cli.run("doctor", "--format", "json").out)
 
 
-def read(service, slowly, quickly=0):
-    """A consumer reads some records at one a second, then some as fast as it can, and stops."""
+def read(service, slowly, quickly=0, then_slowly=0):
+    """A consumer reads some records at one a second, then some as fast as it can, then slowly again, and stops."""
     settings = {"bootstrap.servers": service.server.bootstrap, "group.id": service.name, "auto.offset.reset": "earliest"}
     settings |= {"enable.auto.commit": False, "log_level": 2, "group.protocol": "consumer" if service.kind == "kip-848" else "classic"}
     with contextlib.closing(Consumer(settings)) as consumer:
         consumer.subscribe([service.name])
-        for number in range(slowly + quickly):
+        for number in range(slowly + quickly + then_slowly):
             [message] = wait_until(lambda: consumer.consume(1, 1))
             service.check.processed([int(message.value())])
-            if number < slowly:
+            if not slowly <= number < slowly + quickly:
                 consumer.commit(message, asynchronous=False)
                 time.sleep(1)
         consumer.commit(message, asynchronous=False)
@@ -55,17 +55,18 @@ def reset_during_a_stop(service, stop_seconds):
     read(service, 15)
 
 
-def catch_up_after_a_stop(service, slowly):
+def catch_up_after_a_stop(service, slowly, then_slowly=0):
     read(service, 20)
     time.sleep(18)
-    read(service, slowly, 4000)
+    read(service, slowly, 4000, then_slowly)
 
 
 def test_the_recorder_tells_resets_from_quick_reading(pytestconfig, tmp_path):
-    with guarded_kafka(pytestconfig, tmp_path, {}) as kafka:
+    # This is Kafka's default. Without it, a consumer can come and go between two polls, which looks exactly like a reset.
+    with guarded_kafka(pytestconfig, tmp_path, {"group.initial.rebalance.delay.ms": "3000"}) as kafka:
         cli = kafka.machine()
         moved = [with_backlog(kafka, cli, f"app-moved-{number}", KINDS[number % 2]) for number in range(10)]
-        quick = [with_backlog(kafka, cli, f"app-quick-{number}") for number in range(3)]
+        quick = [with_backlog(kafka, cli, f"app-quick-{number}") for number in range(6)]
         recorder = cli.start("record")
         wait_until(lambda: "polls" in recorder.process.stderr.readline())
 
@@ -74,6 +75,9 @@ def test_the_recorder_tells_resets_from_quick_reading(pytestconfig, tmp_path):
         scenes["at once"] = partial(catch_up_after_a_stop, quick[0], 0)
         scenes["after a slow start"] = partial(catch_up_after_a_stop, quick[1], 3)
         scenes["without a stop"] = partial(read, quick[2], 35, 4000)
+        scenes["at once, and runs on"] = partial(catch_up_after_a_stop, quick[3], 0, 15)
+        scenes["after a slow start, and runs on"] = partial(catch_up_after_a_stop, quick[4], 3, 15)
+        scenes["without a stop, and runs on"] = partial(read, quick[5], 35, 4000, 15)
         play(scenes)
 
         warnings = [finding for finding in doctor(cli)["findings"] if finding["severity"] != "notice"]
@@ -85,7 +89,12 @@ def test_the_recorder_tells_resets_from_quick_reading(pytestconfig, tmp_path):
             cli.run("group", "undo", service.name, "--yes").ok()
             service.check.judge(service.run, replays=frozenset(range(4000, 4015)))
         for service in quick:
-            assert [finding for finding in warnings if finding["group"] == service.name] == []
+            messages = [finding["says"] for finding in warnings if finding["group"] == service.name]
+            # If a consumer speeds up and stops between two polls, a reset after its stop would look the same.
+            if service in quick[:3]:
+                assert all(message.startswith("may have skipped") for message in messages), messages
+            else:
+                assert messages == []
             service.check.judge(service.run)
 
 
@@ -164,7 +173,7 @@ def deleted_while_kept(kafka, cli, ui):
     wait_until(lambda: any(f'reader="{service.name}",rule="lost-offsets"' in series for series in ui.metrics()), pause_seconds=2)
     assert service.offsets() == [None, None]
     [lost] = service.findings("lost-offsets")
-    assert lost["severity"] == "warning", lost
+    assert lost["severity"] == "critical", lost
     cli.run("group", "undo", service.name, "--yes").ok()
     service.check.judge(service.run)
 
