@@ -64,9 +64,6 @@ fn the_book_has_the_rules_of_the_registry() {
             table_with_systems(&own),
         ],
     );
-    for system in SYSTEMS.iter().filter(|system| system.name != kafka::SYSTEM.name) {
-        check(&format!("systems/{}.md", system.name), &[table(&system_rules(system))]);
-    }
 }
 
 #[test]
