@@ -90,8 +90,8 @@ def test_the_recorder_tells_resets_from_quick_reading(pytestconfig, tmp_path):
             service.check.judge(service.run, replays=frozenset(range(4000, 4015)))
         for service in quick:
             messages = [finding["says"] for finding in warnings if finding["group"] == service.name]
-            # If a consumer speeds up and stops between two polls, a reset after its stop would look the same.
-            if service in quick[:3]:
+            # With all its commits between two polls, the first consumer looks like a reset.
+            if service is quick[0]:
                 assert all(message.startswith("may have skipped") for message in messages), messages
             else:
                 assert messages == []
@@ -136,6 +136,30 @@ def announced_expiry(kafka, cli, kind):
     [lost] = wait_until(lambda: service.findings("lost-offsets"), "the expiry was not reported", 3)
     assert lost["severity"] == "critical", lost
     service.apply(lost["fix"])
+    service.check.judge(service.run)
+
+
+def move_before_an_expiry(kafka, cli):
+    service = stopped(kafka, cli, "late-move")
+    time.sleep(RETENTION_SECONDS * 0.7)
+    wait_until(lambda: service.findings("near-expiry"), "no warning came before the expiry", 2)
+    refused = cli.run("group", "reset", service.name, "3", "--all-topics", "--strict", "--yes")
+    assert refused.code == 1 and "the new offsets expire" in refused.err, refused
+
+
+def undo_after_unseen_changes(kafka):
+    cli = kafka.machine()
+    service = stopped(kafka, cli, "unseen")
+    cli.run("group", "reset", service.name, "latest", "--all-topics", "--yes").ok()
+    [reset] = json.loads(cli.run("group", "history", service.name, "--format", "json").out)["events"]
+    undo = ("group", "undo", service.name, "--event", reset["id"], "--yes")
+    skipped_to = service.offsets()[0]
+    cli.run(*undo).ok()
+
+    move_from_outside(service.server, service.name, service.name, skipped_to)
+    assert "cannot prove that the group has read" in cli.run(*undo).err
+    service.ask(wire_admin.delete_group)
+    cli.run(*undo).ok()
     service.check.judge(service.run)
 
 
@@ -189,6 +213,8 @@ def test_offsets_are_kept_or_their_expiry_is_announced(pytestconfig, tmp_path):
         scenes = {
             "own move": partial(move_after_retention, kafka, "own", owner, owner),
             "colleague's move": partial(move_after_retention, kafka, "colleague", owner, kafka.machine()),
+            "late move": partial(move_before_an_expiry, kafka, watcher),
+            "unseen changes": partial(undo_after_unseen_changes, kafka),
             "checks off": partial(checks_that_are_off, kafka),
             "assumed retention": partial(kept_beyond_the_process, kafka),
             "deleted": partial(deleted_while_kept, kafka, keeper, ui),

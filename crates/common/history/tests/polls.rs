@@ -82,8 +82,31 @@ fn a_slow_consumer_that_returns_far_ahead_may_have_skipped() {
             polls.poll(&[], 30);
         }
         polls.poll(&["b"], 4_000);
+        polls.poll(&["b"], 4_010);
         assert_eq!(alarms(&polls.history()), [(30, 4_000, Evidence::Possible)]);
     }
+}
+
+#[test]
+fn a_consumer_that_a_deployment_has_made_fast_is_only_in_doubt() {
+    for (ids, next) in [(&["b"][..], 5_030), (&[], 4_000)] {
+        let mut polls = Polls::reading(5_000);
+        polls.poll(ids, 4_000);
+        polls.poll(ids, next);
+        let history = polls.history();
+        assert_eq!(alarms(&history), []);
+        assert!(history.doubtful_stop("g").is_some());
+    }
+}
+
+#[test]
+fn an_undone_operation_does_not_excuse_the_same_reset_by_another_tool() {
+    let mut polls = Polls::reading(5_000);
+    polls.poll(&[], 30);
+    polls.operate(30, 100);
+    polls.operate(100, 30);
+    polls.poll(&[], 100);
+    assert_eq!(alarms(&polls.history()), [(30, 100, Evidence::Possible)]);
 }
 
 #[test]
@@ -131,6 +154,7 @@ fn an_operation_replaces_what_the_polls_have_seen_of_it() {
         let mut polls = Polls::reading(5_000);
         polls.operate(33, target);
         polls.poll(ids, polled);
+        polls.poll(ids, polled + 10 * ids.len() as i64);
         let history = polls.history();
         assert_eq!(changes(&history), [(EventKind::Reset, 33, target)], "{ids:?} at {polled}");
         assert_eq!(alarms(&history), []);
@@ -142,6 +166,7 @@ fn an_operation_does_not_excuse_a_reset_right_after_it() {
     let mut polls = Polls::reading(5_000);
     polls.operate(30, 31);
     polls.poll(&["b"], 4_000);
+    polls.poll(&["b"], 4_010);
     assert_eq!(alarms(&polls.history()), [(31, 4_000, Evidence::Possible)]);
 }
 

@@ -145,7 +145,8 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
                 passed.entry(moved.place.clone()).or_default();
                 return true;
             };
-            passed.insert(moved.place.clone(), index + 1);
+            // The recorder may write the same advance again, as a jump.
+            passed.insert(moved.place.clone(), if is_stop { index } else { index + 1 });
 
             // The recorder has begun after the operation, and only finds the offset.
             let is_first_sight = first.is_none() && moved.before.is_none();
@@ -176,12 +177,14 @@ fn find_operation(
             && own_move.offset_after() == moved.offset_after()
             && event.time.0.abs_diff(own[*index].time.0) <= CLOCK_SKEW_MS
     };
-    let same = (first..own.len()).find(is_same);
+    let last = (first..earlier_count).rfind(|index| own[*index].move_in(&moved.place).is_some());
+    // An operation that a later one has replaced cannot explain the present offset.
+    let same = (last.unwrap_or(first)..own.len()).find(is_same);
     if same.is_some() || !event.is_polled() {
         return same;
     }
 
-    let last = (first..earlier_count).rfind(|index| own[*index].move_in(&moved.place).is_some())?;
+    let last = last?;
     let own_move = own[last].move_in(&moved.place)?;
     // Polls that have seen a change since the operation have taken its move for progress.
     let has_same_direction = own_move.is_forward() == moved.is_forward() && moved.after.is_some();
@@ -199,8 +202,10 @@ fn find_operation(
 fn subtract(operation: &mut Event, event: &Event, moved: &mut Move) -> bool {
     let Some(index) = operation.index_of_move(&moved.place) else { return true };
     // The recorder's clock orders the other events.
-    operation.time =
-        operation.time.max(event.previous.map_or(operation.time, |time| time.plus_ms(1))).min(event.time);
+    operation.time = operation
+        .time
+        .max(event.previous.map_or(operation.time, |time| time.plus_ms(1)))
+        .min(event.time.plus_ms(-1));
     let own = &mut operation.moves[index];
     // A recorder knows the leader epochs and the metadata, which the operation may lack.
     if own.offset_before() == moved.offset_before() {

@@ -45,11 +45,19 @@ impl History {
         stop.map(earliest_time).into_iter().chain(self.seen_running.get(group).copied()).max()
     }
 
+    /// The last unusual advance around a stop, unless an event has followed it.
+    #[must_use]
+    pub fn doubtful_stop(&self, group: &str) -> Option<&Event> {
+        let stop = self.stops_of(group).rfind(|stop| stop.moves.iter().any(Move::is_in_doubt))?;
+        let has_later_event = self.events_of(group).any(|event| event.time >= stop.time);
+        if has_later_event { None } else { Some(stop) }
+    }
+
     /// Turns the advance at a stop into a possible skip, because a person wants to take it back.
     pub fn suspect_stop(&mut self, group: &str, id: EventId) {
         let Some(mut jump) = self.stops_of(group).find(|stop| stop.id() == id).cloned() else { return };
         jump.moves.retain(Move::is_forward);
-        if jump.moves.is_empty() {
+        if jump.moves.is_empty() || self.events_of(group).any(|event| event.id() == id) {
             return;
         }
         for moved in &mut jump.moves {

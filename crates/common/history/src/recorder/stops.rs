@@ -9,6 +9,9 @@
 //! | is beyond the usual pace, as when a consumer catches up | a stop whose moves begin at their ends | doubt older events |
 //! | fits the usual pace | a stop whose moves begin at their starts | only offer its offsets |
 //!
+//! If no poll has found the group stopped before such a leap, its consumers may just have become faster. The
+//! leap is then a jump only if they go on as slowly as before.
+//!
 //! A stop is stored as a start with earlier positions, which older releases take for progress.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +39,8 @@ pub struct PolledGroup {
     polled_at: Option<Timestamp>,
     advanced_at: Option<Timestamp>,
     pace: Option<Pace>,
+    /// A leap that the group's next advance confirms as a jump, or explains.
+    suspect: Option<Box<Event>>,
 }
 
 /// How fast the consumers have gone since they last got into a backlog, or out of one.
@@ -150,7 +155,14 @@ impl Recorder {
         }
 
         if is_progress && !advances.is_empty() {
+            let is_as_slow = polled.is_usual(&advances);
             polled.learn(&advances, self.waiting_after(&advances), time);
+            if let Some(jump) = polled.suspect.take()
+                && is_as_slow
+                && polled.pace.is_some_and(|pace| pace.has_backlog)
+            {
+                self.write_jump(*jump, context);
+            }
         }
         if !advances.is_empty() || polled.advanced_at.is_none() {
             polled.advanced_at = Some(time);
@@ -182,34 +194,42 @@ impl Recorder {
         moves.iter().filter_map(lag).sum()
     }
 
+    fn write_jump(&mut self, mut jump: Event, context: &mut dyn Context) {
+        let Some(index) = self.groups.find(&jump.group) else { return };
+        jump.kind = EventKind::Jump;
+        for moved in &mut jump.moves {
+            moved.began = moved.offset_after();
+        }
+        if self.outbox.push_event(&jump, self.groups.at(index).quotas.consumers()) {
+            context.on_event(&jump);
+        }
+    }
+
     /// Writes the suspect advances of `stop` as a jump, and the others with `unmoved` as a stop.
     fn write_stop(
         &mut self,
         index: usize,
-        polled: &PolledGroup,
+        polled: &mut PolledGroup,
         mut stop: Event,
         unmoved: Vec<Move>,
         context: &mut dyn Context,
     ) {
         self.outbox.now = self.outbox.now.max(stop.time);
-        let quota = self.groups.at(index).quotas.consumers();
 
         // A consumer without leader epochs drops the one that milepost has committed, and is no tool.
         let shows_tool =
             polled.pace.is_some_and(|pace| pace.has_epochs) && stop.moves.iter().any(drops_epoch);
         let is_implausible = polled.is_implausible(&stop.moves, stop.time);
-        if shows_tool || is_implausible {
-            let mut jump = Event { kind: EventKind::Jump, ..stop.clone() };
+        let was_stopped = polled.members.as_ref().is_some_and(BTreeSet::is_empty);
+        if is_implausible && !shows_tool && !was_stopped {
+            polled.suspect = Some(Box::new(stop.clone()));
+        } else if shows_tool || is_implausible {
+            let mut jump = stop.clone();
             // A consumer that is back may have replaced the tool's commit in any partition.
             if !is_implausible && stop.members == Members::Empty {
                 jump.moves.retain(drops_epoch);
             }
-            for moved in &mut jump.moves {
-                moved.began = moved.offset_after();
-            }
-            if self.outbox.push_event(&jump, quota) {
-                context.on_event(&jump);
-            }
+            self.write_jump(jump, context);
 
             // The stop keeps only its time, from which the offsets expire.
             for moved in &mut stop.moves {
@@ -224,6 +244,7 @@ impl Recorder {
             moved.began = if is_usual { moved.offset_before() } else { moved.offset_after() };
         }
         // A job that stops every minute must leave room for its jumps and rewinds.
+        let quota = self.groups.at(index).quotas.consumers();
         let is_unusual = polled.pace.is_some() && !is_usual;
         if !stop.moves.is_empty() && (is_unusual || quota.is_half_free(stop.time)) {
             self.outbox.push_event(&stop, quota);

@@ -168,6 +168,12 @@ impl<'a> Scope<'a> {
         if self.has_skipped(part, target) || is_skipped_again {
             return true;
         }
+        // The offset is gone again, and the history has not seen that.
+        if committed.is_none()
+            && self.later_moves(part).next().is_none_or(|last| next_position(last).is_some())
+        {
+            return log_start.is_none();
+        }
         // A move to the start of a log has no other purpose than to bring back a skip.
         if log_start.is_some() {
             return false;

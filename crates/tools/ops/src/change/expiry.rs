@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{self, GroupDescription, Retention};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART};
+use milepost_history::History;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan, Presence};
@@ -29,6 +30,7 @@ use super::kept::{self, FOREVER_MS};
 use super::outlook::{self, Expiries};
 use super::stopped::{LOG_TIMEOUT, StoppedGroups};
 use crate::log::OwnCommits;
+use crate::recorded::{self, Wanted};
 use crate::{Code, Error, Remark, Session, snapshots};
 
 /// Who decides whether the commit of a plan has a retention time.
@@ -50,6 +52,8 @@ struct Clocks<'a> {
     /// The group's records in `__consumer_offsets`, or why they cannot be read.
     log: Result<&'a Ledger, &'a Reason>,
     unread_deadline: Option<UnreadDeadline>,
+    /// When a recorder's polls have seen the group stop.
+    polled_stop: Option<Timestamp>,
 }
 
 /// A deadline that the offsets may have, and that `__consumer_offsets` would show.
@@ -109,6 +113,16 @@ pub(super) fn settle(
 
     let own_commits = if whole_log.is_err() { Some(OwnCommits::read(session, cluster)?) } else { None };
 
+    let mut polled = History::default();
+    if whole_log.is_err() && !with_old_records.is_empty() {
+        let wanted = Wanted { groups: Some(with_old_records.clone()), ..Wanted::default() };
+        match recorded::load(&session.with_notes().0, cluster, &wanted) {
+            Ok(found) => polled = found.history,
+            Err(Error::Stopped) => return Err(Error::Stopped),
+            Err(error) => session.note(&format!("cannot tell when the group has stopped: {error}")),
+        }
+    }
+
     for (plan, description, unwritten, group) in concerned {
         let retention_ms = match retentions.get(&plan.group) {
             Some(Retention::Forever) => continue,
@@ -123,6 +137,7 @@ pub(super) fn settle(
             counts_from_stop: counts_from_stop(plan, description),
             log,
             unread_deadline: None,
+            polled_stop: polled.stopped_at(&plan.group),
         };
         if let (Err(_), Some(own_commits), Choice::Automatic) = (log, &own_commits, choice) {
             clocks.unread_deadline = unread_deadline(cluster, own_commits, plan, group, &clocks)?;
@@ -293,7 +308,8 @@ impl Clocks<'_> {
 
     /// When the offsets would expire after a commit without a retention time. `None` if that is unknown.
     fn plain_expiry(&self, group: &str) -> Option<Timestamp> {
-        let start = if self.counts_from_stop { self.log.ok()?.empty_since(group)? } else { self.now };
+        let stop = self.log.map_or(self.polled_stop, |ledger| ledger.empty_since(group));
+        let start = if self.counts_from_stop { stop? } else { self.now };
         Some(start.plus_ms(self.assumed_retention_ms()))
     }
 
@@ -391,6 +407,14 @@ impl Clocks<'_> {
                 "if it has another, set a time above it with `milepost group retention`",
             ));
         }
+        if plan.expiry.is_none() && self.log.is_err() && self.plain_expiry(&plan.group).is_none() {
+            let usually = if self.retention_ms.is_some() { "" } else { "by default " };
+            session.note(&format!(
+                "{group}: the new offsets expire {usually}{} after the group's stop, whose time is unknown; \
+                 if that may be soon, run `milepost group retention` afterwards",
+                format_ms(self.assumed_retention_ms())
+            ));
+        }
         if matches!(self.unread_deadline, Some(UnreadDeadline::Own(_))) {
             session.note(&format!(
                 "{group}: that is the retention which was set on this machine; if a colleague has set a longer one since, set it again"
@@ -414,7 +438,10 @@ impl Clocks<'_> {
                 Some(time) => {
                     expiries.times.extend(plan.written().map(|planned| (planned.partition.clone(), time)));
                 }
-                None => expiries.may_be_overdue = plan.is_renewal() && self.counts_from_stop,
+                None => {
+                    let seems_near = self.plain_expiry(&plan.group).is_some_and(|time| self.is_near(time));
+                    expiries.may_be_overdue = self.counts_from_stop && (plan.is_renewal() || seems_near);
+                }
             }
         }
 

@@ -27,7 +27,7 @@ use crate::documents::plan::ClusterName;
 use crate::forecast::{self, PlanForecast};
 use crate::log::{Kind, LaneChange, Operation, State, Subject};
 use crate::recorded::acknowledge;
-use crate::{Code, Error, Remark, Remedy, Session, snapshots};
+use crate::{Code, Error, Remark, Remedy, Session, quote, snapshots};
 
 /// The plans for groups of one cluster.
 pub(super) struct GroupChange {
@@ -243,6 +243,24 @@ impl GroupChange {
         self.outcomes.as_ref().and_then(|by_group| by_group.get(&plan.group)).map_or(&[], Vec::as_slice)
     }
 
+    /// An undo deletes the offsets that a group did not have before, which a consumer's rights do not allow.
+    fn ways_without_deletion(&self, plan: &OffsetPlan) -> Option<String> {
+        let is_forbidden = |outcome: &Outcome| {
+            outcome.result.as_ref().is_err_and(|why| why.code() == Some("GROUP_AUTHORIZATION_FAILED"))
+        };
+        let is_undo = matches!(self.kind, Kind::Undo | Kind::Restore);
+        if !is_undo || plan.forgets.is_empty() || !self.outcomes(plan).iter().any(is_forbidden) {
+            return None;
+        }
+        let topics = plan.forgets.iter().map(|(partition, _)| quote::flag("--topic", &partition.to_string()));
+        let flags = topics.collect::<String>() + &self.session.cluster_flags();
+        Some(format!(
+            "{}: removing an offset needs Delete on the group; to read those partitions from their start instead, run once: {}",
+            shown_name(&plan.group),
+            quote::command("group reset", [plan.group.as_str(), "earliest"], &flags)
+        ))
+    }
+
     /// Describes a plan and its state for the log of operations.
     pub(super) fn subject(&self, plan: &OffsetPlan) -> Subject {
         let state = if self.outcomes.is_some() {
@@ -429,6 +447,7 @@ impl Steps for GroupChange {
     fn conclude(&mut self, state: State, report: &mut Report) {
         let outcomes = self.outcomes.iter().flat_map(BTreeMap::values).flatten();
         report.errors.extend(outcomes.filter_map(|outcome| outcome.result.clone().err()).map(Error::from));
+        report.notes.extend(self.plans.iter().flat_map(|plan| self.ways_without_deletion(plan)));
         report.has_unverified_expiry =
             self.plans.iter().filter_map(|plan| plan.expiry).any(|expiry| !expiry.is_verified);
 

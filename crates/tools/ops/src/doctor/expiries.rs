@@ -82,7 +82,7 @@ fn add_polled_commits(
     }
     if !undated.is_empty() {
         let message = format!(
-            "when the offsets of {} expire, because the recorder has not seen their stop or their retention; \
+            "whether the offsets of {} expire sooner than it seems, because the recorder has not seen their stop or their retention; \
              `milepost group retention` keeps them",
             few(undated.iter().map(String::as_str))
         );

@@ -39,6 +39,8 @@ use crate::{Error, Session};
 const MANY_GROUPS: usize = 10_000;
 /// The most groups with a line about offsets that they may not have read.
 const UNVERIFIED_MAX: usize = 5;
+/// For how long a line names the groups whose advance around a stop was unusual.
+const DOUBT_LASTS_MS: i64 = 86_400_000;
 
 /// The groups to check in one Kafka cluster. If `groups` is empty, all groups that pass the query's filter are checked.
 pub(super) struct Scope<'a> {
@@ -503,6 +505,17 @@ fn note_unverified(
     let skips: Vec<&Skip<'_>> =
         skips.iter().filter(|skip| names.contains(&*skip.event.group) && skip.count() > 1).collect();
 
+    let is_in_doubt = |group: &&str| {
+        found.history.doubtful_stop(group).is_some_and(|stop| now < stop.time.plus_ms(DOUBT_LASTS_MS))
+    };
+    let doubtful = few(names.iter().copied().filter(is_in_doubt));
+
+    if !doubtful.is_empty() {
+        let message = format!(
+            "whether {doubtful} advanced by reading, because polls have missed a stop or a start; `milepost group history GROUP` has the offsets"
+        );
+        checkup.miss("the history", Reason::other(message));
+    }
     if !noisy_groups.is_empty() {
         let message = format!("some events of {}: there were too many to keep", few(noisy_groups));
         checkup.miss("the history", Reason::other(message));

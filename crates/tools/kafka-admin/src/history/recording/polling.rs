@@ -50,8 +50,15 @@ pub(super) struct Polling {
 #[derive(Default)]
 struct Watched {
     polled: PolledGroup,
-    /// When the polls first found the group without its members.
+    /// When the polls first found the group without its members, or gone.
     stopped_at: Option<Instant>,
+}
+
+impl Watched {
+    fn lately_stopped_ms(&self, now: Instant) -> Option<u64> {
+        let stopped_ms = now.ms_since(self.stopped_at?);
+        (stopped_ms < QUICK_FOR_MS).then_some(stopped_ms)
+    }
 }
 
 impl Polling {
@@ -115,7 +122,9 @@ impl Polling {
             listed.groups.into_values().filter(|listing| listing.kind != Some(GroupKind::Share));
         let mut names: BTreeSet<String> = with_offsets.map(|listing| listing.group).collect();
         names.extend(durable.recorder.groups().map(ToString::to_string));
-        self.groups.retain(|name, _| names.contains(name));
+        self.groups.retain(|name, watched| {
+            names.contains(name) || watched.lately_stopped_ms(now.monotonic).is_some()
+        });
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
         let mut errors = listed.refused;
@@ -148,8 +157,7 @@ impl Polling {
         let mut stopped: Vec<(u64, &str)> = self
             .groups
             .iter()
-            .filter_map(|(name, watched)| Some((now.ms_since(watched.stopped_at?), name.as_str())))
-            .filter(|(stopped_ms, _)| *stopped_ms < QUICK_FOR_MS)
+            .filter_map(|(name, watched)| Some((watched.lately_stopped_ms(now)?, name.as_str())))
             .collect();
         stopped.sort_unstable();
         let names: Vec<&str> = stopped.into_iter().take(QUICK_GROUPS_MAX).map(|(_, name)| name).collect();
@@ -218,6 +226,8 @@ impl Polling {
             let watched = self.groups.entry(group.clone()).or_default();
             watched.stopped_at = match members {
                 Members::Empty => watched.stopped_at.or(Some(now.monotonic)),
+                // Somebody may restore its offsets, and start it at once.
+                Members::Never if !description.exists() => Some(now.monotonic),
                 Members::Active | Members::Never => None,
             };
             durable.with_context(cluster, |recorder, context| {

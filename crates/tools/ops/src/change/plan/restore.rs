@@ -217,17 +217,15 @@ fn keep_progress(session: &Session, plan: &mut OffsetPlan, restored: &BTreeSet<S
     let is_restored = |partition: &TopicPartition| restored.contains(&partition_lane_name(partition));
     let touched_count = plan.touched().len();
     plan.forgets.retain(|(partition, _)| !is_restored(partition));
-    for planned in plan.moves.iter_mut().filter(|planned| is_restored(&planned.partition)) {
-        if let Some(old) = &planned.old
-            && old.offset > planned.new.offset
-        {
-            planned.new = old.clone();
-        }
-    }
+    plan.moves.retain(|planned| {
+        let has_gone_on = planned.old.as_ref().is_some_and(|old| old.offset > planned.new.offset);
+        !(has_gone_on && is_restored(&planned.partition))
+    });
 
     if plan.touched().len() < touched_count {
         session.note(&format!(
-            "{}: the change was undone before or its replay is over, and the group has moved on; to go back again, reset it to snapshot:{snapshot}",
+            "{}: the change was undone before or its replay is over, and the group has moved on, so it stays; \
+             milepost takes that for reading, and if another tool has moved the group, reset it to snapshot:{snapshot}",
             shown_name(&plan.group)
         ));
     }

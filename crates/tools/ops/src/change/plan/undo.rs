@@ -39,7 +39,9 @@ use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
 
 use milepost_systems::kafka::logs::partition_of;
 
-use super::undo_doubt::{refuse_after_doubtful_advance, refuse_after_unfinished_change};
+use super::undo_doubt::{
+    refuse_after_doubtful_advance, refuse_after_unfinished_change, report_unproven_reading,
+};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
@@ -186,7 +188,10 @@ fn plan_for_group(
     let last_operation = history.events_of(name).rev().find_map(|event| causes.operation_behind(event));
     let last_attempt = last_operation.filter(|last| last.undoes.as_ref() == Some(&undoes));
     let to_retry = last_attempt.map(|attempt| partitions_in_doubt(attempt, name)).unwrap_or_default();
+    let mut settled = plan.moves.clone();
     let settled_count = scope.leave_settled(&mut plan, &to_retry);
+    let needed = plan.all_partitions();
+    settled.retain(|planned| !needed.contains(&planned.partition));
     if id.is_none() {
         refuse_after_doubtful_advance(session, &found, &group, event, &plan, options)?;
     }
@@ -200,6 +205,7 @@ fn plan_for_group(
             counted(settled_count, "partition")
         ));
     }
+    report_unproven_reading(session, &found, &plan, &settled);
     let open_skip = if id.is_none() {
         note_open_skip(session, &mut cluster, history, event, &plan, options)?
     } else {

@@ -6,19 +6,21 @@ use std::collections::BTreeMap;
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Event, Move, Place};
-use milepost_kafka_admin::plan::{OffsetPlan, Presence};
+use milepost_kafka_admin::plan::{self, OffsetPlan, Presence};
 use milepost_kafka_admin::recorded::{partition, words};
-use milepost_kafka_admin::{GroupFacts, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, counted, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use crate::change::Options;
 use crate::log::events::{self, Causes};
 use crate::log::{Kind, Log, State};
 use crate::recorded::{Found, past};
-use crate::{Error, Session, quote};
+use crate::{Code, Error, Remark, Remedy, Session, quote};
 
 /// Somebody who asks for an undo this soon after an own change means that change.
 const RECENT_MS: i64 = 3_600_000;
+/// By default, a recorder that runs notes that every minute.
+const SILENCE_MS_MAX: i64 = 150_000;
 
 /// Fails if the group's last logged change since a time is unfinished, and so may be missing in the history.
 /// A note then names the command that restores its snapshot.
@@ -117,17 +119,21 @@ pub(super) fn refuse_after_doubtful_advance(
     let planned = plan.all_partitions();
     let has_gone_on =
         event.moves.iter().any(|moved| stays_beyond(moved) && !planned.contains(&partition(&moved.place)));
-    let is_watched = found.is_followed() && !found.is_current;
+    let is_recent =
+        found.history.through.is_some_and(|time| session.clock.now() < time.plus_ms(SILENCE_MS_MAX));
+    let is_watched = found.is_followed() && !found.is_current && is_recent;
     let mut others = gather::committed(group);
     others.retain(|partition, _| options.takes(partition) && !planned.contains(partition));
 
     // A recorder that runs has seen all but small or very recent resets. Somebody who asks for an undo with
     // nothing to do probably means one of those.
     let is_in_doubt = if is_watched {
-        has_gone_on && plan.is_noop()
+        (has_gone_on && plan.is_noop()) || (!is_running && has_unseen_reset(found, &group.group, &others))
     } else {
         others.retain(|other, _| event.move_in(&Place::new(other.topic.clone(), other.partition)).is_none());
-        has_gone_on || may_have_moved_too(event, &others, session.clock.now())
+        has_gone_on
+            || (!is_running && has_unseen_reset(found, &group.group, &others))
+            || may_have_moved_too(event, &others, session.clock.now())
     };
     if is_in_doubt {
         past::offer_stops(session, &found.history, group);
@@ -150,4 +156,58 @@ fn may_have_moved_too(event: &Event, others: &BTreeMap<TopicPartition, Committed
     let has_dropped_epoch =
         others.values().any(|other| other.leader_epoch.is_none() && other.offset > Offset::ZERO);
     now > event.time.plus_ms(RECENT_MS) || (had_epochs && has_dropped_epoch)
+}
+
+/// Whether one of these offsets is beyond the last that the history has, and lacks a consumer's leader epoch.
+fn has_unseen_reset(found: &Found, group: &str, offsets: &BTreeMap<TopicPartition, Committed>) -> bool {
+    found.history.points_of(group).any(|(place, points)| {
+        let known = points.last().and_then(|point| point.position.as_ref());
+        let (Some(known), Some(present)) = (known, offsets.get(&partition(place))) else { return false };
+        present.offset > known.offset && present.leader_epoch.is_none()
+    })
+}
+
+/// Says where a plan takes commits for reading, although no `__consumer_offsets` shows that.
+/// `settled` has the moves that the undo has left out as done.
+pub(super) fn report_unproven_reading(
+    session: &Session,
+    found: &Found,
+    plan: &OffsetPlan,
+    settled: &[plan::Move],
+) {
+    if found.is_current {
+        return;
+    }
+    let name = shown_name(&plan.group);
+    let (_, passed_records) = plan.records();
+    if passed_records > 0 && !found.is_followed() {
+        let records = counted(passed_records, "record");
+        let message =
+            format!("{name}: the undo passes {records}, and no history shows that the group has read them");
+        session.warn(Remark::manual(Code::SkipsRecords, message, "check that nobody needs them"));
+    }
+
+    let mut notes = Vec::new();
+    for plan::Move { partition, old, new, .. } in settled {
+        let Some(present) = old.as_ref().filter(|present| present.offset > new.offset) else { continue };
+        let message = format!(
+            "{name} {partition}: milepost cannot prove that the group has read from {} to {}; if something has moved it there, run",
+            new.offset, present.offset
+        );
+        let live = if matches!(plan.presence, Presence::Members { .. }) { " --live" } else { "" };
+        let flags = format!(
+            "{} --if-at {}{live}{}",
+            quote::flag("--topic", &partition.to_string()),
+            present.offset,
+            session.cluster_flags()
+        );
+        let command = quote::command("group reset", [plan.group.as_str(), &new.offset.to_string()], &flags);
+        let remark = Remark::new(Code::UncertainEvent, message, Remedy::Command(command));
+        if plan.is_noop() {
+            session.warn(remark);
+        } else {
+            notes.push(remark.to_string());
+        }
+    }
+    session.note_few(&notes);
 }
