@@ -14,11 +14,16 @@ DATABASE = "shop"
 # This name needs quotes in each statement.
 NAME = '"Shop copy"'
 PUBLISH = "create publication everything for all tables"
+PUBLISH_ONE = "create publication everything for table records"
+UNPUBLISH = "alter publication everything drop table records"
+REPUBLISH = "alter publication everything add table records"
+RECREATE = "drop table records; create table records (number serial primary key, state text)"
 
 
 def start(request: Request) -> Postgres:
     server = enter(request, postgres())
     server.append("postgresql.conf", "wal_retrieve_retry_interval=300ms", "wal_receiver_status_interval=1s")
+    server.append("postgresql.conf", "max_prepared_transactions=2")
     server.start().sql(f"create database {DATABASE}", "create role watcher login")
     return server
 
@@ -26,7 +31,8 @@ def start(request: Request) -> Postgres:
 class Replication:
     """A subscription that has copied row 1. `doctor` sees both databases, by default without any special right."""
 
-    def __init__(self, request: Request, role: str = "watcher") -> None:
+    def __init__(self, request: Request, role: str = "watcher", publish: str = PUBLISH, two_phase: bool = False) -> None:
+        self.two_phase = two_phase
         self.publisher = start(request)
         self.subscriber = start(request)
         self.at_source = functools.partial(self.publisher.sql, database=DATABASE)
@@ -34,7 +40,7 @@ class Replication:
         self.servers = [server.server.replace("milepost@", f"{role}@") for server in (self.publisher, self.subscriber)]
         self.doctor = Doctor(request, *(f"{server}/{DATABASE}" for server in self.servers))
         self.create_table("records")
-        self.at_source(PUBLISH)
+        self.at_source(publish)
         self.insert(1)
         self.subscribe()
 
@@ -47,8 +53,12 @@ class Replication:
 
     def subscribe(self) -> None:
         options = "slot_name = 'copy', synchronous_commit = on"
+        if self.two_phase:
+            options += ", two_phase"
         self.at_copy(f"create subscription {NAME} {connection(self.publisher.port)} publication everything with ({options})")
-        wait_until(lambda: self.at_copy("select srsubstate from pg_subscription_rel") == "r", "the first copy did not end", 0.2)
+        wait_until(lambda: self.at_copy("select distinct srsubstate from pg_subscription_rel") == "r", "the first copy did not end", 0.2)
+        if self.two_phase:
+            wait_until(lambda: self.at_copy("select subtwophasestate from pg_subscription") == "e", "two_phase did not begin", 0.2)
 
     def enable(self) -> None:
         self.at_copy(f"alter subscription {NAME} enable")
@@ -63,6 +73,9 @@ class Replication:
         assert "Drop its slot" in fix and "only the rows that came from this publisher" in fix
         wait_until(lambda: self.publisher.slot("copy", "active") != "t")
         self.publisher.slot("copy", "pg_drop_replication_slot(slot_name)")
+        for gid in self.at_copy("select gid from pg_prepared_xacts").split():
+            assert gid.startswith("pg_gid_") and "roll them back before you delete rows" in fix
+            self.at_copy(f"rollback prepared '{gid}'")
         self.at_copy("set session_replication_role = replica", "delete from records")
         self.subscribe()
 
@@ -133,6 +146,63 @@ def new_partition(request: Request) -> None:
     pair.judge("visits")
 
 
+def unpublished_table(request: Request, trouble: str) -> None:
+    pair = Replication(request, publish=PUBLISH_ONE)
+    pair.at_source(trouble)
+    pair.insert(3)
+    found = pair.doctor.warnings()["table-unsubscribed"]
+    assert re.search("no rows of public.records, which .* no longer publishes", found["says"])
+    [refresh] = commands(found["fix"])
+    pair.at_copy(refresh)
+    assert "Delete only its rows" in found["fix"] and "add it to the publication, and run the statement again" in found["fix"]
+    pair.at_copy("set session_replication_role = replica", "delete from records")
+    pair.at_source(REPUBLISH)
+    for _ in range(2):
+        pair.at_copy(refresh)
+        pair.judge()
+
+
+def unpublished_partitions(request: Request) -> None:
+    """The subscription still lists a partition that was dropped, and one that now comes with its root. It misses nothing."""
+    pair = Replication(request, publish=PUBLISH_ONE)
+    for sql in (pair.at_source, pair.at_copy):
+        sql("create table events (number serial primary key, state text) partition by range (number)")
+        sql("create table events_0 partition of events for values from (-9) to (0)", "create table events_1 partition of events default")
+    pair.at_source("alter publication everything add table events")
+    pair.at_source("create publication roots for table events with (publish_via_partition_root)")
+    pair.at_copy(f"alter subscription {NAME} add publication roots with (copy_data = false)")
+    for change in ("drop table events_0", "alter publication everything drop table events"):
+        pair.at_source(change)
+        pair.judge("events")
+
+
+def new_table_with_two_phase(request: Request) -> None:
+    """The subscription is dropped between the two phases of a transaction."""
+    pair = Replication(request, two_phase=True)
+    pair.create_table("invoices")
+    pair.insert(3, "invoices")
+    fix = pair.doctor.fix("table-unsubscribed")
+    assert "Do not follow its hint of copy_data = false:" in fix
+    pair.at_source("begin; update records set state = 'paid'; prepare transaction 'payment'")
+    wait_until(lambda: pair.at_copy("select gid from pg_prepared_xacts"), "the transaction did not arrive", 0.2)
+    pair.disable()
+    pair.at_source("commit prepared 'payment'")
+    pair.copy_again(fix)
+    pair.judge("invoices")
+    pair.judge()
+
+
+def unpublished_table_with_two_phase(request: Request) -> None:
+    pair = Replication(request, publish=PUBLISH_ONE, two_phase=True)
+    pair.at_source(UNPUBLISH)
+    pair.insert(3)
+    fix = pair.doctor.fix("table-unsubscribed")
+    assert "See that the publication and the subscriber have each table" in fix
+    pair.at_source(REPUBLISH)
+    pair.copy_again(fix)
+    pair.judge()
+
+
 def missing_slot(request: Request) -> None:
     pair = Replication(request)
     pair.disable()
@@ -166,6 +236,7 @@ def dropped_publication(request: Request) -> None:
     pair.insert(1)
     fix = pair.doctor.wait_for_warning("subscription-failing")["fix"]
     assert "See that the publication exists" in fix
+    assert commands(pair.doctor.fix("table-unsubscribed")) == commands(fix)
     pair.at_source(PUBLISH)
     pair.copy_again(fix)
     pair.judge()
@@ -241,6 +312,11 @@ ROWS: Rows = {
     "postgres/table-unsubscribed": new_table,
     "postgres/table-unsubscribed/partition": new_partition,
     "postgres/table-unsubscribed/unchecked": unchecked_table,
+    "postgres/table-unsubscribed/recreated": functools.partial(unpublished_table, trouble=RECREATE),
+    "postgres/table-unsubscribed/unpublished": functools.partial(unpublished_table, trouble=UNPUBLISH),
+    "postgres/table-unsubscribed/unpublished-partitions": unpublished_partitions,
+    "postgres/table-unsubscribed/two-phase": new_table_with_two_phase,
+    "postgres/table-unsubscribed/two-phase-unpublished": unpublished_table_with_two_phase,
     "postgres/slot-missing": missing_slot,
     "postgres/position-invalid": invalid_slot,
     "postgres/subscription-failing/publication": dropped_publication,

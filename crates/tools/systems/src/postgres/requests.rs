@@ -51,7 +51,7 @@ const STATISTICS: &str = "select jsonb_build_object(
         and exists (select from pg_subscription_rel r where r.srsubid = s.oid and r.srsubstate not in ('r', 's')),
       'tables_waiting', (select count(*) from pg_subscription_rel r where r.srsubid = s.oid and r.srsubstate not in ('r', 's')
         and not exists (select from pg_stat_subscription w where w.subid = s.oid and w.relid is not null)),
-      'publications', s.subpublications,
+      'publications', s.subpublications, 'two_phase_state', s.subtwophasestate,
       'received_lsn', (select max(w.received_lsn) from pg_stat_subscription w where w.subid = s.oid and w.relid is null),
       'blocking_pid', (select min(b) from pg_stat_subscription w, unnest(pg_blocking_pids(w.pid)) b
         where w.subid = s.oid and not exists (select from pg_stat_subscription o where o.subid = s.oid and o.pid = b)),
@@ -84,8 +84,8 @@ const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name',
   from (select pubname from pg_publication where not puballtables order by 1 limit 100) p";
 
 /// The published or the subscribed tables of a database are compared only if they are fewer than this.
-const TABLES_MAX: usize = 20_000;
-/// Lists at most `$1` published tables of the database, and as many subscribed ones.
+pub(super) const TABLES_MAX: usize = 20_000;
+/// Lists at most `$1` published tables of the database, and as many existing and subscribed ones.
 const TABLES: &str = "select jsonb_build_object(
   'published', array(select jsonb_build_object('publication', t.pubname, 'name', t.schemaname || '.' || t.tablename,
       'ancestors', array(with recursive ancestors(id) as (
@@ -95,6 +95,13 @@ const TABLES: &str = "select jsonb_build_object(
           where k.oid = id) from ancestors))
     from pg_publication_tables t join pg_namespace n on n.nspname = t.schemaname
       join pg_class c on c.relnamespace = n.oid and c.relname = t.tablename limit $1::int),
+  'publications', array(select pubname from pg_publication limit $1::int),
+  'parents', (select coalesce(jsonb_object_agg(name, parent), '{}') from (
+    select n.nspname || '.' || c.relname as name, s.nspname || '.' || k.relname as parent
+    from pg_class c join pg_namespace n on n.oid = c.relnamespace
+      left join pg_inherits i on i.inhrelid = c.oid and c.relispartition
+      left join pg_class k on k.oid = i.inhparent left join pg_namespace s on s.oid = k.relnamespace
+    where c.relkind in ('r', 'p') and n.nspname !~ '^(pg_|information_schema$)' limit $1::int) t),
   'subscribed', array(select jsonb_build_array(s.subname, n.nspname || '.' || c.relname)
     from pg_subscription_rel r join pg_subscription s on s.oid = r.srsubid join pg_class c on c.oid = r.srrelid
       join pg_namespace n on n.oid = c.relnamespace limit $1::int))::text";

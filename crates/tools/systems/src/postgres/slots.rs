@@ -57,6 +57,12 @@ pub(crate) struct Server {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Tables {
     pub(super) published: Vec<PublishedTable>,
+    /// The names of all publications, also of those without tables.
+    #[serde(default)]
+    pub(super) publications: BTreeSet<String>,
+    /// All tables up to a limit, each with the table of which it is a partition.
+    #[serde(default)]
+    pub(super) parents: BTreeMap<String, Option<String>>,
     /// The names of a subscription and of one of its tables.
     pub(super) subscribed: BTreeSet<(String, String)>,
 }
@@ -100,6 +106,8 @@ pub(super) struct Subscription {
     pub(super) origin: Option<Lsn>,
     #[serde(default)]
     pub(super) publications: Vec<String>,
+    /// The column `subtwophasestate`, which is `e` once `two_phase` is in effect.
+    pub(super) two_phase_state: Option<char>,
     /// How far the worker has heard from the publisher. `None` without a worker, or before the first answer.
     pub(super) received_lsn: Option<Lsn>,
     /// A process for whose lock a worker waits. 0 stands for a prepared transaction.

@@ -6,9 +6,9 @@ use milepost_positions::rules::{Alarm, Rule, RuleInfo, Severity};
 use milepost_positions::{Address, Cause, Problem};
 
 use super::publishers::Primaries;
-use super::requests::Database;
-use super::slots::{Look, Subscription};
-use super::subscriptions::{each_subscription, quote_identifier};
+use super::requests::{Database, TABLES_MAX};
+use super::slots::{Look, Subscription, Tables};
+use super::subscriptions::{WITHOUT_SPREADING, copy_again, each_subscription, quote_identifier};
 use super::{SYSTEM, ServerFacts};
 use crate::{Context, System};
 
@@ -99,9 +99,9 @@ pub(super) const TABLE_UNSUBSCRIBED: Rule = Rule {
             "if it cannot be checked, because the name of the slot is not unique",
         )],
         needs: None,
-        finds: "with the publisher and the subscriber in the same command: a subscription lacks a table of its publications",
-        why: "the subscriber drops every change of that table, without an error and without lag",
-        fix: "create the table on the subscriber, and run ALTER SUBSCRIPTION with REFRESH PUBLICATION, which copies its rows",
+        finds: "with the publisher and the subscriber in the same command: a subscription lacks a table of its publications, or has one that they no longer publish",
+        why: "the subscriber misses every change of that table, without an error and without lag",
+        fix: "create the table on the subscriber, and run ALTER SUBSCRIPTION with REFRESH PUBLICATION, which copies its rows; with `two_phase`, or for a table that is no longer published, follow the steps in the finding",
     },
     is_loss: false,
     check: |listing, survey| {
@@ -138,37 +138,121 @@ fn unsubscribed(
     let Some((publisher, slot)) = primaries.publisher_of(subscriber, subscription) else {
         return ambiguous_publisher(subscriber, subscription, primaries);
     };
-    let subscribed = &subscriber.server.tables.get(&subscription.database)?.subscribed;
-    let all_published = &publisher.server.tables.get(&slot.database)?.published;
-    let published =
-        all_published.iter().filter(|table| subscription.publications.contains(&table.publication));
-    let published_names: BTreeSet<&String> = published.clone().map(|table| &table.name).collect();
+    let copy = subscriber.server.tables.get(&subscription.database)?;
+    let source = publisher.server.tables.get(&slot.database)?;
+    let gaps = Gaps::find(subscription, source, copy);
 
-    let mut missing = BTreeSet::new();
-    for table in published {
-        // With `publish_via_partition_root`, the changes of a partition arrive under its ancestor's name.
-        let comes_with_ancestor = table.ancestors.iter().any(|ancestor| published_names.contains(ancestor));
-        if !comes_with_ancestor && !subscribed.contains(&(name.clone(), table.name.clone())) {
-            missing.insert(table.name.as_str());
-        }
+    let place = format!("{}:{}/{}", publisher.host, publisher.port, slot.database);
+    let mut troubles = Vec::new();
+    if !gaps.unsubscribed.is_empty() {
+        troubles.push(format!("no rows of {}, which {place} publishes", list(&gaps.unsubscribed)));
     }
-    if missing.is_empty() {
+    if !gaps.unpublished.is_empty() {
+        troubles
+            .push(format!("no rows of {}, which {place} no longer publishes to it", list(&gaps.unpublished)));
+    }
+    if troubles.is_empty() {
         return None;
     }
 
-    let mut tables = Vec::from_iter(missing.iter().copied().take(NAMED_TABLES_MAX)).join(", ");
-    if missing.len() > NAMED_TABLES_MAX {
-        tables += &format!(" and {} more", missing.len() - NAMED_TABLES_MAX);
+    let message = format!("the subscription {name} gets {}", troubles.join(", and "));
+    Some(Alarm::by_hand(Severity::Warning, message, gaps.fix(subscription, source)))
+}
+
+fn list(tables: &BTreeSet<&str>) -> String {
+    let named = Vec::from_iter(tables.iter().copied().take(NAMED_TABLES_MAX)).join(", ");
+    if tables.len() <= NAMED_TABLES_MAX {
+        return named;
     }
-    let message = format!(
-        "the subscription {name} gets no rows of {tables}, which {}:{}/{} publishes",
-        publisher.host, publisher.port, slot.database
-    );
-    let when = if subscription.is_enabled { "then" } else { "when the subscription is enabled again," };
-    let fix = format!(
-        "check that the subscriber has each table, without rows of the publisher; {when} run in its database \
-         `ALTER SUBSCRIPTION {} REFRESH PUBLICATION`, which copies the rows. PostgreSQL refuses that with two_phase",
-        quote_identifier(name)
-    );
-    Some(Alarm::by_hand(Severity::Warning, message, fix))
+    format!("{named} and {} more", tables.len() - NAMED_TABLES_MAX)
+}
+
+/// The tables whose changes a subscription misses.
+struct Gaps<'a> {
+    /// The tables that only its publications have.
+    unsubscribed: BTreeSet<&'a str>,
+    /// The tables that it asks for, and that the publisher has outside of its publications.
+    unpublished: BTreeSet<&'a str>,
+}
+
+impl<'a> Gaps<'a> {
+    fn find(subscription: &Subscription, source: &'a Tables, copy: &'a Tables) -> Self {
+        let subscribed = copy.subscribed.iter().filter(|(name, _)| *name == subscription.name);
+        let subscribed: BTreeSet<&str> = subscribed.map(|(_, table)| table.as_str()).collect();
+        let published =
+            source.published.iter().filter(|table| subscription.publications.contains(&table.publication));
+        let published_names: BTreeSet<&str> = published.clone().map(|table| table.name.as_str()).collect();
+
+        let mut unsubscribed = BTreeSet::new();
+        let mut unpublished = subscribed.clone();
+        for table in published {
+            // With `publish_via_partition_root`, the changes of a partition arrive under its ancestor's name.
+            let comes_with_ancestor =
+                table.ancestors.iter().any(|ancestor| published_names.contains(ancestor.as_str()));
+            if !comes_with_ancestor && !subscribed.contains(table.name.as_str()) {
+                unsubscribed.insert(table.name.as_str());
+            }
+            // Without that option, a table's changes arrive under the names of its partitions.
+            for ancestor in &table.ancestors {
+                unpublished.remove(ancestor.as_str());
+            }
+        }
+
+        unpublished.retain(|table| is_left_out(table, source, &published_names));
+        Self { unsubscribed, unpublished }
+    }
+
+    fn fix(&self, subscription: &Subscription, source: &Tables) -> String {
+        if let Some(absent) =
+            subscription.publications.iter().find(|name| !source.publications.contains(*name))
+        {
+            return format!(
+                "check the name of the publication {absent}, which does not exist. If it was dropped, create it again, and {}",
+                copy_again(&subscription.name)
+            );
+        }
+        if subscription.two_phase_state == Some('e') {
+            return self.fix_with_two_phase(&subscription.name);
+        }
+
+        let when = if subscription.is_enabled { "then" } else { "when the subscription is enabled again," };
+        let name = quote_identifier(&subscription.name);
+        let refresh = format!("{when} run in its database `ALTER SUBSCRIPTION {name} REFRESH PUBLICATION`");
+        let check = "check that the subscriber has each newly published table, without rows of the publisher";
+        if self.unpublished.is_empty() {
+            return format!("{check}; {refresh}, which copies the rows");
+        }
+
+        // A refresh copies only a table that is new to the subscription, so the subscription must forget it first.
+        let first = if self.unsubscribed.is_empty() { String::new() } else { format!("{check}; ") };
+        format!(
+            "{first}do not just publish a table again, because the missed rows would never arrive. See that it is still \
+             unpublished to the subscription; {refresh}, which unsubscribes from it. If you still need the table, back it \
+             up on the subscriber; rows that the publisher has dropped remain only there. Delete only its rows that came \
+             from this publisher, {WITHOUT_SPREADING}. Then add it to the publication, and run the statement again, which \
+             copies the rows"
+        )
+    }
+
+    fn fix_with_two_phase(&self, subscription: &str) -> String {
+        let exception =
+            if self.unsubscribed.is_empty() { " unless you no longer need these tables" } else { "" };
+        format!(
+            "with two_phase, PostgreSQL refuses REFRESH PUBLICATION. Do not follow its hint of copy_data = false{exception}: \
+             that ends this warning, but the missed rows never arrive. See that the publication and the subscriber have each \
+             table, and {}. If the old subscription leaves transactions in the subscriber's pg_prepared_xacts (named pg_gid_ \
+             and its oid), roll them back before you delete rows",
+            copy_again(subscription)
+        )
+    }
+}
+
+/// Whether the publisher has a table, and publishes neither it nor one of its ancestors.
+fn is_left_out(table: &str, source: &Tables, published: &BTreeSet<&str>) -> bool {
+    // A dropped table, such as an old partition, has no rows to miss. Only a complete list proves that it is gone.
+    if source.parents.len() < TABLES_MAX && !source.parents.contains_key(table) {
+        return false;
+    }
+    let lineage = std::iter::successors(Some(table), |name| source.parents.get(*name)?.as_deref());
+    !lineage.take(TABLES_MAX).any(|name| published.contains(name))
 }
