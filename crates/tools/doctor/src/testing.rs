@@ -28,6 +28,8 @@ pub(crate) fn well() -> Facts {
     };
     Facts {
         cluster: ClusterFacts {
+            is_retention_assumed: false,
+            are_commits_polled: false,
             is_disk_full: false,
             blindness: Vec::new(),
             address: "broker:9092".to_owned(),

@@ -165,7 +165,8 @@ fn unread_deadline(
     clocks: &Clocks<'_>,
 ) -> Result<Option<UnreadDeadline>, ClientError> {
     let has_first_offset = plan.written().any(|planned| planned.old.is_none());
-    if !may_have_own_expiry(plan) && !(has_first_offset && kept::may_have_deadline(group)) {
+    let may_join_kept = has_first_offset && kept::may_have_deadline(group);
+    if !may_have_own_expiry(plan) && !may_join_kept {
         return Ok(None);
     }
     // Nobody can have set a retention time on a cluster without such commits.

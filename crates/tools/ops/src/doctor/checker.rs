@@ -29,10 +29,7 @@ pub struct Checked {
 /// What the checks keep from one to the next.
 struct Checks {
     continuity: Continuity,
-    /// What the last check that was to read `__consumer_offsets` could use.
-    coverage: Coverage,
-    /// What a check could read once, and the cluster still has.
-    granted: BTreeSet<Withheld>,
+    rights: Rights,
     reader: OffsetsTopicReader,
     followed: FollowedLog,
 }
@@ -41,14 +38,24 @@ impl Checks {
     fn new(session: &Session) -> Self {
         Self {
             continuity: Continuity::default(),
-            coverage: Coverage::default(),
-            granted: BTreeSet::new(),
+            rights: Rights::default(),
             reader: OffsetsTopicReader::new(session),
             followed: FollowedLog::default(),
         }
     }
+}
 
-    fn note_coverage(&mut self, coverage: &Coverage) {
+/// What the cluster has let the checks read.
+#[derive(Default)]
+struct Rights {
+    /// What the last check that was to read `__consumer_offsets` could use.
+    coverage: Coverage,
+    /// What a check could read once, and the cluster still has.
+    granted: BTreeSet<Withheld>,
+}
+
+impl Rights {
+    fn note(&mut self, coverage: &Coverage) {
         self.granted.retain(|facts| {
             !matches!(facts, Withheld::TopicSettings(_)) || coverage.withheld.contains_key(facts)
         });
@@ -56,7 +63,7 @@ impl Checks {
         self.coverage.clone_from(coverage);
     }
 
-    fn lost_right(&self) -> Option<String> {
+    fn lost(&self) -> Option<String> {
         let refusal = self.granted.iter().find_map(|facts| self.coverage.withheld.get(facts)?.first())?;
         Some(format!("milepost has lost a right: {refusal}"))
     }
@@ -123,10 +130,10 @@ impl Checker {
         }
         // A check that has left `__consumer_offsets` out cannot tell whether the right to it is there.
         if checked.examined.has_read_offsets_topic || checks.reader.read_at.is_none() {
-            checks.note_coverage(&checked.examined.coverage);
+            checks.rights.note(&checked.examined.coverage);
         }
-        checked.refusal = checked.refusal.or_else(|| checks.lost_right());
-        checked.checks_off = checks.coverage.sentence();
+        checked.refusal = checked.refusal.or_else(|| checks.rights.lost());
+        checked.checks_off = checks.rights.coverage.sentence();
 
         self.watcher.learn_skips(&checked.examined.facts);
         self.watcher.with_expiries(|expiries| expiries.learn(&checked.examined.facts, clock.now()));
@@ -187,7 +194,9 @@ impl Checker {
             return Ok(());
         }
         let groups = self.watcher.with_expiries(|expiries| expiries.wanted(clock.now()));
-        if groups.is_empty() || lock(&self.checks).coverage.withheld.contains_key(&Withheld::OffsetsTopic) {
+        if groups.is_empty()
+            || lock(&self.checks).rights.coverage.withheld.contains_key(&Withheld::OffsetsTopic)
+        {
             return Ok(());
         }
 
@@ -198,5 +207,25 @@ impl Checker {
         let checkup = reader.connection.with(|cluster| ledger::with_commits(&session, cluster, &groups))?;
         self.watcher.with_expiries(|expiries| expiries.learn(&checkup.facts, clock.now()));
         session.fail(checkup.unseen())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_right_that_was_there_is_lost() {
+        let refusal = (Withheld::OffsetsTopic, ["not authorized".to_owned()].into());
+        let refused = Coverage { withheld: [refusal].into(), ..Coverage::default() };
+        let granted = Coverage { granted: [Withheld::OffsetsTopic].into(), ..Coverage::default() };
+
+        let mut rights = Rights::default();
+        for (coverage, is_lost) in
+            [(&refused, false), (&granted, false), (&refused, true), (&refused, true), (&granted, false)]
+        {
+            rights.note(coverage);
+            assert_eq!(rights.lost().is_some(), is_lost);
+        }
     }
 }

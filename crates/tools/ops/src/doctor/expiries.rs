@@ -187,3 +187,49 @@ fn end_outlived(facts: &mut Facts, now: Timestamp) {
         facts.cluster.offsets_retention_ms = None;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use milepost_doctor::{Log, NEAR_EXPIRY, Severity, examine};
+    use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
+
+    use super::*;
+
+    const NOW: Timestamp = Timestamp(1_000_000_000_000);
+
+    fn stopped(name: &str, hours_ago: i64, leader_epoch: Option<LeaderEpoch>) -> GroupFacts {
+        let partition = PartitionFacts {
+            topic: "orders".to_owned(),
+            partition: PartitionIndex(0),
+            position: Position::Committed { offset: Offset(5), leader_epoch, metadata: String::new() },
+            log: Log::Ends { start: Offset(0), end: Offset(50), leader_epoch },
+            has_reader: false,
+            commits: Some(CommitFacts::first(Offset(5), NOW.plus_ms(-hours_ago * 3_600_000))),
+        };
+        GroupFacts {
+            group: name.to_owned(),
+            state: Some("Empty".to_owned()),
+            members: Some(0),
+            kind: Some(GroupKind::Classic),
+            partitions: vec![partition],
+            ..GroupFacts::default()
+        }
+    }
+
+    #[test]
+    fn an_assumed_retention_only_warns_and_ends_when_offsets_outlive_it() {
+        let severities_beside = |other: GroupFacts| {
+            let mut facts =
+                Facts { now: Some(NOW), groups: vec![stopped("near", 160, None), other], ..Facts::default() };
+            facts.cluster.offsets_retention_ms = Some(KAFKAS_DEFAULT_MS);
+            facts.cluster.is_retention_assumed = true;
+            facts.cluster.are_commits_polled = true;
+            end_outlived(&mut facts, NOW);
+            let near = examine(&facts).into_iter().filter(|finding| finding.rule == NEAR_EXPIRY);
+            near.map(|finding| finding.severity).collect::<Vec<_>>()
+        };
+        assert_eq!(severities_beside(stopped("young", 1, Some(LeaderEpoch(0)))), [Severity::Warning]);
+        assert_eq!(severities_beside(stopped("perhaps-kept", 200, None)), [Severity::Warning]);
+        assert_eq!(severities_beside(stopped("old", 200, Some(LeaderEpoch(0)))), []);
+    }
+}
