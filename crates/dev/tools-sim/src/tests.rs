@@ -29,3 +29,10 @@ fn an_undo_finds_a_reset_that_looks_like_a_commit_without_membership() {
         assert!(report.failures.is_empty(), "{report:?}");
     }
 }
+
+#[test]
+fn polled_samples_do_not_replace_a_rhythm_that_is_nearly_learned() {
+    for report in Search::with_stories(&["bad_record_on_quiet_topic"]).play(362_073_831).unwrap() {
+        assert!(report.failures.is_empty(), "{report:?}");
+    }
+}

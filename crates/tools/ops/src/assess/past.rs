@@ -125,7 +125,11 @@ impl TopicBehaviour {
     /// Adds to a replayed topic what the real looks have shown of it.
     fn add_watched(&mut self, watched: Self) {
         // The replayed rhythm serves only while the real looks have not learned one. A topic without lanes was not replayed at all.
-        if watched.rhythm.is_known() || self.lanes.is_empty() {
+        // Samples of a quiet topic show fewer waits than the looks of the same time.
+        if watched.rhythm.is_known()
+            || watched.rhythm.has_seen_more_than(&self.rhythm)
+            || self.lanes.is_empty()
+        {
             self.rhythm = watched.rhythm;
         }
         self.is_dropped = watched.is_dropped;

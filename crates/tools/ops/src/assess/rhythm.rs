@@ -177,6 +177,10 @@ impl Rhythm {
         self.waits_ms.len() == WAITS_KEPT && !self.latencies_ms.is_empty()
     }
 
+    pub(super) fn has_seen_more_than(&self, other: &Self) -> bool {
+        self.waits_ms.len() > other.waits_ms.len()
+    }
+
     /// Whether most of the latest waits were short.
     pub(super) fn is_prompt(&self) -> bool {
         let long_waits = self.waits_ms.iter().filter(|wait_ms| **wait_ms > PROMPT_MS).count();
