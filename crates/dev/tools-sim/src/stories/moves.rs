@@ -293,6 +293,15 @@ pub(super) async fn delete_waiting_offsets(case: &mut Case) {
     case.app.stop_listener(0);
     case.wait_minutes(2..=4).await;
     case.recipe("group delete-offsets GROUP --topic TOPIC", Risk::MayWarn).await;
+
+    // A replay of the whole log between two polls looks exactly like a start at its end.
+    if case.world.setup.cluster.is_restricted() {
+        let usual_speed = std::mem::replace(&mut case.app.behaviour.records_per_minute, 3.0);
+        case.avoid_outages(2 * MINUTE).await;
+        case.start();
+        case.wait(MINUTE).await;
+        case.app.behaviour.records_per_minute = usual_speed;
+    }
 }
 
 pub(super) async fn rename(case: &mut Case) {
