@@ -17,6 +17,7 @@ export interface Faults {
   'expire-group': { group: string }
   'advance-clock': { ms: number }
   'crash': { group?: string, down_ms?: number, before?: Write, after?: Write }
+  'truncate-log': { topic: string, partition: number, offset: number }
 }
 
 export interface VerdictOptions {
@@ -41,6 +42,8 @@ export interface Finding {
   text: string
   /** Its cause, if the evidence shows one, such as `one_too_low`. */
   mistake: string | null
+  /** For a failing partition: its clients, and its last fetches, reports and commits. */
+  trail: string[]
 }
 
 export interface Verdict {
@@ -79,7 +82,7 @@ export interface SweepOptions extends Options {
   consumer?: string
   /** Run only these scenarios, such as `slow-record`. */
   scenario?: string[]
-  /** Run these scenarios too: `failed-record`, `second-member`, `gaps`. */
+  /** Run these scenarios too: `failed-record`, `second-member`, `gaps`, `new-leader`, `truncated-log`. */
   also?: string[]
   /** Disturb and judge only this group. */
   group?: string

@@ -131,7 +131,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     // Test mode reads requests, batches and committed offsets on their way. The broker must not know it.
-    ("testing", &["model", "wire", "batch", "records", "engine", "config", "data-folder", "node"]),
+    ("testing", &["model", "wire", "batch", "records", "engine", "log", "config", "data-folder", "node"]),
     // The embedded library: the crates of the server without the server. Its package has no prefix.
     ("milepost", &["model", "groups", "engine", "log", "metadata", "coordinator", "consumer"]),
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.

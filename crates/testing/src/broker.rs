@@ -6,7 +6,8 @@ use std::time::{self, Duration, SystemTime, UNIX_EPOCH};
 use milepost_config::random::Random;
 use milepost_config::{BrokerSettings, ListenerId};
 use milepost_data_folder::storage::{self, DataFolder, Durability, FlushMode};
-use milepost_engine::{MemoryDisk, MemoryEngine, Space, Waker};
+use milepost_engine::{Engine, MemoryDisk, MemoryEngine, Space, Waker};
+use milepost_log::LogSet;
 use milepost_model::{Instant, Now, Timestamp};
 use milepost_node::{Admission, Node, Phase, Principal, Session};
 
@@ -104,15 +105,28 @@ impl Broker {
     pub(crate) fn restart(&mut self) -> Result<(), Error> {
         self.node = new_node(&self.settings);
         self.clock.stopped_at = None;
+        let engine = self.open_engine()?;
+        self.node.set_waker(self.waker.clone());
+        self.node.acquire(engine, self.clock.now()).map_err(Error::failed)?;
+        self.step_until(&mut |node| node.is_open())?;
+        self.settle();
+        Ok(())
+    }
+
+    fn open_engine(&self) -> Result<Engine, Error> {
         let engine = match &self.disk {
             Disk::Memory(disk) => MemoryEngine::open(disk),
             Disk::Folder(folder) => storage::open(folder),
         };
-        self.node.set_waker(self.waker.clone());
-        self.node.acquire(engine.map_err(Error::failed)?, self.clock.now()).map_err(Error::failed)?;
-        self.step_until(&mut |node| node.is_open())?;
-        self.settle();
-        Ok(())
+        engine.map_err(Error::failed)
+    }
+
+    /// Drops the node without a stop, and opens its logs. The caller must drop them, and then call [`Broker::restart`].
+    pub(crate) fn take_logs(&mut self) -> Result<LogSet, Error> {
+        self.node = new_node(&self.settings);
+        let settings = milepost_config::log_settings(&self.settings);
+        let (logs, _) = LogSet::open(self.open_engine()?, settings, self.now()).map_err(Error::failed)?;
+        Ok(logs)
     }
 
     /// Starts again without data, at the real time.

@@ -30,10 +30,21 @@ pub(crate) struct DelayReports {
     pub(crate) ms: u64,
 }
 
+/// The fault `truncate-log`, which is no [`Fault`] either.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TruncateLog {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    /// The first offset that is lost.
+    pub(crate) offset: i64,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     Inject(Fault),
     DelayReports(DelayReports),
+    TruncateLog(TruncateLog),
     Processed(Vec<Processed>),
     Verdict(Question),
     Reset,
@@ -43,6 +54,7 @@ pub(crate) enum Command {
     ConsumerSignalled,
     ConsumerEnded,
     SecondCopyEnded,
+    StoppedAtTruncation(String),
     Outcome,
 }
 

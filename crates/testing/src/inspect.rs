@@ -248,6 +248,10 @@ impl Broker {
         found.map(|partition| partition.offset).ok_or_else(|| Error::failed("the server listed no offset"))
     }
 
+    pub(crate) fn log_start(&mut self, topic: &str, partition: i32) -> Result<i64, Error> {
+        self.offset_at(topic, partition, EARLIEST)
+    }
+
     pub(crate) fn log_end(&mut self, topic: &str, partition: i32) -> Result<i64, Error> {
         self.offset_at(topic, partition, LATEST)
     }
@@ -260,7 +264,7 @@ impl Broker {
         except: &Ranges,
     ) -> Result<(Range<i64>, Ranges), Error> {
         let partition = topic_partition.partition.0;
-        let start = self.offset_at(topic, partition, EARLIEST)?;
+        let start = self.log_start(topic, partition)?;
         let end = self.log_end(topic, partition)?;
 
         // Each fetch begins at the next offset that is not in `except`.
@@ -283,7 +287,7 @@ impl Broker {
 
     /// Whether the first records of a log have different keys.
     pub(crate) fn has_keys(&mut self, topic: &str, partition: i32) -> Result<bool, Error> {
-        let start = self.offset_at(topic, partition, EARLIEST)?;
+        let start = self.log_start(topic, partition)?;
         let answer = self.fetch(topic, &[(partition, start)], Isolation::Uncommitted)?;
         let mut first_key = None;
         for batch in fetched_partitions(&answer)?.iter().flat_map(batches).filter(|batch| !batch.is_control())

@@ -81,7 +81,7 @@ impl Options {
     }
 
     /// The value of a setting. If the test has set it several times, the last value counts.
-    fn setting(&self, name: &str) -> Option<&str> {
+    pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         let mut newest_first = self.settings.iter().rev().filter_map(|pair| pair.split_once('='));
         let (_, value) = newest_first.find(|(key, _)| key.trim() == name)?;
         Some(value.trim())

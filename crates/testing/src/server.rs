@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use crate::command::{Command, DelayReports, Processed, Reply};
+use crate::command::{Command, DelayReports, Processed, Reply, TruncateLog};
 use crate::net::{self, Addresses, Call};
 use crate::{Error, Fault, Options, Question, Verdict};
 
@@ -131,6 +131,15 @@ impl Server {
     pub fn delay_reports(&self, group: &str, count: u32, time: Duration) -> Result<(), Error> {
         let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.call(Command::DelayReports(DelayReports { group: Some(group.to_owned()), count, ms })).map(drop)
+    }
+
+    /// Removes the records of a partition from `offset` on, as an unclean election does. The server restarts in a new leader epoch, and
+    /// new records get the same offsets.
+    ///
+    /// # Errors
+    /// The log does not have that offset, its topic is internal, or the server is down.
+    pub fn truncate_log(&self, topic: &str, partition: i32, offset: i64) -> Result<(), Error> {
+        self.call(Command::TruncateLog(TruncateLog { topic: topic.to_owned(), partition, offset })).map(drop)
     }
 
     /// Reports that a consumer has processed a record. Call it when the work has taken effect. The record counts as finished

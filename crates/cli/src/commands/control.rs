@@ -114,6 +114,15 @@ enum Action {
         #[arg(long, value_name = "DURATION", value_parser = milliseconds)]
         down: Option<u64>,
     },
+    /// Cut off the end of a log, as an unclean election does
+    TruncateLog {
+        /// Topic of the log
+        topic: String,
+        /// Partition of the log
+        partition: u32,
+        /// First offset that is lost
+        offset: u64,
+    },
     /// Report that a consumer has processed a record
     Processed {
         /// Group id
@@ -175,6 +184,9 @@ impl Action {
             Self::AdvanceClock { duration } => ("faults/advance-clock", json!({ "ms": duration })),
             Self::Crash { before, after, group, down } => {
                 ("faults/crash", json!({ "before": before, "after": after, "group": group, "down_ms": down }))
+            }
+            Self::TruncateLog { topic, partition, offset } => {
+                ("faults/truncate-log", json!({ "topic": topic, "partition": partition, "offset": offset }))
             }
             Self::Processed { group, topic, partition, offset } => (
                 "processed",

@@ -3,6 +3,7 @@
 //! A test writes all its records at once, often in one batch. Its consumer could not otherwise catch up while records are still to come.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use milepost_model::{TopicId, TopicPartition};
 use milepost_wire::RequestHeader;
@@ -10,42 +11,79 @@ use milepost_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData}
 
 use super::frames;
 use crate::Error;
-use crate::inspect::{Answer, batches, has_gaps};
+use crate::inspect::{Answer, batches, delivered_records, has_gaps};
 
-/// A horizon counts in quarters of each log.
-const QUARTERS: i64 = 4;
+/// How much more of a log becomes visible.
+#[derive(Clone, Copy)]
+pub(crate) enum Portion {
+    OneOffset,
+    Eighth,
+    Quarter,
+    Half,
+}
+
+impl Portion {
+    /// The number of offsets in a log of this length. It is rounded up, so that even a short log shows a record.
+    fn offsets(self, length: i64) -> i64 {
+        match self {
+            Self::OneOffset => 1,
+            Self::Eighth => (length + 7) / 8,
+            Self::Quarter => (length + 3) / 4,
+            Self::Half => (length + 1) / 2,
+        }
+    }
+}
 
 /// The end of each log as the consumer sees it.
 pub(crate) struct Horizon {
-    visible_quarters: i64,
+    first: Portion,
     logs: BTreeMap<TopicPartition, Log>,
 }
 
 struct Log {
     /// Where the consumer began.
     start: i64,
-    /// The visible end. The first fetch after each move of the horizon decides it.
-    end: Option<i64>,
+    /// The visible end.
+    end: i64,
+    /// What the next fetch adds to the visible end.
+    due: Option<Portion>,
     /// Whether the last answer had to leave records out.
     has_hidden_records: bool,
 }
 
 impl Horizon {
-    pub(crate) fn new(visible_quarters: i64) -> Self {
-        Self { visible_quarters, logs: BTreeMap::new() }
+    pub(crate) fn new(first: Portion) -> Self {
+        Self { first, logs: BTreeMap::new() }
     }
 
-    /// Shows the next quarter of each log, as if it had just been written.
-    pub(crate) fn advance(&mut self) {
-        self.visible_quarters += 1;
+    /// Shows more of each log, as if it had just been written.
+    pub(crate) fn advance(&mut self, portion: Portion) {
         for log in self.logs.values_mut() {
-            log.end = None;
+            log.due = Some(portion);
         }
+    }
+
+    /// Shows one more offset of these logs.
+    pub(crate) fn advance_by_one(&mut self, partitions: &[TopicPartition]) {
+        for topic_partition in partitions {
+            if let Some(log) = self.logs.get_mut(topic_partition) {
+                log.due = Some(Portion::OneOffset);
+            }
+        }
+    }
+
+    /// The offsets of a log that the consumer could read so far.
+    pub(crate) fn visible(&self, topic_partition: TopicPartition) -> Option<Range<i64>> {
+        self.logs.get(&topic_partition).map(|log| log.start..log.end)
+    }
+
+    pub(crate) fn has_hidden_records(&self) -> bool {
+        self.logs.values().any(|log| log.has_hidden_records)
     }
 
     /// Whether each log with new records has been fetched since the horizon last moved.
     pub(crate) fn is_fetched(&self) -> bool {
-        self.logs.values().all(|log| log.end.is_some() || !log.has_hidden_records)
+        self.logs.values().all(|log| log.due.is_none() || !log.has_hidden_records)
     }
 
     /// Removes the hidden records from the answer to a fetch, and lowers the ends of the logs in it to match.
@@ -93,13 +131,17 @@ impl Horizon {
     ) -> Result<Vec<u8>, Error> {
         let log = self.logs.entry(topic_partition).or_insert(Log {
             start: from,
-            end: None,
+            end: from,
+            due: Some(self.first),
             has_hidden_records: true,
         });
-        // The visible share is rounded up, so that even a short log shows a record.
-        let length = data.high_watermark - log.start;
-        let visible_length = (length * self.visible_quarters + QUARTERS - 1) / QUARTERS;
-        let end = log.end.get_or_insert(log.start + visible_length);
+        if let Some(portion) = log.due.take() {
+            // Markers and aborted records are no work for the consumer, so a portion begins at the next record.
+            let (records, _) = delivered_records(data, log.end)?;
+            log.end = records.first().unwrap_or(log.end);
+            log.end = data.high_watermark.min(log.end + portion.offsets(data.high_watermark - log.start));
+        }
+        let end = &mut log.end;
 
         let records = if from < *end { records_before(data, end)? } else { Vec::new() };
         log.has_hidden_records = *end < data.high_watermark;

@@ -5,6 +5,7 @@ pub(crate) mod frames;
 pub(crate) mod gaps;
 pub(crate) mod horizon;
 pub(crate) mod rebalance;
+pub(crate) mod truncate;
 pub(crate) mod withhold;
 
 use std::fmt;

@@ -116,6 +116,13 @@ impl Connection<'_> {
     /// Takes a request along the route that the stage chooses. Returns the answer with its length, after all faults.
     async fn answer(&self, frame: &[u8]) -> Answered {
         let stage = &self.shared.stage;
+        // A client names its software before it logs in.
+        if frame.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes())
+            && let Ok((_, RequestBody::ApiVersions(request))) = decode_request(frame)
+        {
+            stage.borrow_mut().note_software(self.number, &request);
+        }
+
         // The node knows what to do with logins, unknown versions and invalid requests.
         let is_logged_in = stage.borrow().broker.node.is_logged_in(self.id);
         if !is_logged_in {

@@ -65,8 +65,9 @@ pub(crate) fn run(
 
         let work = Arc::new(Notify::new());
         let waker = Arc::clone(&work);
+        let delays_first_joins = options.setting("group.initial.rebalance.delay.ms").is_none();
         let broker = Broker::start(settings, options.folder, Arc::new(move || waker.notify_one()))?;
-        let stage = RefCell::new(Stage::new(broker, second_address.port()));
+        let stage = RefCell::new(Stage::new(broker, second_address.port(), delays_first_joins));
         let shared = Rc::new(Shared { stage, work, stepped: Notify::new() });
         ready(Addresses { kafka, control });
 
@@ -143,6 +144,7 @@ impl Shared {
         match command {
             Command::Inject(fault) => self.stage.borrow_mut().inject(fault).map(Reply::Text),
             Command::DelayReports(fault) => self.stage.borrow_mut().delay_reports(fault).map(Reply::Text),
+            Command::TruncateLog(fault) => self.stage.borrow_mut().truncate_log(&fault).map(Reply::Text),
             Command::Processed(reports) => self.report(reports).await.map(|()| Reply::Done),
             Command::Play { scenario, question, first } => {
                 self.stage.borrow_mut().play(scenario, question, first);
@@ -156,6 +158,10 @@ impl Shared {
             Command::ConsumerEnded => self.stage.borrow_mut().note_consumer_ended().map(|()| Reply::Done),
             Command::SecondCopyEnded => {
                 self.stage.borrow_mut().note_second_copy_ended().map(|()| Reply::Done)
+            }
+            Command::StoppedAtTruncation(error) => {
+                self.stage.borrow_mut().note_stop_at_truncation(&error);
+                Ok(Reply::Done)
             }
             Command::Outcome => self.stage.borrow_mut().outcome().map(Reply::Outcome),
             Command::Reset => self.stage.borrow_mut().reset().map(|()| Reply::Done),

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use milepost_model::{PartitionIndex, TopicPartition};
+
 use super::{Port, Stage};
-use crate::command::{DelayReports, duration};
+use crate::command::{DelayReports, TruncateLog, duration};
 use crate::faults::FaultId;
 use crate::faults::armed::{Action, ArmedFault, Moment, error_named};
 use crate::faults::rebalance::Kept;
+use crate::faults::truncate::Remains;
 use crate::inspect::Member;
 use crate::{Error, Fault, Injected, Mistake, Write};
 
@@ -34,6 +37,53 @@ impl Stage {
             stage.test.armed.add(ArmedFault { id, moment: Moment::Report, group, count, action })?;
             Ok(0)
         })
+    }
+
+    /// Carries out the fault `truncate-log`. Returns in words what has happened.
+    pub(crate) fn truncate_log(&mut self, fault: &TruncateLog) -> Result<String, Error> {
+        let name = format!("truncate-log {}:{}", fault.topic.escape_debug(), fault.partition);
+        self.add_fault(name, "", |stage, _| stage.truncate(fault).map(|()| 1))
+    }
+
+    /// Cuts a log, and restarts the node in a new leader epoch.
+    pub(super) fn truncate(&mut self, fault: &TruncateLog) -> Result<(), Error> {
+        let &TruncateLog { topic: ref name, partition, offset } = fault;
+        if self.is_down() {
+            return Err(Error::Refused("the server is down; truncate the log after its restart".to_owned()));
+        }
+        if name.starts_with("__") {
+            return Err(Error::Invalid(format!("the topic {name:?} is internal; use a topic of the test")));
+        }
+        let Some(topic) = self.broker.topics()?.into_iter().find(|topic| topic.name == *name) else {
+            return Err(Error::Refused(format!("the topic {name:?} does not exist; write to it first")));
+        };
+        let count = topic.partition_count;
+        if !usize::try_from(partition).is_ok_and(|index| index < count) {
+            return Err(Error::Refused(format!(
+                "{name} has no partition {partition}; use 0 to {}",
+                count - 1
+            )));
+        }
+        let start = self.broker.log_start(name, partition)?;
+        let end = self.broker.log_end(name, partition)?;
+        if !(start..end).contains(&offset) {
+            let advice = if start == end {
+                "write records first".to_owned()
+            } else {
+                format!("use {start} to {}", end - 1)
+            };
+            return Err(Error::Refused(format!("{name}:{partition} has no offset {offset}; {advice}")));
+        }
+
+        let remains = Remains::read(&mut self.broker, name, partition, offset)?;
+        let topic_partition = TopicPartition { topic: topic.id, partition: PartitionIndex(partition) };
+        self.test.watch.catch_up(&mut self.broker);
+        self.test.watch.ledger().note_truncation(topic_partition, offset..end);
+
+        // The server needs a node again even if the write has failed.
+        let written = remains.write(&mut self.broker, topic_partition);
+        self.crash(Duration::ZERO)?;
+        written
     }
 
     /// Gives a fault an id, carries it out, and lists it for the verdict. `carry_out` returns the number of its hits so far.

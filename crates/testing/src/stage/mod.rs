@@ -64,6 +64,8 @@ pub(crate) struct Stage {
     /// Changes when a node ends. Its connections must not touch the next one, which uses the same ids.
     pub(crate) node_ended: watch::Sender<()>,
     second_port: u16,
+    /// Whether the test has left the delay of a first join to test mode.
+    delays_first_joins: bool,
     next_upkeep: Instant,
     next_tick: Option<Instant>,
     /// The number of connections and delayed reports so far. It gives each an id.
@@ -74,13 +76,14 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    pub(crate) fn new(broker: Broker, second_port: u16) -> Self {
+    pub(crate) fn new(broker: Broker, second_port: u16, delays_first_joins: bool) -> Self {
         let next_upkeep = Instant::now() + UPKEEP_INTERVAL;
         let node_ended = watch::Sender::new(());
         Self {
             broker,
             node_ended,
             second_port,
+            delays_first_joins,
             next_upkeep,
             next_tick: None,
             ids: 0,
@@ -175,7 +178,8 @@ impl Stage {
         }
 
         let reports_all = self.play.as_ref().is_some_and(|play| play.reports_all(question));
-        let circumstances = Circumstances { injected, is_playing, reports_all, time };
+        let fails_anyway = self.play.as_ref().map(|play| play.fails_anyway).unwrap_or_default();
+        let circumstances = Circumstances { injected, fails_anyway, is_playing, reports_all, time };
         let mut verdict = watch.verdict(&mut self.broker, circumstances, question)?;
 
         // If the commits are ahead of the work, a sweep waits a little for the last reports. They tell which mistake it is.

@@ -15,6 +15,8 @@ use crate::{Error, Scenario};
 
 /// The `key_type` of FindCoordinator for groups.
 const GROUP_KEY: i8 = 0;
+/// How long the first join of kafka-python waits. If that join ends before the client has its metadata, the client joins again and may hang.
+const FIRST_JOIN_DELAY: Duration = Duration::from_millis(300);
 
 /// What happens to a request.
 pub(crate) enum Route {
@@ -45,6 +47,14 @@ impl Stage {
         self.test.watch.note_arrival(connection)
     }
 
+    pub(crate) fn note_software(&mut self, connection: u64, request: &ApiVersionsRequest<'_>) {
+        self.test.watch.note_software(
+            connection,
+            request.client_software_name,
+            request.client_software_version,
+        );
+    }
+
     /// Observes a request, and decides what happens to it.
     pub(crate) fn route(
         &mut self,
@@ -68,6 +78,15 @@ impl Stage {
         }
         if let Some(route) = self.scenario_on_request(arrival, request) {
             return Ok(route);
+        }
+
+        // A client with a fixed version of the protocol names no software, but its default id does.
+        if self.delays_first_joins
+            && let RequestBody::JoinGroup(join) = request
+            && join.member_id.is_empty()
+            && self.test.watch.software(arrival.connection).unwrap_or(client_id).starts_with("kafka-python")
+        {
+            return Ok(Route::Delay(FIRST_JOIN_DELAY));
         }
 
         // With KIP-1242, clients check that they have reached the broker that they expect. The node knows only its own id.

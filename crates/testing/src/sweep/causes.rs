@@ -1,11 +1,11 @@
 //! The failures of a sweep in words. Most mistakes fail several runs and partitions, and the text shows each cause once.
 
 use super::report::Run;
-use crate::verdict::words::finding_line;
+use crate::verdict::words::{finding_line, trail_lines};
 use crate::{Finding, Kind, Mistake};
 
 /// How many findings of a run the text shows.
-const SHOWN_MAX: usize = 5;
+pub(super) const SHOWN_MAX: usize = 5;
 
 #[derive(PartialEq, Eq)]
 enum Cause<'a> {
@@ -66,7 +66,8 @@ impl Section<'_> {
 
         // One line stands for all findings with the same kind and mistake, which usually differ only in their partition.
         let mut lines = Vec::new();
-        while lines.len() < SHOWN_MAX
+        let mut shown = 0;
+        while shown < SHOWN_MAX
             && let Some(&first) = findings.first()
         {
             let count_before = findings.len();
@@ -77,6 +78,8 @@ impl Section<'_> {
             } else {
                 lines.push(format!("{} (and {others} more like it)", finding_line(first)));
             }
+            lines.extend(trail_lines(first));
+            shown += 1;
         }
         if !findings.is_empty() {
             lines.push(format!("and {} more", findings.len()));

@@ -30,6 +30,8 @@ pub(crate) use supervise::{COPY_VARIABLE, START_TIME};
 use supervise::{Failure, ProcessResult, Supervisor};
 use table::{FAILS_ANYWAY, Results};
 
+/// How often `second-member` runs at most.
+const STRIKES_MAX: usize = 3;
 /// The scenarios to run instead of all, with commas between them.
 const SCENARIO_VARIABLE: &str = "MILEPOST_SCENARIO";
 /// Tells `milepost test --until-eof` in a process of the sweep to pass on the server of the sweep.
@@ -101,8 +103,7 @@ impl Sweep {
         Self { scenarios: scenarios.into_iter().collect(), ..self }
     }
 
-    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set. [`Scenario::FailedRecord`], [`Scenario::SecondMember`] and
-    /// [`Scenario::Gaps`] run only on request.
+    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set. Those from [`Scenario::FailedRecord`] on run only on request.
     pub fn also(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
         Self { also: scenarios.into_iter().collect(), ..self }
     }
@@ -140,11 +141,15 @@ impl Sweep {
         test: impl Fn(&Server) -> Result<(), Box<dyn std::error::Error>> + Sync,
     ) -> Result<Report, Error> {
         self.sweep(&|supervisor| {
-            Ok(match catch_unwind(AssertUnwindSafe(|| test(supervisor.server))) {
-                Ok(Ok(())) => None,
-                Ok(Err(error)) => Some(format!("the test failed: {error}")),
-                Err(panic) => Some(format!("the test panicked: {}", panic_message(&*panic))),
-            })
+            let failure = match catch_unwind(AssertUnwindSafe(|| test(supervisor.server))) {
+                Ok(Ok(())) => return Ok(None),
+                Ok(Err(error)) => format!("the test failed: {error}"),
+                Err(panic) => format!("the test panicked: {}", panic_message(&*panic)),
+            };
+            if supervisor.test_consumes && supervisor.accept_stop_at_truncation(&failure)? {
+                return Ok(None);
+            }
+            Ok(Some(failure))
         })
     }
 
@@ -221,7 +226,11 @@ impl Sweep {
     fn sweep(&self, test: Test<'_>) -> Result<Report, Error> {
         let mut scenarios = self.selected_scenarios()?;
         // The output of several runs would bury the report, so only a single run shows it.
-        let output = if scenarios.len() == 1 { Output::Shown } else { Output::Kept };
+        let output = match scenarios[..] {
+            [Scenario::TruncatedLog] => Output::ShownAndKept,
+            [_] => Output::Shown,
+            _ => Output::Kept,
+        };
         let repeat = self.repeat_command();
         let run = |scenario, first| self.run_scenario(scenario, first, test, output, repeat.trim_end());
         let mut results = Results { has_process: self.consumer.is_some(), ..Results::default() };
@@ -242,7 +251,9 @@ impl Sweep {
             results.runs.push((first_run, facts));
         }
 
-        let runs = run_in_parallel(&scenarios, self.jobs, &|scenario| run(scenario, first_facts))?;
+        let runs = run_in_parallel(&scenarios, self.jobs, &|scenario| {
+            run_until_struck(&|| run(scenario, first_facts))
+        })?;
         results.runs.extend(runs);
         Ok(results.report())
     }
@@ -267,8 +278,9 @@ impl Sweep {
         let begun = Instant::now();
         let server = Server::start_with(self.options.clone())?;
         server.call(command::Command::Play { scenario, question: self.question.clone(), first })?;
-        let supervisor = Supervisor { server: &server, output, stop: &self.stop };
-        let ProcessResult { failure, unfinished_output, obstacle } =
+        let supervisor =
+            Supervisor { server: &server, output, stop: &self.stop, test_consumes: self.consumer.is_none() };
+        let ProcessResult { failure, unfinished_output, obstacle, .. } =
             self.run_test_and_consumer(&supervisor, test)?;
         self.fail_if_stopped()?;
 
@@ -283,8 +295,10 @@ impl Sweep {
         let Outcome { facts, has_begun, .. } = outcome;
 
         // Only the run without a fault can tell a consumer that has lost all records from a test that reports none. So the command
-        // that repeats such a run includes that one.
-        let needs_first = facts.pace.reports == 0 && first.is_some_and(|first| first.reports_all);
+        // that repeats such a run includes that one. The same holds for a failure that needs no fault.
+        let needs_first = first.is_some_and(|first| {
+            (facts.pace.reports == 0 && first.reports_all) || !first.failures.is_empty()
+        });
         let prefix = if needs_first { "no-fault," } else { "" };
         let repeat = format!("{SCENARIO_VARIABLE}={prefix}{scenario} {repeat}");
         let duration_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -328,6 +342,12 @@ impl Sweep {
             } else {
                 result.failure = test_failure?;
             }
+            // A test that counts its results cannot have them all if the consumer has rightly stopped.
+            if result.has_stopped_at_truncation
+                && let Some(failure) = result.failure.take()
+            {
+                result.obstacle = Some(format!("after the consumer had stopped, {failure}"));
+            }
             Ok(result)
         })
     }
@@ -341,6 +361,22 @@ fn reason_to_skip(scenario: Scenario, first_run: &Run, facts: Facts) -> Option<S
         return Some(FAILS_ANYWAY.to_owned());
     }
     facts.obstacle(scenario)
+}
+
+/// Repeats a run of `second-member` that has passed without proof of pending work. A timer may have emptied the buffer just in time.
+fn run_until_struck(run: &dyn Fn() -> Result<(Run, Facts), Error>) -> Result<(Run, Facts), Error> {
+    let (mut best, mut facts) = run()?;
+    for _ in 1..STRIKES_MAX {
+        if best.scenario != Scenario::SecondMember || !best.passed || !facts.may_have_missed_work {
+            break;
+        }
+        let (next, next_facts) = run()?;
+        if !next.passed || next.obstacle.is_none() {
+            best = next;
+            facts = next_facts;
+        }
+    }
+    Ok((best, facts))
 }
 
 /// Runs the scenarios on up to `jobs` threads, of which the calling thread is one. The results come in no particular order.

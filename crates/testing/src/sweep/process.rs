@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use crate::{Error, Server};
 
 /// How much of the output is kept, and how many of its lines a failure shows.
-const TAIL_BYTES: usize = 4096;
+const TAIL_BYTES: usize = 16 << 10;
 const TAIL_LINES: usize = 15;
 /// How long the rest of the output may take. A daemon that the process has started can keep the pipe open.
 const OUTPUT_TIME: Duration = Duration::from_millis(500);
@@ -29,6 +29,8 @@ pub(super) enum Output {
     Shown,
     /// Only its end is kept, for the case that it fails.
     Kept,
+    /// Both, because the sweep must read why the process has ended.
+    ShownAndKept,
 }
 
 /// A running process. Dropping it kills the process, and its process group if it leads one.
@@ -57,7 +59,7 @@ impl Process {
             command.stdout(writer.try_clone().map_err(failed)?).stderr(writer);
             let tail = Arc::clone(&tail);
             let read = move || {
-                keep_tail(reader, &tail);
+                keep_tail(reader, &tail, output);
                 drop(output_guard);
             };
             thread::Builder::new().spawn(read).map_err(failed)?;
@@ -98,12 +100,28 @@ impl Process {
         Ok(())
     }
 
-    /// Returns the line `what`, followed by the last lines of the process's output.
-    pub(super) fn explain(&self, what: &str) -> String {
+    /// The end of the process's output.
+    fn last_output(&self) -> String {
         // Nothing is ever sent, so this waits for the end of the output or of the time.
         let _ = self.output_open.recv_timeout(OUTPUT_TIME);
+        self.output_so_far()
+    }
+
+    /// The lines of the last output that are not in an earlier one.
+    pub(super) fn output_after(&self, earlier: &str) -> String {
+        let output = self.last_output();
+        let lines: Vec<_> = output.lines().filter(|line| !earlier.contains(line)).collect();
+        lines.join("\n")
+    }
+
+    pub(super) fn output_so_far(&self) -> String {
         let mut tail = self.tail.lock().unwrap_or_else(PoisonError::into_inner);
-        let output = String::from_utf8_lossy(tail.make_contiguous());
+        String::from_utf8_lossy(tail.make_contiguous()).into_owned()
+    }
+
+    /// Returns the line `what`, followed by the last lines of the process's output.
+    pub(super) fn explain(&self, what: &str) -> String {
+        let output = self.last_output();
         let lines: Vec<_> = output.lines().collect();
 
         let mut text = what.to_owned();
@@ -115,11 +133,15 @@ impl Process {
 }
 
 /// Reads a pipe to its end, and keeps its last `TAIL_BYTES` in `tail`.
-fn keep_tail(mut reader: io::PipeReader, tail: &Mutex<VecDeque<u8>>) {
+fn keep_tail(mut reader: io::PipeReader, tail: &Mutex<VecDeque<u8>>, output: Output) {
     let mut chunk = [0; TAIL_BYTES];
     while let Ok(count) = reader.read(&mut chunk)
         && count > 0
     {
+        if output == Output::ShownAndKept {
+            // A closed standard error must not stop the reading, or the process would block.
+            let _ = io::Write::write_all(&mut io::stderr(), &chunk[..count]);
+        }
         let mut tail = tail.lock().unwrap_or_else(PoisonError::into_inner);
         tail.extend(&chunk[..count]);
         let excess = tail.len().saturating_sub(TAIL_BYTES);

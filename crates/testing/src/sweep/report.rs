@@ -74,6 +74,8 @@ pub struct Run {
     pub duration_ms: u64,
     /// The last output of a [process of the consumer](crate::Sweep::consumer) that has not finished a failed run.
     pub consumer_output: Option<String>,
+    /// What you should know even if the run has passed.
+    pub note: Option<String>,
 }
 
 /// Whether a finding fails because the consumer has not come to the end of its records.
@@ -99,7 +101,7 @@ fn only_work_is_left(verdict: &Verdict) -> bool {
 impl Run {
     /// Decides whether a run has passed. `repeat`, `duration_ms` and `consumer_output` are left for the caller.
     pub(super) fn from_outcome(scenario: Scenario, outcome: Outcome, error: Option<String>) -> Self {
-        let Outcome { verdict, mut obstacle, is_asked, .. } = outcome;
+        let Outcome { verdict, mut obstacle, is_asked, note, .. } = outcome;
 
         // A test that counts its records, instead of asking for the verdict, cannot know that a fault has made more work.
         // Its run passes, but shows nothing.
@@ -127,6 +129,7 @@ impl Run {
             repeat: String::new(),
             duration_ms: 0,
             consumer_output: None,
+            note,
         }
     }
 

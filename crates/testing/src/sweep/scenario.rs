@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::verdict::Kinds;
 use crate::verdict::members::{JoinSettings, Protocol};
 use crate::verdict::work::Pace;
 use crate::{Error, Kind, Verdict};
@@ -53,10 +54,15 @@ pub enum Scenario {
     SecondMember,
     /// Markers of transactions leave gaps between the offsets of the records. It runs only [on request](crate::Sweep::also).
     Gaps,
+    /// While records wait in the logs, the server restarts in a new leader epoch. It runs only [on request](crate::Sweep::also).
+    NewLeader,
+    /// A log loses records that the consumer has processed, and others get their offsets. The consumer must read those, or stop with an
+    /// error about the truncation. It runs only [on request](crate::Sweep::also).
+    TruncatedLog,
 }
 
 impl Scenario {
-    pub(super) const ALL: [Self; 14] = [
+    pub(super) const ALL: [Self; 16] = [
         Self::NoFault,
         Self::SlowRecord,
         Self::RefusedCommit,
@@ -71,11 +77,16 @@ impl Scenario {
         Self::FailedRecord,
         Self::SecondMember,
         Self::Gaps,
+        Self::NewLeader,
+        Self::TruncatedLog,
     ];
 
     /// Whether a test has to be written with the scenario in mind.
     pub(super) fn is_on_request(self) -> bool {
-        matches!(self, Self::FailedRecord | Self::SecondMember | Self::Gaps)
+        matches!(
+            self,
+            Self::FailedRecord | Self::SecondMember | Self::Gaps | Self::NewLeader | Self::TruncatedLog
+        )
     }
 
     /// Whether the scenario ends or copies the consumer, so that the sweep needs its command.
@@ -99,6 +110,8 @@ impl Scenario {
             Self::FailedRecord => "failed-record",
             Self::SecondMember => "second-member",
             Self::Gaps => "gaps",
+            Self::NewLeader => "new-leader",
+            Self::TruncatedLog => "truncated-log",
         }
     }
 }
@@ -135,8 +148,12 @@ pub(crate) struct Facts {
     pub(crate) partitions: usize,
     /// Whether the records of one of these partitions have different keys.
     pub(crate) has_keys: bool,
-    /// Whether a member has given up some partitions and kept others.
-    pub(crate) has_revoked_partly: bool,
+    /// Whether a member has given up partitions without proof that work was pending.
+    pub(crate) may_have_missed_work: bool,
+    /// Whether a member has kept partitions whose waiting records may have been only in its client's queue.
+    pub(crate) is_buffer_unknown: bool,
+    /// The kinds of the failing findings.
+    pub(crate) failures: Kinds,
     /// How long the slow records after the first took, if there were any.
     pub(crate) later_delay: Option<Duration>,
 }
@@ -167,6 +184,7 @@ impl Facts {
                 | Scenario::ExpiredOffsets
                 | Scenario::Kill
                 | Scenario::Gaps
+                | Scenario::NewLeader
         );
         if !works_without_reports && self.pace.reports == 0 {
             return Some("the test reports no processed records".to_owned());
@@ -179,7 +197,11 @@ impl Facts {
             Scenario::LostPartition if has_own_assignor => {
                 "the consumer has an assignor of its own, whose assignments the server cannot change"
             }
-            Scenario::Rebalance | Scenario::Restart | Scenario::SecondMember
+            Scenario::Rebalance
+            | Scenario::Restart
+            | Scenario::SecondMember
+            | Scenario::NewLeader
+            | Scenario::TruncatedLog
                 if self.join_settings.is_none() =>
             {
                 NO_MEMBER
@@ -209,6 +231,8 @@ pub(crate) struct Progress {
     pub(crate) needs_second_copy: bool,
     /// How many reports the scenario has let fail. Each may end the consumer.
     pub(crate) failed_reports: usize,
+    /// Whether the scenario has truncated a log, and the consumer has not gone on with the new records.
+    pub(crate) is_at_truncation: bool,
     pub(crate) is_finished: bool,
     /// Whether the server has given up waiting for the consumer.
     pub(crate) is_hopeless: bool,
@@ -225,6 +249,8 @@ pub(crate) struct Outcome {
     pub(crate) is_asked: bool,
     /// Whether the consumer has triggered the scenario.
     pub(crate) has_begun: bool,
+    /// What the user should know even if the run passes.
+    pub(crate) note: Option<String>,
 }
 
 /// How much an outcome says. The comparison goes through the fields in their order, and `true` says more.

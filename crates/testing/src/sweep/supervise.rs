@@ -40,12 +40,15 @@ pub(super) struct ProcessResult {
     pub(super) unfinished_output: Option<String>,
     /// Why the scenario has not shown what it should.
     pub(super) obstacle: Option<String>,
+    pub(super) has_stopped_at_truncation: bool,
 }
 
 pub(super) struct Supervisor<'a> {
     pub(super) server: &'a Server,
     pub(super) output: Output,
     pub(super) stop: &'a AtomicBool,
+    /// Whether the consumer runs within the test.
+    pub(super) test_consumes: bool,
 }
 
 impl Supervisor<'_> {
@@ -58,6 +61,27 @@ impl Supervisor<'_> {
         }
     }
 
+    /// As [`Self::poll_progress`], and keeps what a process has printed before a truncation. That output cannot be an error about it.
+    fn poll_progress_of(&self, process: &Process, before_truncation: &mut String) -> Result<Progress, Error> {
+        let output = process.output_so_far();
+        let progress = self.poll_progress()?;
+        if !progress.is_at_truncation {
+            *before_truncation = output;
+        }
+        Ok(progress)
+    }
+
+    /// Tells the server if the output of a failure says that the consumer has stopped at the scenario's truncation. Returns whether it has.
+    pub(super) fn accept_stop_at_truncation(&self, output: &str) -> Result<bool, Error> {
+        let Some(line) = line_about_truncation(output) else { return Ok(false) };
+        let progress = self.poll_progress()?;
+        if !progress.is_at_truncation || progress.is_hopeless {
+            return Ok(false);
+        }
+        self.server.call(command::Command::StoppedAtTruncation(line.to_owned()))?;
+        Ok(true)
+    }
+
     fn is_stopped(&self) -> bool {
         self.stop.load(Ordering::Relaxed)
     }
@@ -68,9 +92,13 @@ impl Supervisor<'_> {
         // The grace counts from the last answer in which the server had not given up.
         let mut grace_began = Instant::now();
         let mut asked_at = Instant::now();
+        let mut before_truncation = String::new();
         loop {
             if let Some(status) = test.status()? {
-                if status.success() {
+                if status.success()
+                    || (self.test_consumes
+                        && self.accept_stop_at_truncation(&test.output_after(&before_truncation))?)
+                {
                     return Ok(None);
                 }
                 return Ok(Some(test.explain(&format!("the test ended with {status}"))));
@@ -79,7 +107,7 @@ impl Supervisor<'_> {
             if asked_at.elapsed() < GIVE_UP_CHECK_INTERVAL {
                 thread::sleep(PAUSE);
             } else {
-                let progress = self.poll_progress()?;
+                let progress = self.poll_progress_of(&test, &mut before_truncation)?;
                 asked_at = Instant::now();
                 let has_given_up = progress.is_hopeless && !progress.is_finished;
                 if !has_given_up {
@@ -116,11 +144,12 @@ impl Supervisor<'_> {
         let mut second_copy = None;
         let mut result = ProcessResult::default();
         let mut restarts = 0;
+        let mut before_truncation = String::new();
         let mut test_last_seen_running = Instant::now();
         loop {
             // The state of the test is read first, because only a verdict after the end of the test has all records.
             let has_test_passed = test_result();
-            let progress = self.poll_progress()?;
+            let progress = self.poll_progress_of(&consumer, &mut before_truncation)?;
             if has_test_passed.is_none() {
                 test_last_seen_running = Instant::now();
             }
@@ -149,6 +178,13 @@ impl Supervisor<'_> {
             }
 
             if let Some(status) = consumer.status()? {
+                if !status.success()
+                    && self.accept_stop_at_truncation(&consumer.output_after(&before_truncation))?
+                {
+                    result.has_stopped_at_truncation = true;
+                    return Ok(result);
+                }
+
                 // The consumer has ended by itself. It may do so once more for each report that the scenario has let fail.
                 restarts += 1;
                 if restarts > RESTARTS_MAX + progress.failed_reports {
@@ -221,5 +257,45 @@ impl Supervisor<'_> {
         *second_copy = None;
         self.server.call(command::Command::SecondCopyEnded)?;
         Ok(obstacle)
+    }
+}
+
+/// The last line of an output that speaks of a truncated log, or of an offset that is out of range.
+fn line_about_truncation(output: &str) -> Option<&str> {
+    // A test that prints a failed verdict has ended because of that verdict.
+    if output.contains("verdict: FAILED") {
+        return None;
+    }
+
+    // librdkafka begins the lines of its log with a percent sign, and also logs the truncations from which it recovers.
+    output.lines().rev().map(str::trim).filter(|line| !line.starts_with('%')).find(|line| {
+        // The name of the scenario says nothing, and neither does a test runner that shortens its output.
+        let line = line.to_ascii_lowercase().replace("truncated-log", "").replace("output truncated", "");
+        let letters = line.replace([' ', '_'], "");
+        let is_about_log = ["log", "offset", "partition"].iter().any(|word| letters.contains(word));
+        is_about_log && (letters.contains("truncat") || letters.contains("outofrange"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::line_about_truncation;
+
+    #[test]
+    fn only_an_error_about_the_log_counts_as_a_stop_at_the_truncation() {
+        for line in ["LogTruncationException: orders-0", "OFFSET_OUT_OF_RANGE", "Broker: Offset out of range"]
+        {
+            assert_eq!(line_about_truncation(&format!("started\n{line}\n at main")), Some(line));
+        }
+        for output in [
+            "IndexError: list index out of range",
+            "TRUNCATE TABLE bills",
+            "MILEPOST_SCENARIO=truncated-log",
+            "...Full output truncated",
+            "%4|OFFSET| Offset out of range\nKeyError: 5",
+            "verdict: FAILED\n9 got OFFSET_OUT_OF_RANGE",
+        ] {
+            assert_eq!(line_about_truncation(output), None);
+        }
     }
 }

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use milepost_model::words::counted;
+
 use super::causes;
 use super::report::{Judgement, Report, Run, Status};
 use super::scenario::{Facts, Scenario};
@@ -47,6 +49,9 @@ fn obstacle(mistake: Mistake, run: &Run, facts: Facts) -> Option<String> {
     }
     if mistake == Mistake::CommitAtRebalance && run.shows(Mistake::CommitBeforeWork) {
         return Some("a commit in the rebalance listener can look like mistake 2".to_owned());
+    }
+    if mistake == Mistake::DropsKeptRecords && facts.is_buffer_unknown {
+        return Some("its buffer may have been empty; if it has one, let a batch wait for 2 s".to_owned());
     }
     if mistake == Mistake::SlowPoll {
         return slow_poll_obstacle(facts);
@@ -94,10 +99,10 @@ fn advice(mistake: Mistake, findings: &[Finding], facts: Facts) -> Vec<String> {
                 advice.push("the test has only one partition".to_owned());
             }
         }
-        // A consumer that commits in batches has often just emptied its buffer when it learns of a rebalance.
-        Mistake::DropsKeptRecords if facts.has_revoked_partly && facts.pace.batch_max > 1 => {
+
+        Mistake::DropsKeptRecords if facts.may_have_missed_work => {
             advice.push(
-                "its buffer may have been empty, so check that it drops only the revoked partitions"
+                "it finished its buffer during the rebalance, so check that its listener does that"
                     .to_owned(),
             );
         }
@@ -176,6 +181,12 @@ impl Results {
         self.runs.sort_by_key(|(run, _)| run.scenario);
         let mistakes = Mistake::ALL.map(|mistake| self.judge(mistake)).to_vec();
         let has_reports = self.runs.iter().any(|(_, facts)| facts.pace.reports > 0);
+        // No row of the table tells that these scenarios are missing.
+        let left_out: Vec<_> = [Scenario::NewLeader, Scenario::TruncatedLog]
+            .into_iter()
+            .filter(|scenario| self.runs.iter().all(|(run, _)| run.scenario != *scenario))
+            .map(|scenario| format!("{scenario} did not run: {}", self.why_left_out(scenario)))
+            .collect();
         let runs: Vec<_> = self.runs.into_iter().map(|(run, _)| run).collect();
         let passed = runs.iter().all(|run| run.passed);
 
@@ -189,7 +200,11 @@ impl Results {
         lines.push(format!("scenarios: {}", names.join(", ")));
 
         lines.extend(table_lines(&mistakes));
+        if passed {
+            lines.extend(left_out);
+        }
         lines.extend(note_lines(&runs));
+        lines.extend(repetition_lines(&runs));
         lines.extend(causes::lines(&runs));
         Report { version: VERSION, passed, text: lines.join("\n"), mistakes, runs }
     }
@@ -211,6 +226,37 @@ fn table_lines(rows: &[Judgement]) -> Vec<String> {
     lines
 }
 
+/// The records that came again although the consumer had the time to commit them. That fails no run, but each deployment would repeat it.
+fn repetition_lines(runs: &[Run]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for run in runs {
+        let repeated: Vec<_> = run
+            .verdict
+            .findings
+            .iter()
+            .filter(|finding| finding.kind == Kind::ProcessedTwice && !finding.fails)
+            .collect();
+        let count: u64 = repeated.iter().map(|finding| finding.count).sum();
+        if count == 0 {
+            continue;
+        }
+        let occasion = match run.scenario {
+            Scenario::NoFault => "without a fault",
+            Scenario::Shutdown | Scenario::Restart => "after an orderly stop",
+            Scenario::SecondMember => "when a second copy joined and left",
+            _ => continue,
+        };
+        lines.push(format!("{} repeated {} {occasion}:", run.scenario, counted(count, "record")));
+        lines.extend(repeated.iter().take(causes::SHOWN_MAX).map(|finding| format!("  {}", finding.text)));
+
+        // A consumer that repeats records anyway does not do so because of a stop.
+        if run.scenario == Scenario::NoFault {
+            break;
+        }
+    }
+    lines
+}
+
 /// The lines about limits of the sweep that the table does not show.
 fn note_lines(runs: &[Run]) -> Vec<String> {
     // Some scenarios are the occasion of no mistake, so no row has their obstacle.
@@ -221,6 +267,9 @@ fn note_lines(runs: &[Run]) -> Vec<String> {
             && let Some(why) = &run.obstacle
         {
             lines.push(format!("{} showed nothing: {why}", run.scenario));
+        }
+        if let Some(note) = &run.note {
+            lines.push(format!("{}: {note}", run.scenario));
         }
     }
 

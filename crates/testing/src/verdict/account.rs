@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use milepost_wire::ErrorCode;
 
+use super::trail::{Event, Trail};
 use super::{Kind, Mistake};
 use crate::ranges::Ranges;
 
@@ -112,6 +113,11 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
+    /// The bounds without any offset above `end`.
+    pub(super) fn up_to(self, end: i64) -> Self {
+        Self { lowest: self.lowest.min(end), highest: self.highest.min(end) }
+    }
+
     /// Extends the bounds so that they include this offset.
     pub(super) fn widen(bounds: &mut Option<Self>, offset: i64) {
         let bounds = bounds.get_or_insert(Self { lowest: offset, highest: offset });
@@ -154,6 +160,14 @@ pub(super) struct Account {
     replay_below: i64,
     /// The findings that were noted when they happened.
     pub(super) blames: BTreeMap<Diagnosis, Blamed>,
+    /// The offsets that the group had reached when a truncation took their records.
+    pub(super) truncated: Ranges,
+    /// Truncated records that the consumer had fetched, and may yet report.
+    pub(super) truncated_in_work: Ranges,
+    /// Whether the group has yet to commit a record after the last truncation. Until then, it may go back.
+    is_recovering: bool,
+    pub(super) last_reports: Trail,
+    pub(super) last_commits: Trail,
 }
 
 /// The range of one offset. It is empty for the highest number, which no record has.
@@ -210,6 +224,10 @@ impl Account {
             self.go_back(previous, commit.offset);
         }
 
+        if self.is_recovering && self.truncated.first().is_some_and(|cut| cut < commit.offset) {
+            self.is_recovering = false;
+            self.allow_reading_again();
+        }
         Bounds::widen(&mut self.commit_bounds, commit.offset);
         // The reports of a transaction may come after its commit, so only a plain commit can be compared with the reports.
         if commit.commit_kind == CommitKind::Plain && self.processed.end() == Some(commit.offset) {
@@ -227,6 +245,33 @@ impl Account {
             }
             self.commits.push_back(Stored { commit, reported_end: self.processed.end().unwrap_or(0) });
         }
+    }
+
+    /// Forgets the offsets from `cut` on, which new records will have. `delivered` are the records that the group had fetched.
+    pub(super) fn truncate(&mut self, cut: i64, delivered: &Ranges, now_ms: u64) {
+        let reached = delivered.end().unwrap_or(0).max(self.committed().unwrap_or(0));
+        if reached <= cut {
+            return;
+        }
+        self.truncated.insert(cut..reached);
+        self.truncated_in_work =
+            delivered.intersection(&Ranges::from_range(cut..reached)).without(&self.processed);
+        self.is_recovering = true;
+        self.last_reports.push(Event::Cut(cut), now_ms);
+
+        for offsets in [&mut self.processed, &mut self.excused]
+            .into_iter()
+            .chain(self.at_risk.values_mut())
+            .chain(self.buffered.values_mut())
+        {
+            *offsets = offsets.below(cut);
+        }
+        for stored in &mut self.commits {
+            stored.commit.offset = stored.commit.offset.min(cut);
+        }
+        self.commit_bounds = self.commit_bounds.map(|bounds| bounds.up_to(cut));
+        self.former_commit = self.former_commit.map(|former| former.min(cut));
+        self.refused.clear();
     }
 
     /// Notes that the committed offset has expired or was deleted.
@@ -247,7 +292,9 @@ impl Account {
             None => ((Kind::WentBack, None), String::new()),
         };
         self.former_commit = self.settled();
-        self.blame(diagnosis, offset..previous, offset, evidence);
+        if !self.is_recovering {
+            self.blame(diagnosis, offset..previous, offset, evidence);
+        }
 
         // A group that was set back must read again. A group that is known to replay has set itself back, and gets no such excuse.
         if !self.blames.contains_key(&REPLAY) {
@@ -291,7 +338,13 @@ impl Account {
     /// Notes the report of the record at this offset, and blames a commit that has passed the record before.
     pub(super) fn process(&mut self, offset: i64) {
         if self.processed.contains(offset) {
-            if offset < self.replay_below {
+            // One of the two reports is that of the truncated record with the same offset.
+            if self.truncated_in_work.contains(offset) {
+                self.truncated_in_work =
+                    self.truncated_in_work.without(&Ranges::from_range(single_offset(offset)));
+                return;
+            }
+            if offset < self.replay_below && !self.is_recovering {
                 self.blame(REPLAY, single_offset(offset), self.replay_below, String::new());
             }
             self.twice.insert(single_offset(offset));
@@ -398,7 +451,7 @@ impl Account {
 
     /// The number of ranges in all sets of offsets, for the estimate of the memory.
     pub(super) fn range_count(&self) -> usize {
-        [&self.processed, &self.excused, &self.twice]
+        [&self.processed, &self.excused, &self.twice, &self.truncated, &self.truncated_in_work]
             .into_iter()
             .chain(self.refused.values().map(|refused| &refused.offsets))
             .chain(self.blames.values().map(|blamed| &blamed.offsets))

@@ -12,6 +12,7 @@ use milepost_wire::ErrorCode;
 use super::account::{Account, CommitKind, Failure, NO_RECORDS, Suspicion};
 use super::ledger::Ledger;
 use super::members::{Arrival, Ownership, Start, short_member_id};
+use super::trail::Event;
 use super::{Kind, Mistake};
 
 /// How long after a disturbance a client library may still repeat a commit: longer than the timeouts of requests and reconnections.
@@ -102,6 +103,14 @@ impl Attempt<'_> {
         }
         if let Some(text) = repeated_after(Failure::Retried) {
             return harmless(format!("{text}; client libraries do that by themselves"));
+        }
+
+        // A commit of records that the consumer has just processed again is a new commit, even if an equal one has failed before.
+        let follows_repetition =
+            account.last_reports.ends_before(offset) && account.twice.contains(offset - 1);
+        if follows_repetition && for_other_owner.is_none() {
+            let text = format!("{sender} sent it after processing these records again");
+            return if recent.disturbance.is_some() { harmless(text) } else { failing(None, text) };
         }
 
         // These two have proof: the sender had lost the partition, or its application had got the error of this very commit.
@@ -199,7 +208,9 @@ impl Ledger {
             Failure::Fenced => {}
         }
 
+        let now_ms = self.now.ms;
         self.update_account(attempt.group, attempt.topic_partition, &|account, ownership| {
+            account.last_commits.push(Event::Refused(attempt.offset, error), now_ms);
             // Only a plain commit can be repeated. A transaction that fails is aborted, and its records are read again.
             if attempt.commit_kind == CommitKind::Plain {
                 account.note_refused(attempt.offset, error);

@@ -55,13 +55,15 @@ impl DraftFinding {
 
     /// Blames a consumer that has dropped these records from its buffer.
     pub(super) fn blame_drop(&mut self, mistake: Mistake) {
-        self.mistake = Some(mistake);
-        // The usual remedy of this mistake is about the failed record, but these are other records of the same poll.
-        if mistake == Mistake::CommitAfterFailure {
-            "it dropped them when a record of another partition failed".clone_into(&mut self.blamed.evidence);
-            self.blamed.advice =
-                Some("after a failure, seek back in each partition of the poll, or stop without a commit");
+        if mistake != Mistake::CommitAfterFailure {
+            self.mistake = Some(mistake);
+            return;
         }
+        // The server cannot see whether the application or its client has dropped these records.
+        "they waited when a record of another partition failed".clone_into(&mut self.blamed.evidence);
+        self.blamed.advice = Some(
+            "after a failure, seek back in each partition of the poll; if you do, try another release of the client",
+        );
     }
 }
 
@@ -194,13 +196,24 @@ impl Case<'_> {
     /// The finding about lost records. It names a mistake if an event during the test has put one of these records at risk.
     fn lost(&self, kind: Kind, offsets: &Ranges) -> DraftFinding {
         use Mistake::{CommitAfterFailure, CommitAtRebalance, CommitAtShutdown, WrongResume};
+        // A failed record that the consumer has fetched again may then have been dropped with others, at a failure in another partition.
+        let dropped = self.account.buffered.get(&CommitAfterFailure);
+        let retried = dropped.map(|dropped| dropped.intersection(&self.reads.again)).unwrap_or_default();
+        let not_retried = offsets.without(&retried);
         let is_cause = |mistake: &Mistake| {
+            let offsets = if *mistake == CommitAfterFailure { &not_retried } else { offsets };
             self.account.at_risk.get(mistake).is_some_and(|risked| risked.overlaps(offsets))
         };
         let mut draft = DraftFinding::about_offsets(kind, offsets.clone());
 
         // The strongest evidence comes first.
-        if let Some(mistake) =
+        if offsets.without(&self.account.truncated).is_empty() {
+            "a new leader wrote them at offsets that the group had read before"
+                .clone_into(&mut draft.blamed.evidence);
+            draft.blamed.advice = Some(
+                "seek with the leader epoch of the position, because some clients check no epoch at a start",
+            );
+        } else if let Some(mistake) =
             [CommitAfterFailure, CommitAtShutdown, CommitAtRebalance].into_iter().find(is_cause)
         {
             draft.mistake = Some(mistake);
@@ -227,13 +240,16 @@ impl Case<'_> {
     fn uncommitted(&self, offsets: Ranges, unfinished: &Ranges) -> DraftFinding {
         let errors = self.errors_of_covering_commits(&offsets);
         // A member that keeps its partition need not repeat a commit: its next one covers these records.
+        // A commit that crosses a cooperative rebalance gets ILLEGAL_GENERATION.
         let has_passing_error = errors.iter().any(|error| {
-            Failure::classify(*error) == Failure::Retried || *error == ErrorCode::RebalanceInProgress
+            Failure::classify(*error) == Failure::Retried
+                || matches!(error, ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration)
         });
         let is_failure = self.is_commit_due && !has_passing_error;
 
         let mut mistake = None;
         let mut evidence = String::new();
+        let mut advice = None;
         if let Some(error) = errors.first() {
             evidence = format!("the server refused their commit with {}", error.name());
         } else if is_failure {
@@ -242,13 +258,14 @@ impl Case<'_> {
                 evidence = format!("its last commit is {commit}, the offset of that record");
             } else if self.account.commit_bounds.is_none() {
                 evidence = "it has never committed".to_owned();
+                advice = Some("commit after the work, and let the test wait until the verdict is finished");
             } else if let Some(text) = self.effect_of_gaps() {
                 mistake = Some(Mistake::ExpectsNoGaps);
                 evidence = text;
             }
         }
 
-        let blamed = Blamed { offsets, evidence, ..Blamed::default() };
+        let blamed = Blamed { offsets, evidence, advice, ..Blamed::default() };
         DraftFinding { kind: Kind::Uncommitted, mistake, is_failure, is_pending: !self.is_commit_due, blamed }
     }
 

@@ -13,7 +13,7 @@ use super::account::{Account, Blamed, NAMED_MAX};
 use super::case::{Case, DraftFinding};
 use super::ledger::{Group, Ledger, Reads};
 use super::members::{Protocol, short_member_id};
-use super::{Finding, GroupSummary, Injected, Kind, Mistake, Question, Verdict, words};
+use super::{Finding, GroupSummary, Injected, Kind, Kinds, Mistake, Question, Verdict, words};
 use crate::Error;
 use crate::ranges::Ranges;
 
@@ -53,6 +53,8 @@ pub(crate) struct Circumstances<'a> {
     pub(crate) is_playing: bool,
     /// Whether reports are due also for a topic that has none.
     pub(crate) reports_all: bool,
+    /// The kinds of findings with which the same test has failed without a fault.
+    pub(crate) fails_anyway: Kinds,
     pub(crate) time: Time,
 }
 
@@ -77,6 +79,7 @@ pub(crate) fn judge(
         question,
         is_commit_due: test.time == Time::Up || are_groups_at_rest,
         reports_all: test.reports_all,
+        fails_anyway: test.fails_anyway,
         failing: Vec::new(),
         notes: Vec::new(),
         count: 0,
@@ -151,12 +154,51 @@ fn partitions_to_judge(logs: &dyn Logs, group: &Group) -> Vec<TopicPartition> {
     partitions
 }
 
+/// The clients of a group, and its last fetches, reports and commits in a partition.
+fn trail(ledger: &Ledger, name: &str, topic_partition: TopicPartition) -> Vec<String> {
+    let group = &ledger.groups[name];
+    let mut lines = Vec::new();
+    for software in group.software.iter().take(NAMED_MAX) {
+        lines.push(format!("client: {software}"));
+    }
+    if lines.is_empty()
+        && let Some(client_id) = group.client_ids.first()
+    {
+        lines.push(format!("client: {:?}, which tells no name or version", short_member_id(client_id)));
+    }
+
+    let readers = ledger.reads_for(name, topic_partition);
+    if readers.is_empty() {
+        lines.push("last fetches: none".to_owned());
+    }
+    for reads in readers.iter().take(NAMED_MAX) {
+        lines.push(format!("last fetches: {}", reads.trail));
+    }
+
+    let empty_account = Account::default();
+    let account = group.accounts.get(&topic_partition).unwrap_or(&empty_account);
+    lines.push(format!("last reports: {}", account.last_reports));
+    lines.push(format!("last commits: {}", account.last_commits));
+    lines
+}
+
+/// Says what the consumers of a group with work left are doing, as far as the server can see.
+fn state_of_consumers(ledger: &Ledger, group: &Group) -> &'static str {
+    if ledger.idle_ms() >= COMMIT_DUE_MS {
+        "the group has come no further for a while"
+    } else if group.members.have_gone() {
+        "its consumers have closed"
+    } else {
+        "the group was still active"
+    }
+}
+
 /// What a finding is about.
 #[derive(Clone, Copy, Default)]
 struct Place<'a> {
     group: Option<&'a str>,
-    /// The name of a topic, and the index of a partition in it.
-    partition: Option<(&'a str, i32)>,
+    /// The name of a topic, and a partition of it.
+    partition: Option<(&'a str, TopicPartition)>,
 }
 
 /// What the partitions of one group have shown.
@@ -178,6 +220,7 @@ struct Judge<'a> {
     /// Whether all groups have had their time to commit.
     is_commit_due: bool,
     reports_all: bool,
+    fails_anyway: Kinds,
     failing: Vec<Finding>,
     notes: Vec<Finding>,
     /// The number of findings, including those that did not fit into the lists.
@@ -188,7 +231,13 @@ struct Judge<'a> {
 impl<'a> Judge<'a> {
     /// Applies the question to a draft, puts it in words, and lists it as a failure or as a note.
     fn add(&mut self, place: Place<'_>, draft: DraftFinding) {
-        let DraftFinding { kind, mistake, is_failure, is_pending, blamed } = draft;
+        let DraftFinding { kind, mut mistake, is_failure, is_pending, mut blamed } = draft;
+        // What also happens without a fault is no evidence of how the consumer handles that fault.
+        if self.fails_anyway.contains(kind) && mistake.is_none_or(Mistake::needs_fault) {
+            mistake = None;
+            blamed.advice = Some("the test also fails in this way without a fault");
+        }
+
         let fails = self.question.fails(kind, is_failure);
 
         // Time may still remove findings of these kinds, so the verdict waits for them if they matter to the test.
@@ -218,13 +267,20 @@ impl<'a> Judge<'a> {
             fails,
             group: place.group.map(str::to_owned),
             topic: place.partition.map(|(topic, _)| topic.to_owned()),
-            partition: place.partition.map(|(_, partition)| partition),
+            partition: place.partition.map(|(_, topic_partition)| topic_partition.partition.0),
             count: offsets.count(),
             offsets: offsets.iter().take(NAMED_MAX).map(|range| (range.start, range.end - 1)).collect(),
             commits: commits.clone(),
             text: String::new(),
             mistake,
+            trail: Vec::new(),
         };
+        if fails
+            && let Some(group) = place.group
+            && let Some((_, topic_partition)) = place.partition
+        {
+            finding.trail = trail(self.ledger, group, topic_partition);
+        }
         finding.text = words::finding_text(&finding, &blamed);
         list.push(finding);
     }
@@ -249,6 +305,10 @@ impl<'a> Judge<'a> {
             let mut draft = DraftFinding::general(Kind::NothingConsumed, "");
             if has_begun_at_end {
                 draft.mistake = Some(Mistake::StartAtLatest);
+            } else if summaries.iter().any(|summary| !self.ledger.groups[&summary.group].topics.is_empty()) {
+                draft.blamed.advice = Some(
+                    "the group has got partitions, so check that they have records, and that the client fetches",
+                );
             }
             self.add(Place { group: self.question.group.as_deref(), partition: None }, draft);
         }
@@ -268,6 +328,13 @@ impl<'a> Judge<'a> {
             blame_drops(group, &mut results.drafts);
         }
         for (topic_partition, mut draft) in results.drafts {
+            if matches!(draft.kind, Kind::Unfinished | Kind::Uncommitted)
+                && draft.is_failure
+                && draft.mistake.is_none()
+                && draft.blamed.evidence.is_empty()
+            {
+                draft.blamed.advice = Some(state_of_consumers(self.ledger, group));
+            }
             if draft.kind == Kind::Uncommitted
                 && let Some(reader) = self.unreported_reader(group, topic_partition)
             {
@@ -275,8 +342,7 @@ impl<'a> Judge<'a> {
                     format!("no consumer is in this group, but the group {reader:?} reads these records");
                 draft.blamed.advice = Some("use the consumer's group id in the reports");
             }
-            let partition =
-                logs.topic(topic_partition.topic).map(|(topic, _)| (topic, topic_partition.partition.0));
+            let partition = logs.topic(topic_partition.topic).map(|(topic, _)| (topic, topic_partition));
             self.add(Place { group: Some(name), partition }, draft);
         }
 

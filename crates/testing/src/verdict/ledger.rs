@@ -15,6 +15,7 @@ use milepost_wire::ErrorCode;
 use super::Mistake;
 use super::account::{Account, Bounds, Commit};
 use super::members::{Arrival, BeganAtEnd, JoinSettings, Members, Moment, Ownership, Start};
+use super::trail::{Event, Trail};
 use super::work::Pace;
 use crate::ranges::Ranges;
 
@@ -23,7 +24,7 @@ const BYTES_MAX: usize = 64 << 20;
 /// The memory of a range in a tree whose nodes are half empty.
 const RANGE_BYTES: usize = 48;
 /// The memory of a group, an account or a reader with its first nodes, without its name.
-const ENTRY_BYTES: usize = 3 << 10;
+const ENTRY_BYTES: usize = 3500;
 /// The memory of the ownership of a partition, with the ids of two members.
 const OWNERSHIP_BYTES: usize = 512;
 
@@ -38,6 +39,11 @@ pub(super) struct Reads {
     pub(super) delivered: Ranges,
     /// The offsets of the records that were delivered more than once.
     pub(super) again: Ranges,
+    pub(super) trail: Trail,
+    /// Whether they have checked a position by its leader epoch.
+    pub(super) has_checked_epoch: bool,
+    /// Whether the log was truncated, and they have not fetched from an offset within it since.
+    pub(super) is_adrift: bool,
 }
 
 impl Reads {
@@ -66,6 +72,8 @@ impl Reads {
 #[derive(Default)]
 pub(super) struct Group {
     pub(super) client_ids: BTreeSet<String>,
+    /// The names and versions that these clients have told.
+    pub(super) software: BTreeSet<String>,
     /// The topics in the assignments of its members.
     pub(super) topics: BTreeSet<TopicId>,
     pub(super) accounts: BTreeMap<TopicPartition, Account>,
@@ -82,6 +90,8 @@ pub(crate) struct Ledger {
     /// The fetches of each partition, by client id.
     pub(super) reads: BTreeMap<TopicPartition, BTreeMap<String, Reads>>,
     pub(super) groups: BTreeMap<String, Group>,
+    /// For each truncated log: from its last cut to the highest end that it had before a cut.
+    pub(super) truncations: BTreeMap<TopicPartition, Range<i64>>,
     /// Why the ledger takes no more observations, if it has stopped.
     pub(super) given_up: Option<String>,
     /// An estimate of the ledger's memory. Each change subtracts the size of an entry before, and adds it afterwards.
@@ -161,11 +171,16 @@ impl Ledger {
     }
 
     /// Notes that a client has joined a group or committed for it. Its fetches count for that group.
-    pub(crate) fn note_client(&mut self, group: &str, client_id: &str) {
+    pub(crate) fn note_client(&mut self, group: &str, client_id: &str, software: Option<String>) {
         if !self.is_open() {
             return;
         }
         let group = get_or_create(&mut self.groups, group, &mut self.bytes);
+        if let Some(software) = software
+            && group.software.insert(software)
+        {
+            self.bytes += OWNERSHIP_BYTES;
+        }
         let is_new_client = group.client_ids.insert(client_id.to_owned());
         if is_new_client {
             self.bytes += 2 * RANGE_BYTES + client_id.len();
@@ -419,6 +434,13 @@ impl Ledger {
         }
 
         let reads = get_or_create(self.reads.entry(topic_partition).or_default(), client_id, &mut self.bytes);
+        let event = match (delivered.first(), delivered.end()) {
+            (Some(first), Some(end)) => Event::Records { first, last: end - 1 },
+            _ => Event::Nothing(covered.start),
+        };
+        reads.trail.push(event, self.now.ms);
+        reads.is_adrift = false;
+
         // Records that the client had got before are no progress.
         let is_progress = delivered
             .end()
@@ -427,7 +449,7 @@ impl Ledger {
             positions: Some(Bounds { lowest: covered.start, highest: covered.start }),
             covered: Ranges::from_range(covered),
             delivered,
-            again: Ranges::default(),
+            ..Reads::default()
         };
         self.bytes -= reads.bytes();
         reads.add(&fetch);
@@ -437,16 +459,67 @@ impl Ledger {
         }
     }
 
+    /// Notes an answer without records to a client that reads a partition.
+    pub(crate) fn note_fetch_event(
+        &mut self,
+        client_id: &str,
+        topic_partition: TopicPartition,
+        event: Event,
+    ) {
+        let reads = get_or_create(self.reads.entry(topic_partition).or_default(), client_id, &mut self.bytes);
+        reads.trail.push(event, self.now.ms);
+        if matches!(event, Event::EpochEnd(_)) {
+            reads.has_checked_epoch = true;
+        }
+    }
+
+    /// The fetches of a partition by the clients of a group. If those have none, the group may fetch with any other client.
+    pub(super) fn reads_for(&self, group: &str, topic_partition: TopicPartition) -> Vec<&Reads> {
+        let Some(by_client) = self.reads.get(&topic_partition) else { return Vec::new() };
+        let client_ids = self.groups.get(group).into_iter().flat_map(|group| &group.client_ids);
+        let own: Vec<_> = client_ids.filter_map(|client_id| by_client.get(client_id)).collect();
+        if own.is_empty() { by_client.values().collect() } else { own }
+    }
+
+    /// Whether a truncation has taken this offset from a log.
+    pub(crate) fn was_truncated(&self, topic_partition: TopicPartition, offset: i64) -> bool {
+        self.truncations.get(&topic_partition).is_some_and(|lost| lost.contains(&offset))
+    }
+
+    /// Whether a group can mean only a truncated record by this offset, because it has not fetched the offset again.
+    fn means_truncated_record(&self, group: &str, topic_partition: TopicPartition, offset: i64) -> bool {
+        self.was_truncated(topic_partition, offset)
+            && !self.reads_for(group, topic_partition).iter().any(|reads| reads.covered.contains(offset))
+    }
+
     /// Notes that the record of `__consumer_offsets` at the offset `written_at` has taken effect. A `commit` of `None` is a tombstone.
     pub(crate) fn note_commit(
         &mut self,
         group: &str,
         topic_partition: TopicPartition,
-        commit: Option<Commit>,
+        mut commit: Option<Commit>,
         written_at: i64,
     ) {
-        // A commit that repeats the committed offset is no progress.
         let old_offset = self.account(group, topic_partition).and_then(Account::committed);
+        if let Some(commit) = &mut commit {
+            let now_ms = self.now.ms;
+            self.update_account(group, topic_partition, &|account, _| {
+                account.last_commits.push(Event::Committed(commit.offset), now_ms)
+            });
+
+            // A consumer may commit truncated records before it can know of the truncation. That commit passes no new record.
+            // Its client may have fetched the new records ahead by then.
+            let last = commit.offset.saturating_sub(1);
+            let is_old_work =
+                self.account(group, topic_partition).is_some_and(|account| account.truncated.contains(last))
+                    && self.pace(group).reports > 0
+                    && !self.has_reported_new_record(group, topic_partition);
+            if is_old_work || self.means_truncated_record(group, topic_partition, last) {
+                commit.offset = self.truncations[&topic_partition].start.max(old_offset.unwrap_or(0));
+            }
+        }
+
+        // A commit that repeats the committed offset is no progress.
         let new_offset = commit.map(|commit| commit.offset);
         if old_offset != new_offset {
             self.note_progress();
@@ -473,7 +546,14 @@ impl Ledger {
     /// Notes the report that a group has processed the record at this offset.
     pub(crate) fn note_processed(&mut self, group: &str, topic_partition: TopicPartition, offset: i64) {
         self.note_progress();
-        self.update_account(group, topic_partition, &|account, _| account.process(offset));
+        let now_ms = self.now.ms;
+        let is_truncated = self.means_truncated_record(group, topic_partition, offset);
+        self.update_account(group, topic_partition, &|account, _| {
+            account.last_reports.push(Event::Records { first: offset, last: offset }, now_ms);
+            if !is_truncated {
+                account.process(offset);
+            }
+        });
         if let Some(group) = self.groups.get_mut(group) {
             group.pace.note_report(self.now.ms);
         }

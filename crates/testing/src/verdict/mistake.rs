@@ -55,6 +55,19 @@ impl Mistake {
         Self::ExpectsNoGaps,
     ];
 
+    /// Whether the evidence for the mistake is that the harm has followed a fault.
+    pub(crate) fn needs_fault(self) -> bool {
+        !matches!(
+            self,
+            Self::OneTooLow
+                | Self::OneTooHigh
+                | Self::CommitBeforeWork
+                | Self::HighestFinished
+                | Self::SlowPoll
+                | Self::StartAtLatest
+        )
+    }
+
     /// Its number in the documentation, from 1.
     #[must_use]
     pub fn number(self) -> u8 {

@@ -14,6 +14,7 @@ pub(crate) mod members;
 mod mistake;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trail;
 pub(crate) mod words;
 pub(crate) mod work;
 
@@ -79,6 +80,25 @@ pub enum Kind {
     /// The group reports records, but none of this topic. Only deliveries and commits count there. It fails if [`Kind::NoReports`] is
     /// forbidden, unless the consumer has an assignor of its own, as Kafka Streams does.
     UnreportedTopic,
+}
+
+/// A set of kinds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Kinds(u64);
+
+impl Kinds {
+    pub(crate) fn failing_in(verdict: &Verdict) -> Self {
+        let failing = verdict.findings.iter().filter(|finding| finding.fails);
+        Self(failing.fold(0, |bits, finding| bits | (1 << finding.kind as u8)))
+    }
+
+    pub(crate) fn contains(self, kind: Kind) -> bool {
+        self.0 & (1 << kind as u8) != 0
+    }
+
+    pub(crate) fn is_empty(self) -> bool {
+        self.0 == 0
+    }
 }
 
 /// What a test asks of a verdict.
@@ -210,4 +230,6 @@ pub struct Finding {
     pub text: String,
     /// Its cause, if the evidence shows one.
     pub mistake: Option<Mistake>,
+    /// If it fails in a partition: lines with the clients, and the last fetches, reports and commits there.
+    pub trail: Vec<String>,
 }

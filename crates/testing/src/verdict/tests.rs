@@ -1,3 +1,5 @@
+mod evidence;
+
 use std::ops::Range;
 
 use milepost_model::{PartitionIndex, TopicId, TopicPartition};
@@ -8,7 +10,7 @@ use super::attempts::Attempt;
 use super::judge::{Circumstances, Logs, Time, judge};
 use super::ledger::Ledger;
 use super::members::{Arrival, JoinSettings, Protocol};
-use super::{Kind, Mistake, Question, Verdict};
+use super::{Kind, Kinds, Mistake, Question, Verdict};
 use crate::Error;
 use crate::ranges::Ranges;
 
@@ -42,7 +44,13 @@ fn commit(ledger: &mut Ledger, offset: i64, commit_kind: CommitKind, written_at:
 }
 
 fn failures(ledger: &Ledger, count: i64) -> Vec<(Kind, u64)> {
-    let faults = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Running };
+    let faults = Circumstances {
+        injected: &[],
+        is_playing: false,
+        reports_all: false,
+        fails_anyway: Kinds::default(),
+        time: Time::Running,
+    };
     let findings = judge(ledger, &mut Log(count), faults, &Question::default()).unwrap().findings;
     findings.iter().filter(|finding| finding.fails).map(|finding| (finding.kind, finding.count)).collect()
 }
@@ -125,7 +133,7 @@ impl Story {
     /// `a` has joined and fetched all records.
     fn new() -> Self {
         let mut story = Self::default();
-        story.ledger.note_client("g", "c");
+        story.ledger.note_client("g", "c", Some("client 1.0".to_owned()));
         story.join("a");
         story.assign("a", 0);
         story
@@ -182,7 +190,13 @@ impl Story {
     }
 
     fn verdict(&self, time: Time) -> Verdict {
-        let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time };
+        let test = Circumstances {
+            injected: &[],
+            is_playing: false,
+            reports_all: false,
+            fails_anyway: Kinds::default(),
+            time,
+        };
         judge(&self.ledger, &mut Log(10), test, &Question::default()).unwrap()
     }
 
@@ -229,9 +243,11 @@ fn a_commit_is_one_too_low_only_if_it_came_after_its_record() {
 
 #[test]
 fn a_last_commit_that_a_fault_refuses_is_not_the_fault_of_the_consumer() {
-    for (error, passed) in
-        [(ErrorCode::RebalanceInProgress, true), (ErrorCode::GroupAuthorizationFailed, false)]
-    {
+    for (error, passed) in [
+        (ErrorCode::RebalanceInProgress, true),
+        (ErrorCode::IllegalGeneration, true),
+        (ErrorCode::GroupAuthorizationFailed, false),
+    ] {
         let mut story = Story::new();
         story.send("a", 10, error);
         assert!(!story.verdict(Time::Running).finished, "the client may repeat it");
@@ -384,7 +400,13 @@ fn forbidding_went_back_forbids_every_lower_commit() {
         story.commit(offset);
     }
     let failures = |question: Question| {
-        let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Up };
+        let test = Circumstances {
+            injected: &[],
+            is_playing: false,
+            reports_all: false,
+            fails_anyway: Kinds::default(),
+            time: Time::Up,
+        };
         let findings = judge(&story.ledger, &mut Log(10), test, &question).unwrap().findings;
         Vec::from_iter(findings.iter().filter(|finding| finding.fails).map(|finding| finding.kind))
     };
@@ -464,7 +486,13 @@ fn reports_are_due_only_for_topics_that_have_any() {
     story.ledger.note_fetch("c", other, 0..10, Ranges::from_range(0..10));
     story.ledger.note_commit("g", other, Some(Commit { offset: 10, commit_kind: CommitKind::Plain }), 0);
     assert!(story.failures().is_empty() && story.says("note unreported_topic"));
-    let test = Circumstances { injected: &[], is_playing: false, reports_all: false, time: Time::Up };
+    let test = Circumstances {
+        injected: &[],
+        is_playing: false,
+        reports_all: false,
+        fails_anyway: Kinds::default(),
+        time: Time::Up,
+    };
     let strict = Question::default().forbid(Kind::NoReports);
     for (protocol, question, passed) in [
         (Protocol::Classic, strict.clone(), false),

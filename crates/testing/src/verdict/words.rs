@@ -102,16 +102,13 @@ fn description(finding: &Finding, blamed: &Blamed) -> String {
 fn general_advice(finding: &Finding, blamed: &Blamed) -> Option<&'static str> {
     let advice = match finding.kind {
         Kind::NeverDelivered => "check auto.offset.reset, seeks and the offsets that it commits",
-        Kind::WentBack => "commit from one place, and never an offset below one that was sent",
-        Kind::Unfinished => "it has stopped, or the test must wait longer",
+
         Kind::NothingConsumed => "check the group id, the topic and auto.offset.reset",
         Kind::UnreportedTopic if finding.fails => "report its records, or allow unreported_topic",
         Kind::Uncommitted if blamed.evidence.ends_with(ErrorCode::FencedInstanceId.name()) => {
             "that error is fatal for a static member, so close the consumer and start a new one"
         }
-        Kind::Uncommitted if finding.fails => {
-            "commit after the work, and let the test wait until the verdict is finished"
-        }
+
         Kind::SharedClientId => "give each group its own client.id",
         _ => return None,
     };
@@ -149,6 +146,11 @@ pub(crate) fn finding_line(finding: &Finding) -> String {
     format!("{level} {}: {}", kind_name(finding.kind), finding.text)
 }
 
+/// The lines that follow the line of a failing finding.
+pub(crate) fn trail_lines(finding: &Finding) -> impl Iterator<Item = String> {
+    finding.trail.iter().map(|line| format!("  {line}"))
+}
+
 /// The name of a kind as the JSON has it, such as `went_back`.
 fn kind_name(kind: Kind) -> String {
     serde_json::to_value(kind).expect("a kind is a name").as_str().unwrap_or_default().to_owned()
@@ -165,7 +167,15 @@ pub(super) fn verdict_text(verdict: &Verdict) -> String {
     for fault in &verdict.faults {
         lines.push(format!("fault {}: {}", fault.fault, counted(fault.hits as u64, "hit")));
     }
-    lines.extend(verdict.findings.iter().map(finding_line));
+    let mut shown_trail: &[String] = &[];
+    for finding in &verdict.findings {
+        lines.push(finding_line(finding));
+        // The failing findings of a partition follow each other, and have the same trail.
+        if finding.trail != shown_trail {
+            lines.extend(trail_lines(finding));
+            shown_trail = &finding.trail;
+        }
+    }
     if verdict.omitted_findings > 0 {
         lines.push(format!("and {}", counted(verdict.omitted_findings as u64, "more finding")));
     }

@@ -6,6 +6,7 @@
 //! of one group in one partition.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use milepost_model::{TopicId, TopicPartition};
 
@@ -13,6 +14,7 @@ use super::Mistake;
 use super::account::{Account, single_offset};
 use super::ledger::{Group, Ledger};
 use super::members::short_member_id;
+use super::trail::Event;
 use crate::ranges::Ranges;
 
 /// How much a group has worked, how long that took, and how often it commits.
@@ -147,6 +149,65 @@ impl Ledger {
         group.has_revoked_partly && !group.accounts.values().any(had_records)
     }
 
+    /// Whether records still wait that waited when their member kept their partition through a rebalance.
+    pub(crate) fn holds_kept_records(&self, group: &str) -> bool {
+        self.waiting_by_partition(group).iter().any(|(topic_partition, waiting)| {
+            let cause =
+                self.account(group, *topic_partition).and_then(|account| account.cause_of_drop(waiting));
+            cause == Some(Mistake::DropsKeptRecords)
+        })
+    }
+
+    /// Notes that a log has lost these offsets. Their records are forgotten, so that the new ones there count as unread.
+    pub(crate) fn note_truncation(&mut self, topic_partition: TopicPartition, lost: Range<i64>) {
+        let cut = lost.start;
+        let now_ms = self.now.ms;
+        let known = self.truncations.entry(topic_partition).or_default();
+        *known = cut..known.end.max(lost.end);
+
+        let readers = self.groups.iter().filter(|(_, group)| {
+            group.topics.contains(&topic_partition.topic) || group.accounts.contains_key(&topic_partition)
+        });
+        let names: Vec<_> = readers.map(|(name, _)| name.clone()).collect();
+        for name in names {
+            let mut delivered = Ranges::default();
+            for reads in self.reads_for(&name, topic_partition) {
+                delivered.add(&reads.delivered);
+            }
+            self.update_account(&name, topic_partition, &|account, _| {
+                account.truncate(cut, &delivered, now_ms)
+            });
+        }
+
+        for reads in self.reads.entry(topic_partition).or_default().values_mut() {
+            reads.positions = reads.positions.map(|positions| positions.up_to(cut));
+            reads.covered = reads.covered.below(cut);
+            reads.delivered = reads.delivered.below(cut);
+            reads.has_checked_epoch = false;
+            reads.is_adrift = true;
+            reads.trail.push(Event::Cut(cut), now_ms);
+        }
+    }
+
+    /// Whether a group has reported a record that a log has got after its truncation.
+    pub(crate) fn has_reported_new_record(&self, group: &str, topic_partition: TopicPartition) -> bool {
+        let Some(lost) = self.truncations.get(&topic_partition) else { return false };
+        let reported_end = self.account(group, topic_partition).and_then(|account| account.processed.end());
+        reported_end.is_some_and(|end| end > lost.start)
+    }
+
+    /// Whether a group has fetched from a valid offset of a log since its truncation.
+    pub(crate) fn has_found_log_again(&self, group: &str, topic_partition: TopicPartition) -> bool {
+        self.reads_for(group, topic_partition)
+            .iter()
+            .any(|reads| !reads.is_adrift && reads.positions.is_some())
+    }
+
+    /// Whether a group has checked its position in a log by the leader epoch since the truncation.
+    pub(crate) fn has_checked_epoch(&self, group: &str, topic_partition: TopicPartition) -> bool {
+        self.reads_for(group, topic_partition).iter().any(|reads| reads.has_checked_epoch)
+    }
+
     /// Whether a client has fetched past an offset that no record has.
     pub(crate) fn has_seen_gap(&self) -> bool {
         self.reads.values().flat_map(BTreeMap::values).any(|reads| !reads.gaps().is_empty())
@@ -227,9 +288,11 @@ impl Ledger {
 
     /// Notes that test mode has refused the report of these records, so that their handler fails.
     pub(crate) fn note_failed(&mut self, group: &str, failed: &[(TopicPartition, i64)]) {
+        let now_ms = self.now.ms;
         for (topic_partition, offset) in failed {
             self.update_account(group, *topic_partition, &|account, _| {
                 account.note_risk(Mistake::CommitAfterFailure, single_offset(*offset));
+                account.last_reports.push(Event::Failed(*offset), now_ms);
             });
         }
         // A consumer that abandons its poll after the failure may also drop the records of other partitions.

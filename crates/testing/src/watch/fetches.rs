@@ -13,6 +13,7 @@ use crate::inspect::delivered_records;
 use crate::ranges::Ranges;
 use crate::verdict::ledger::Ledger;
 use crate::verdict::members::Arrival;
+use crate::verdict::trail::Event;
 
 /// The offset from which a client fetches each partition.
 type Positions = BTreeMap<RequestedPartition, i64>;
@@ -100,9 +101,29 @@ impl Fetches {
         }
 
         for topic in &response.responses {
-            for data in topic.partitions.iter().filter(|data| data.error_code == ErrorCode::None) {
+            for data in &topic.partitions {
                 let requested = RequestedPartition::new(topic.topic, topic.topic_id, data.partition_index);
                 let Some(topic_partition) = requested.resolve(find_topic_id)? else { continue };
+                if data.error_code != ErrorCode::None {
+                    if let Some(&from) = positions.get(&requested) {
+                        ledger.note_fetch_event(
+                            client_id,
+                            topic_partition,
+                            Event::Refused(from, data.error_code),
+                        );
+                    }
+                    continue;
+                }
+                // A client whose position is in a truncated part of the log may get the end of its epoch instead of records.
+                if data.diverging_epoch.end_offset >= 0 {
+                    ledger.note_fetch_event(
+                        client_id,
+                        topic_partition,
+                        Event::EpochEnd(data.diverging_epoch.end_offset),
+                    );
+                    continue;
+                }
+
                 // The position is missing only if its session was evicted here.
                 let Some(&from) = positions.get(&requested) else {
                     return Err(Error::Failed(format!(

@@ -6,6 +6,7 @@ mod fetches;
 mod requests;
 mod topics;
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use milepost_model::{PartitionIndex, TopicPartition};
@@ -22,6 +23,9 @@ use commits::Commits;
 use fetches::Fetches;
 use topics::{LiveLogs, Topics};
 
+/// How much is kept of the name and the version of a client.
+const SOFTWARE_CHARS_MAX: usize = 100;
+
 /// Reports of records that exist, each with the partition that it names.
 pub(crate) type CheckedReports = Vec<(Processed, TopicPartition)>;
 
@@ -31,6 +35,8 @@ pub(crate) struct Watch {
     topics: Topics,
     commits: Commits,
     fetches: Fetches,
+    /// The name and the version of the client on each connection, if it has told them.
+    software: BTreeMap<u64, String>,
     /// The number of requests so far.
     requests: u64,
     /// The time of the first observation.
@@ -59,6 +65,17 @@ impl Watch {
         self.observe(|watch| watch.commits.catch_up(broker, &mut watch.topics, &mut watch.ledger));
     }
 
+    pub(crate) fn note_software(&mut self, connection: u64, name: &str, version: &str) {
+        if !name.is_empty() {
+            let software = format!("{name} {version}").escape_debug().take(SOFTWARE_CHARS_MAX).collect();
+            self.software.insert(connection, software);
+        }
+    }
+
+    pub(crate) fn software(&self, connection: u64) -> Option<&str> {
+        self.software.get(&connection).map(String::as_str)
+    }
+
     /// Numbers a request that has arrived on a connection.
     pub(crate) fn note_arrival(&mut self, connection: u64) -> Arrival {
         self.requests += 1;
@@ -73,17 +90,18 @@ impl Watch {
         arrival: Arrival,
         request: &RequestBody<'_>,
     ) {
+        let software = self.software.get(&arrival.connection).cloned();
         let ledger = self.ledger();
         match request {
             RequestBody::JoinGroup(request) => {
-                ledger.note_client(request.group_id, client_id);
+                ledger.note_client(request.group_id, client_id, software);
                 // A client without a member id is new, or has lost its membership.
                 if request.member_id.is_empty() {
                     ledger.note_join(request.group_id, arrival, requests::classic_join_settings(request));
                 }
             }
             RequestBody::ConsumerGroupHeartbeat(request) => {
-                ledger.note_client(request.group_id, client_id);
+                ledger.note_client(request.group_id, client_id, software);
                 // With KIP-848, a member joins with the epoch 0, and leaves with a negative one.
                 match request.member_epoch {
                     0 => {
@@ -98,7 +116,7 @@ impl Watch {
                 }
             }
             RequestBody::LeaveGroup(request) => ledger.note_leave(request.group_id, arrival),
-            RequestBody::OffsetCommit(request) => ledger.note_client(request.group_id, client_id),
+            RequestBody::OffsetCommit(request) => ledger.note_client(request.group_id, client_id, software),
             // A commit in the log names its topic. It must be read while that name still leads to the topic's id.
             RequestBody::DeleteTopics(_) => {
                 self.observe(|watch| watch.topics.refresh(broker));
@@ -124,6 +142,7 @@ impl Watch {
                     let find_topic_id = &mut |name: &str| topics.id(broker, name);
                     fetches.note(client_id, arrival, request, &answer.decode()?, find_topic_id, ledger)
                 }
+                RequestBody::OffsetForLeaderEpoch(_) => watch.note_epoch_ends(broker, client_id, answer),
                 RequestBody::ListOffsets(request) => watch.note_listed(broker, client_id, request, answer),
                 RequestBody::DeleteTopics(_) => {
                     topics.refresh(broker)?;
@@ -138,6 +157,7 @@ impl Watch {
     pub(crate) fn note_closed(&mut self, connection: u64) {
         self.ledger().note_closed(connection);
         self.fetches.note_closed(connection);
+        self.software.remove(&connection);
     }
 
     /// Makes an imaginary member the owner of all partitions of a group, already for the request that has just arrived.
@@ -160,12 +180,13 @@ impl Watch {
             };
             let topic = self.topics.id(broker, name)?.ok_or_else(|| refused("the topic does not exist"))?;
             let end = broker.log_end(name, *partition).map_err(|error| refused(&error.to_string()))?;
-            if !(0..end).contains(offset) {
+            let topic_partition = TopicPartition { topic, partition: PartitionIndex(*partition) };
+            if !(0..end).contains(offset) && !self.ledger.was_truncated(topic_partition, *offset) {
                 return Err(refused(&format!(
                     "the log ends before {end}; report the offset of the record itself"
                 )));
             }
-            partitions.push(TopicPartition { topic, partition: PartitionIndex(*partition) });
+            partitions.push(topic_partition);
         }
         Ok(reports.into_iter().zip(partitions).collect())
     }

@@ -11,6 +11,7 @@ use milepost_wire::messages::heartbeat::HeartbeatResponse;
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
 use milepost_wire::messages::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use milepost_wire::messages::offset_commit::OffsetCommitResponse;
+use milepost_wire::messages::offset_for_leader_epoch::OffsetForLeaderEpochResponse;
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
 use milepost_wire::messages::txn_offset_commit::TxnOffsetCommitResponse;
 use milepost_wire::{ErrorCode, RequestBody};
@@ -23,6 +24,7 @@ use crate::inspect::{Answer, LATEST};
 use crate::verdict::account::CommitKind;
 use crate::verdict::attempts::Attempt;
 use crate::verdict::members::{Arrival, JoinSettings, Protocol};
+use crate::verdict::trail::Event;
 
 /// The assignors whose members take an empty assignment without user data. The last two are those of KafkaJS and kafka-go.
 const PLAIN_ASSIGNORS: [&str; 6] =
@@ -271,6 +273,23 @@ impl Watch {
                 .extend(entry.partitions.into_iter().map(|partition| TopicPartition { topic, partition }));
         }
         self.ledger.note_assignment(request.group_id, request.member_id, &assigned, self.requests);
+        Ok(())
+    }
+
+    /// Notes where the leader epochs end about which a client has asked.
+    pub(super) fn note_epoch_ends(
+        &mut self,
+        broker: &mut Broker,
+        client_id: &str,
+        answer: &Answer,
+    ) -> Result<(), Error> {
+        for answered in answer.decode::<OffsetForLeaderEpochResponse<'_>>()?.topics {
+            let Some(topic) = self.topics.id(broker, answered.topic)? else { continue };
+            for end in answered.partitions.iter().filter(|end| end.error_code == ErrorCode::None) {
+                let topic_partition = TopicPartition { topic, partition: PartitionIndex(end.partition) };
+                self.ledger.note_fetch_event(client_id, topic_partition, Event::EpochEnd(end.end_offset));
+            }
+        }
         Ok(())
     }
 

@@ -43,10 +43,11 @@ pub(super) struct Flags {
         hide_short_help = true
     )]
     scenario: Vec<Scenario>,
-    /// Run these scenarios too: failed-record, second-member, gaps
+    /// Run these scenarios too, such as failed-record
     ///
     /// In failed-record, some reports get an error, with which the handlers of those records must fail. In second-member, a second
-    /// copy of `--consumer` joins the group and leaves it. In gaps, the offsets of the records are not consecutive.
+    /// copy of `--consumer` joins the group and leaves it. In gaps, the offsets of the records are not consecutive. In new-leader, the
+    /// server restarts in a new leader epoch. In truncated-log, new records replace some that the consumer has processed.
     #[arg(
         long,
         value_name = "NAMES",

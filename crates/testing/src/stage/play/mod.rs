@@ -3,6 +3,7 @@
 //! The consumer's own reports, commits and fetches trigger the scenario (`triggers`), so the test needs to know nothing of it.
 //! This file takes the later steps, which follow from the time and from the state of the group.
 
+mod election;
 mod failures;
 mod outcome;
 mod second_member;
@@ -17,10 +18,12 @@ use super::{Stage, TICK};
 use crate::faults::horizon::Horizon;
 use crate::faults::rebalance::Kept;
 use crate::sweep::{Ending, Facts, Outcome, STOP_TIME};
+use crate::verdict::Kinds;
 use crate::verdict::judge::Time;
 use crate::{Error, Kind, Mistake, Question, Scenario};
+use election::Truncation;
 use failures::Failures;
-use second_member::SecondMember;
+use second_member::{SecondMember, Strike};
 use slow::SlowRecords;
 
 /// The longest that a refusal waits for the next commit, and a report for the return of a removed member.
@@ -44,6 +47,8 @@ pub(super) struct Play {
     question: Question,
     /// Whether the test reports the records of all its topics, so that a topic without reports was lost whole.
     reports_all: bool,
+    /// The kinds of findings with which the test has failed without a fault.
+    pub(super) fails_anyway: Kinds,
     /// Whether the test has asked for a verdict, so that it can know when to end.
     is_asked: bool,
     /// The most telling outcome before a reset.
@@ -88,6 +93,16 @@ pub(super) struct ScenarioState {
     slow: SlowRecords,
     failures: Failures,
     second_member: Option<SecondMember>,
+    strike: Strike,
+    /// Whether the first copy has rested with records, and has not yet joined again while any were waiting.
+    may_have_flushed: bool,
+    /// Whether the first copy works in batches and took no bait. Its waiting records may then have been only in its client's queue.
+    is_buffer_unknown: bool,
+    /// When a producer last wrote while an election was due.
+    written_at: Option<Instant>,
+    truncation: Option<Truncation>,
+    /// What the user should know even if the run passes.
+    note: Option<String>,
     /// Whether the scenario has interrupted the consumer during a record.
     interrupted_while_busy: bool,
     /// Whether the scenario has interrupted the consumer while it held records and was quiet.
@@ -123,6 +138,10 @@ enum Step {
     CatchingUp,
     /// A second copy of the consumer joins and shares the work. The next steps then end that copy.
     ScalingOut,
+    /// The consumer sees only a part of the records, until a new leader takes over.
+    Electing,
+    /// A log is cut, and its new records wait.
+    Truncated,
     /// All reports wait, before the process gets its signal.
     Holding(Ending),
     /// The sweep is to send the signal.
@@ -170,7 +189,9 @@ impl Stage {
             question.allow.push(Kind::UnreportedTopic);
             reports_all = false;
         }
-        self.play = Some(Play { scenario, question, reports_all, is_asked: false, earlier: None });
+        let fails_anyway = first.map(|first| first.failures).unwrap_or_default();
+        self.play =
+            Some(Play { scenario, fails_anyway, question, reports_all, is_asked: false, earlier: None });
     }
 
     pub(super) fn plays(&self, scenario: Scenario) -> bool {
@@ -207,6 +228,8 @@ impl Stage {
         let is_over = match self.test.scenario_state.step {
             Step::Refused => Ok(trigger.time + OVERLAP + EXPOSURE <= now),
             Step::Removed | Step::Withholding => self.give_back_if_due(group, now),
+            Step::Electing => self.elect_if_due(group),
+            Step::Truncated => self.continue_log_if_due(group),
             Step::Expiring => self.expire_if_committed(group),
             Step::Rebalancing => {
                 self.broker.group(group).map(|described| self.test.rebalances.end_if_over(group, &described))

@@ -2,16 +2,20 @@
 
 use std::time::Instant;
 
-use super::second_member::SecondMember;
+use super::second_member::{SecondMember, Strike};
 use super::{IDLE_MS, RUN_MAX, Step, Trigger};
 use crate::stage::Stage;
 use crate::sweep::{Facts, Outcome, Progress, START_TIME};
+use crate::verdict::Kinds;
 use crate::verdict::judge::Time;
 use crate::verdict::members::Protocol;
 use crate::{Error, Kind, Mistake, Question, Scenario, Verdict};
 
 /// How long a consumer with work left may stand still: longer than the default session of a member that has vanished.
 const STUCK_MS: u64 = 50_000;
+/// A consumer runs in circles if it has reported its records this often on average, and has sent `SPARE_REPORTS` more.
+const REPETITIONS_MAX: u64 = 20;
+const SPARE_REPORTS: u64 = 100;
 
 impl Stage {
     /// Answers a question of the test. In a sweep, the sweep's own question applies too.
@@ -41,6 +45,14 @@ impl Stage {
             return true;
         }
 
+        // A consumer that repeats its work for ever is never idle.
+        for summary in &verdict.groups {
+            let reports = self.test.watch.ledger().pace(&summary.group).reports;
+            if reports > summary.processed.unwrap_or(0) * REPETITIONS_MAX + SPARE_REPORTS {
+                return true;
+            }
+        }
+
         let idle_limit_ms = if explains_standstill(verdict) { IDLE_MS } else { STUCK_MS };
         self.test.watch.ledger().idle_ms() >= idle_limit_ms || self.test.scenario_state.elapsed() >= RUN_MAX
     }
@@ -62,6 +74,7 @@ impl Stage {
                 .as_ref()
                 .is_some_and(SecondMember::needs_process),
             failed_reports: self.test.scenario_state.failures.count,
+            is_at_truncation: self.is_at_truncation(),
             is_finished: verdict.finished,
             is_hopeless: self.is_hopeless(&verdict),
         })
@@ -99,6 +112,7 @@ impl Stage {
             obstacle,
             is_asked,
             has_begun: self.test.scenario_state.trigger.is_some(),
+            note: self.test.scenario_state.note.clone(),
         };
 
         let Some(earlier) = earlier else { return Ok(latest) };
@@ -140,6 +154,7 @@ impl Stage {
                 Scenario::Rebalance | Scenario::MovedCoordinator | Scenario::Shutdown => {
                     Some("no records waited in the consumer; write some dozens at once")
                 }
+                Scenario::NewLeader | Scenario::TruncatedLog => Some("no member of a group fetched a record"),
                 Scenario::FailedRecord => Some("too few records were reported before their commits"),
                 _ => Some("no member of a group committed"),
             };
@@ -154,8 +169,13 @@ impl Stage {
             Scenario::Rebalance | Scenario::SecondMember if !scenario_state.was_told_in_time => {
                 Some("the work was done before the next heartbeat; set heartbeat.interval.ms=100")
             }
-            Scenario::SecondMember if self.test.watch.ledger().has_kept_only_finished_partitions(group) => {
-                Some("no records waited in the partitions that the first copy kept; write more records")
+            Scenario::SecondMember
+                if self.test.watch.ledger().has_kept_only_finished_partitions(group)
+                    || (facts.may_have_missed_work && scenario_state.strike == Strike::Missed) =>
+            {
+                Some(
+                    "no work was pending when the first copy gave partitions up; write more records, or let a batch wait longer",
+                )
             }
             Scenario::Shutdown if self.test.watch.ledger().has_excused_records(group) => Some(
                 "records of the last transaction have no reports, and may be lost; report them before the process ends",
@@ -196,12 +216,21 @@ impl Stage {
             .findings
             .iter()
             .any(|finding| matches!(finding.kind, Kind::NoReports | Kind::UnreportedTopic));
+        let has_revoked_partly = groups.iter().any(|group| ledger.has_revoked_partly(group));
+        let scenario_state = &self.test.scenario_state;
+        let may_have_missed_work = if has_revoked_partly {
+            scenario_state.strike != Strike::Certain
+        } else {
+            scenario_state.may_have_flushed
+        };
         Ok(Facts {
             join_settings,
             pace: pace.unwrap_or_default(),
             partitions: partitions.len(),
             has_keys,
-            has_revoked_partly: groups.iter().any(|group| ledger.has_revoked_partly(group)),
+            may_have_missed_work,
+            is_buffer_unknown: has_revoked_partly && scenario_state.is_buffer_unknown,
+            failures: Kinds::failing_in(verdict),
             reports_all: !lacks_reports,
             later_delay: self.test.scenario_state.slow.later,
         })

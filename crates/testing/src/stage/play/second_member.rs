@@ -1,11 +1,14 @@
 //! The scenario `second-member`: a second copy of the consumer joins, works, and leaves.
 //!
-//! The test has written all its records long before the copy has started. So the consumers get each log in quarters:
+//! The test has written all its records long before the copy has started. So the consumers get each log in portions:
 //!
 //! 1. The first copy works off a quarter alone, and so has a position in each partition. Then the second copy starts.
-//! 2. The second quarter appears when that copy asks to join. Its request waits until the first copy is at work on these records.
-//! 3. The third quarter appears when the second copy has partitions. Both copies commit past any record that was dropped before.
-//! 4. The rest appears when both have caught up. The second copy gets SIGTERM while it works on it.
+//! 2. That copy's request to join waits until the first copy has pending work.
+//! 3. More records appear when the second copy has partitions. Both copies commit past any record that was dropped before.
+//! 4. When both have caught up, the second copy gets SIGTERM while it has pending work.
+//!
+//! A consumer that gathers records reports only while it empties its buffer. So steps 2 and 4 first offer *bait*, too few records to fill
+//! a batch, and strike if the consumer rests with some of them. Only if it works all of them off do they strike at a report.
 //!
 //! No assignment is forged, so this works with every assignor and protocol.
 
@@ -16,7 +19,7 @@ use milepost_model::TopicPartition;
 use milepost_wire::{RequestBody, RequestHeader};
 
 use super::{IDLE_MS, NOTICE, QUIET_MS, RUN_MAX, Step, Trigger};
-use crate::faults::horizon::Horizon;
+use crate::faults::horizon::{Horizon, Portion};
 use crate::stage::Stage;
 use crate::stage::traffic::Route;
 use crate::sweep::{COPY_VARIABLE, Ending, START_TIME};
@@ -47,8 +50,29 @@ enum Phase {
     Leaving,
 }
 
+/// The records with which a copy is to get pending work. No batch of two or more is full after both of the first two.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Bait {
+    OneInEachPartition,
+    OneInAllButOne,
+    /// The consumer gathers no records, so it gets many.
+    Plenty,
+}
+
+/// How well the join of the second copy has hit the work of the first.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Strike {
+    #[default]
+    Missed,
+    /// The first copy rested with records until it was told to give partitions up. It may have finished them before it learnt that.
+    Likely,
+    /// Records of the partitions that it keeps still waited after it had given up the others.
+    Certain,
+}
+
 pub(super) struct SecondMember {
     phase: Phase,
+    bait: Bait,
     phase_began: Instant,
     /// The last connection before the start of the second copy.
     last_connection: u64,
@@ -63,6 +87,7 @@ impl SecondMember {
     pub(super) fn new() -> Self {
         Self {
             phase: Phase::Alone,
+            bait: Bait::OneInEachPartition,
             phase_began: Instant::now(),
             last_connection: u64::MAX,
             first_members: Vec::new(),
@@ -95,11 +120,17 @@ impl Stage {
         let elapsed = second.phase_began.elapsed();
         let idle_ms = ledger.idle_ms();
         // The consumers are quiet if nothing has moved for a moment, and they have fetched all that is visible.
-        let is_quiet = idle_ms >= QUIET_MS && scenario_state.horizon.as_ref().is_none_or(Horizon::is_fetched);
-        let has_work = ledger.waiting(group) > 0;
-
-        // `Joining` and `Leaving` normally end at a report. But a consumer that gathers records sends none while it holds them.
-        let is_report_overdue = (is_quiet && has_work) || elapsed >= Duration::from_millis(WORK_TIMEOUT_MS);
+        let is_fetched = scenario_state.horizon.as_ref().is_none_or(Horizon::is_fetched);
+        let is_quiet = idle_ms >= QUIET_MS && is_fetched;
+        let mut waiting = ledger.waiting_by_partition(group);
+        if second.phase == Phase::Leaving {
+            waiting.retain(|topic_partition, _| second.partitions.contains(topic_partition));
+        }
+        let has_work = !waiting.is_empty();
+        let holds_records = is_quiet && has_work;
+        let is_overdue = elapsed >= Duration::from_millis(WORK_TIMEOUT_MS);
+        let needs_bait =
+            second.bait != Bait::Plenty && !holds_records && (is_overdue || (is_fetched && !has_work));
         match second.phase {
             Phase::Alone if (is_quiet && !has_work) || idle_ms >= WORK_TIMEOUT_MS => {
                 let members = self.broker.group(group)?.members;
@@ -115,11 +146,26 @@ impl Stage {
             }
             // A process may take long to start, and that time does not count as idle.
             Phase::Starting => ledger.note_progress(),
-            Phase::Joining if is_report_overdue => self.let_second_member_join(group),
+            Phase::Joining | Phase::Leaving if needs_bait => {
+                second.bait =
+                    if second.bait == Bait::OneInEachPartition { Bait::OneInAllButOne } else { Bait::Plenty };
+                let phase = second.phase;
+                self.offer_bait(group, phase);
+            }
+            Phase::Joining if holds_records => {
+                scenario_state.strike = Strike::Likely;
+                scenario_state.may_have_flushed = true;
+                self.let_second_member_join(group);
+            }
+            Phase::Joining if is_overdue => self.let_second_member_join(group),
             Phase::Rebalancing => {
                 second.partitions = ledger.owned_by_others(group, &second.first_members);
                 if !second.partitions.is_empty() && self.broker.group(group)?.is_stable {
-                    self.show_next_quarter(Phase::Sharing);
+                    second.enter(Phase::Sharing);
+                    if let Some(horizon) = &mut scenario_state.horizon {
+                        horizon.advance(Portion::Eighth);
+                    }
+                    ledger.note_progress();
                 } else if elapsed >= ASSIGNMENT_TIMEOUT {
                     let why =
                         format!("the second copy got no partition within {} s", ASSIGNMENT_TIMEOUT.as_secs());
@@ -129,32 +175,74 @@ impl Stage {
             // Some consumers commit their last records only when they stop, so a long standstill counts as caught up too.
             Phase::Sharing if (is_quiet && ledger.has_caught_up(group)) || idle_ms >= IDLE_MS => {
                 second.partitions = ledger.owned_by_others(group, &second.first_members);
-                second.enter(Phase::Leaving);
-                scenario_state.horizon = None;
-                ledger.note_progress();
+                if second.bait != Bait::Plenty {
+                    second.bait = Bait::OneInEachPartition;
+                }
+                self.offer_bait(group, Phase::Leaving);
             }
-            Phase::Leaving if is_report_overdue => scenario_state.begin(group, Step::Holding(Ending::Term)),
+            Phase::Leaving if holds_records || is_overdue => {
+                scenario_state.begin(group, Step::Holding(Ending::Term))
+            }
             _ => {}
         }
         Ok(())
     }
 
-    /// Enters a phase, and lets the consumers see one more quarter of each log.
-    fn show_next_quarter(&mut self, phase: Phase) {
+    /// Enters the phase `Joining` or `Leaving`, and shows the present bait to the copy that is to be disturbed.
+    fn offer_bait(&mut self, group: &str, phase: Phase) {
         let scenario_state = &mut self.test.scenario_state;
-        if let Some(second) = &mut scenario_state.second_member
-            && let Some(horizon) = &mut scenario_state.horizon
-        {
-            second.enter(phase);
-            horizon.advance();
+        let Some(second) = &mut scenario_state.second_member else { return };
+        let Some(horizon) = &mut scenario_state.horizon else { return };
+        let ledger = self.test.watch.ledger();
+        second.enter(phase);
+        ledger.note_progress();
+
+        let others: &[String] = if phase == Phase::Leaving { &second.first_members } else { &[] };
+        let mut partitions = Vec::from_iter(ledger.owned_by_others(group, others));
+        match second.bait {
+            Bait::OneInEachPartition => horizon.advance_by_one(&partitions),
+            Bait::OneInAllButOne => {
+                // A single record may have come just when a timer emptied the buffer, so a single partition gets another.
+                if partitions.len() > 1 {
+                    partitions.pop();
+                }
+                horizon.advance_by_one(&partitions);
+            }
+            Bait::Plenty if phase == Phase::Joining => horizon.advance(Portion::Quarter),
+            Bait::Plenty => scenario_state.horizon = None,
         }
-        self.test.watch.ledger().note_progress();
+    }
+
+    /// Looks for pending work when the first copy confirms that it has given partitions up. Its listener has run by then.
+    fn note_revocation(&mut self, request: &RequestBody<'_>) {
+        let Some(second) = &self.test.scenario_state.second_member else { return };
+        let (group, member) = match request {
+            RequestBody::JoinGroup(join) => (join.group_id, join.member_id),
+            RequestBody::ConsumerGroupHeartbeat(heartbeat) if heartbeat.topic_partitions.is_some() => {
+                (heartbeat.group_id, heartbeat.member_id)
+            }
+            _ => return,
+        };
+        let is_first_copy = second.first_members.iter().any(|first| first == member);
+        if !second.is_rebalancing() || !is_first_copy {
+            return;
+        }
+
+        let ledger = self.test.watch.ledger();
+        if ledger.waiting(group) > 0 {
+            self.test.scenario_state.may_have_flushed = false;
+        }
+        if ledger.holds_kept_records(group) {
+            self.test.scenario_state.strike = Strike::Certain;
+        }
     }
 
     /// Releases the second copy's request to join. The ledger treats the first copy's next commits as those of a hand-over.
     fn let_second_member_join(&mut self, group: &str) {
         let Some(second) = &mut self.test.scenario_state.second_member else { return };
         second.enter(Phase::Rebalancing);
+        let works_in_batches = self.test.watch.ledger().pace(group).batch_max > 1;
+        self.test.scenario_state.is_buffer_unknown = second.bait == Bait::Plenty && works_in_batches;
         self.test.watch.catch_up(&mut self.broker);
         let ledger = self.test.watch.ledger();
         ledger.note_hand_over(group, Mistake::CommitAtRebalance);
@@ -176,6 +264,7 @@ impl Stage {
         header: &RequestHeader<'_>,
         request: &RequestBody<'_>,
     ) -> Option<Route> {
+        self.note_revocation(request);
         let second = self.test.scenario_state.second_member.as_ref()?;
         let (group, instance) = match request {
             RequestBody::JoinGroup(join) => {
@@ -207,7 +296,7 @@ impl Stage {
         }
 
         if second.phase == Phase::Starting {
-            self.show_next_quarter(Phase::Joining);
+            self.offer_bait(group, Phase::Joining);
         }
         if self.holds_second_member() { Some(Route::Hold) } else { None }
     }
@@ -227,6 +316,15 @@ impl Stage {
     ) -> Option<Duration> {
         let second = self.test.scenario_state.second_member.as_ref()?;
         match second.phase {
+            Phase::Joining | Phase::Leaving if second.bait != Bait::Plenty => None,
+            // The first copy has not rested for long enough. Its other records wait behind this one while it learns of the rebalance.
+            Phase::Rebalancing
+                if self.test.scenario_state.strike == Strike::Likely
+                    && !self.test.watch.ledger().has_revoked_partly(group) =>
+            {
+                self.test.scenario_state.strike = Strike::Missed;
+                Some(NOTICE.min(notice_max))
+            }
             Phase::Joining => {
                 self.let_second_member_join(group);
                 Some(NOTICE.min(notice_max))

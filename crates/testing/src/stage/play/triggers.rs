@@ -3,7 +3,7 @@
 //! A record is *waiting* if the consumer has fetched it, and has neither reported nor committed it. The consumer waits for the answer
 //! to each report, so a delayed answer keeps a record in work.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use milepost_wire::messages::fetch::FetchRequest;
 use milepost_wire::{ErrorCode, RequestBody, RequestHeader};
@@ -11,7 +11,7 @@ use milepost_wire::{ErrorCode, RequestBody, RequestHeader};
 use super::second_member::SecondMember;
 use super::{NOTICE, OVERLAP, QUIET_MS, RUN_MAX, Step};
 use crate::faults::frames;
-use crate::faults::horizon::Horizon;
+use crate::faults::horizon::{Horizon, Portion};
 use crate::faults::rebalance::Kept;
 use crate::faults::withhold::Withheld;
 use crate::inspect::Answer;
@@ -32,6 +32,7 @@ const RIVAL: &str = "milepost-rival";
 pub(super) const BUSY_RECORD: u64 = 3;
 /// How long a fetch waits while records are hidden. The node has them, so it would answer at once.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
+
 /// How long a restarted consumer waits for its committed offsets: longer than most consumers wait in one poll.
 const OFFSETS_DELAY: Duration = Duration::from_millis(1500);
 
@@ -272,6 +273,12 @@ impl Stage {
                 let are_records_hidden = scenario_state.is_running() && scenario_state.horizon.is_some();
                 return if are_records_hidden { Some(Route::Delay(FETCH_PAUSE)) } else { None };
             }
+            // A truncation waits until the test has written its records.
+            RequestBody::Produce(_) if scenario_state.step == Step::Electing => {
+                scenario_state.written_at = Some(Instant::now());
+                ledger.note_progress();
+                return None;
+            }
             RequestBody::OffsetFetch(_) => return self.delay_offset_fetch(arrival),
             RequestBody::Heartbeat(request) => request.group_id,
             RequestBody::ConsumerGroupHeartbeat(request) => request.group_id,
@@ -287,7 +294,7 @@ impl Stage {
         None
     }
 
-    /// In the scenarios `restart` and `second-member`, removes the records from the answer to a fetch that the consumer is not to see
+    /// In the scenarios with a horizon, removes the records from the answer to a fetch that the consumer is not to see
     /// yet. The first answer with records of an assigned partition triggers these scenarios.
     pub(in crate::stage) fn scenario_on_fetch(
         &mut self,
@@ -298,11 +305,13 @@ impl Stage {
         let Some(play) = &self.play else { return Ok(()) };
         let watch = &mut self.test.watch;
         let scenario_state = &mut self.test.scenario_state;
-        // A horizon counts the quarters of each log that are visible. It is taken out here, because the closure changes the state.
+        // The horizon is taken out here, because the closure changes the state.
         let mut horizon = match (scenario_state.horizon.take(), play.scenario, scenario_state.step) {
             (Some(horizon), ..) => horizon,
-            (None, Scenario::Restart, Step::Waiting) => Horizon::new(2),
-            (None, Scenario::SecondMember, Step::Waiting) => Horizon::new(1),
+            (None, Scenario::Restart | Scenario::NewLeader | Scenario::TruncatedLog, Step::Waiting) => {
+                Horizon::new(Portion::Half)
+            }
+            (None, Scenario::SecondMember, Step::Waiting) => Horizon::new(Portion::Quarter),
             _ => return Ok(()),
         };
 
@@ -322,6 +331,9 @@ impl Stage {
 
             match (play.scenario, scenario_state.step) {
                 (Scenario::Restart, Step::Waiting) => scenario_state.begin(group, Step::CatchingUp),
+                (Scenario::NewLeader | Scenario::TruncatedLog, Step::Waiting) => {
+                    scenario_state.begin(group, Step::Electing)
+                }
                 (Scenario::SecondMember, Step::Waiting) => {
                     scenario_state.begin(group, Step::ScalingOut);
                     scenario_state.second_member = Some(SecondMember::new());
