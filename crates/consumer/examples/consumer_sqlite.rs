@@ -11,9 +11,10 @@ fn main() -> Result<(), Cause> {
     let path = std::env::var("DATABASE").map_err(|_| "set DATABASE to the path of an SQLite file")?;
     let mut database = rusqlite::Connection::open(path)?;
     database.execute(sql::CREATE_TABLE, ())?;
+    database.execute(sql::CREATE_LAST_RECORDS, ())?;
     database.execute("CREATE TABLE IF NOT EXISTS orders (payload BLOB)", ())?;
 
-    let options = Options::new(Start::Earliest);
+    let options = Options::new(Start::Earliest).check_last_record();
     let consumer = Arc::new(SqlConsumer::start(&support::config()?, &["orders"], options)?);
     let stopping = Arc::clone(&consumer);
     support::on_signal(move || stopping.stop())?;

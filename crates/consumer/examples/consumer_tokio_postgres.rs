@@ -13,12 +13,13 @@ async fn main() -> Result<(), Cause> {
     let (mut database, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await?;
     tokio::spawn(connection);
     database.batch_execute(sql::CREATE_TABLE).await?;
+    database.batch_execute(sql::CREATE_LAST_RECORDS).await?;
     database.batch_execute("CREATE TABLE IF NOT EXISTS orders (payload BYTEA)").await?;
     // A frozen worker would otherwise keep the lock on its row, and its successor would wait.
     database.batch_execute("SET idle_in_transaction_session_timeout = '15s'").await?;
     let insert = database.prepare("INSERT INTO orders VALUES ($1)").await?;
 
-    let options = Options::new(Start::Earliest);
+    let options = Options::new(Start::Earliest).check_last_record();
     let consumer = Arc::new(SqlConsumer::start(&support::config()?, &["orders"], options)?);
     let stopping = Arc::clone(&consumer);
     support::on_signal(move || stopping.stop())?;

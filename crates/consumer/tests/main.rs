@@ -19,4 +19,5 @@ mod sql;
 mod starts;
 mod support;
 mod tracker;
+mod truncation;
 mod work;

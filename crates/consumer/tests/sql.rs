@@ -1,9 +1,12 @@
 //! Positions in SQLite. The stories run the same statements on PostgreSQL.
 
-use milepost_consumer::sql::{Batch, CREATE_TABLE, MARK, Parameter};
+use std::time::{Duration, SystemTime};
+
+use milepost_consumer::sql::{Batch, CREATE_LAST_RECORDS, CREATE_TABLE, MARK, Parameter};
 use milepost_consumer::{Error, Options, SqlConsumer, Start};
 use milepost_testing::Fault;
 use rdkafka::Message;
+use rdkafka::util::millis_to_epoch;
 use rusqlite::Connection;
 
 use crate::support::{Kafka, NEVER, OFTEN, eventually, options};
@@ -170,4 +173,89 @@ fn a_start_at_the_end_never_replaces_the_offset_of_another_consumer() {
     database.write(next(&consumer), Ending::Commit);
     assert!(matches!(consumer.recv(), Err(Error::NoRow { offset: 5, .. })));
     assert_eq!((kafka.committed_with_metadata(), database.position()), (Some((5, String::new())), None));
+}
+
+/// A database with the second table, which has stored the records before this offset.
+fn checked_database(kafka: &Kafka, offset: i64) -> Database {
+    let mut database = Database::new();
+    database.0.execute_batch(CREATE_LAST_RECORDS).unwrap();
+    database.run_to(&start(kafka, options().check_last_record()), offset);
+    database
+}
+
+#[test]
+fn each_start_notices_another_last_record_until_an_operator_moves_the_row() {
+    let kafka = Kafka::with_records(10);
+    let mut database = checked_database(&kafka, 10);
+    // The copy in the group lags behind, so only the second table can tell.
+    kafka.commit_with_metadata(2, MARK);
+    kafka.truncate(8, 4, None);
+    for _ in 0..2 {
+        let consumer = start(&kafka, options().check_last_record());
+        while let Ok(batch) = consumer.recv() {
+            assert_eq!(database.write(batch.unwrap(), Ending::Commit), Some(0));
+        }
+        assert!(matches!(consumer.recv(), Err(Error::Truncated { .. })));
+    }
+
+    database.0.execute("UPDATE milepost_offsets SET next_offset = 8", ()).unwrap();
+    database.run_to(&start(&kafka, options().check_last_record()), 12);
+    assert_eq!(database.orders(), Vec::from_iter((0..10).chain(8..12)));
+}
+
+#[test]
+fn a_last_record_that_is_unchanged_expired_or_compacted_is_no_truncation() {
+    const DAY_MS: u64 = 86_400_000;
+    for (policy, days, oldest) in [("delete", 0, 0), ("delete", 8, 3), ("compact", 8, 3)] {
+        let kafka = Kafka::start(
+            milepost_testing::Options::default()
+                .set("log.cleanup.policy", policy)
+                .set("log.cleaner.max.compaction.lag.ms", 60_000),
+            1,
+            3,
+        );
+        let mut database = checked_database(&kafka, 3);
+        kafka.server.inject(Fault::AdvanceClock { ms: days * DAY_MS }).unwrap();
+        // These records have the same keys, and begin a new segment if days have passed.
+        let time = SystemTime::now() + Duration::from_millis(days * DAY_MS);
+        kafka.produce(3, Some(millis_to_epoch(time)));
+        // A later record ends that segment, so that the cleaner may take it.
+        kafka.produce(1, Some(millis_to_epoch(time + Duration::from_secs(120))));
+        eventually(|| {
+            kafka.server.inject(Fault::AdvanceClock { ms: 600_000 }).unwrap();
+            kafka.oldest_record() == oldest
+        });
+
+        let consumer = start(&kafka, Options::new(Start::Fail).check_last_record().window(1));
+        database.run_to(&consumer, 6);
+        assert_eq!(database.orders(), Vec::from_iter(0..6), "{policy}");
+    }
+}
+
+#[test]
+fn another_driver_cannot_forget_the_last_record() {
+    let kafka = Kafka::with_records(1);
+    let consumer = start(&kafka, options().check_last_record());
+    next(&consumer).saved(Some((1, None))).unwrap().finish();
+    assert!(matches!(consumer.recv(), Err(Error::Config(why)) if why.contains("last_record_statement")));
+}
+
+#[test]
+fn the_epoch_of_the_copy_shows_a_truncation_without_the_second_table() {
+    let kafka = Kafka::with_records(10);
+    let mut database = Database::new();
+    let first = start(&kafka, options());
+    database.run_to(&first, 10);
+    database.write(next(&first), Ending::Commit);
+    eventually(|| kafka.committed() == Some(10));
+    drop(first);
+
+    kafka.truncate(5, 10, None);
+    for _ in 0..2 {
+        let consumer = start(&kafka, options());
+        while let Ok(batch) = consumer.recv() {
+            assert_eq!(database.write(batch.unwrap(), Ending::Commit), Some(0));
+        }
+        assert!(matches!(consumer.recv(), Err(Error::WentBack { offset: 5, .. })));
+    }
 }

@@ -77,8 +77,21 @@ impl Kafka {
         self.producer.flush(TIMEOUT).expect("the records are stored");
     }
 
+    /// Cuts the log at `offset`, and writes this many new records.
+    pub(crate) fn truncate(&self, offset: i64, count: usize, time_ms: Option<i64>) {
+        self.server.truncate_log("orders", 0, offset).expect("the log has the offset");
+        self.produce(count, time_ms);
+    }
+
     pub(crate) fn consumer(&self, options: Options) -> Consumer {
         Consumer::start(&self.config, &["orders"], options).expect("valid settings")
+    }
+
+    pub(crate) fn oldest_record(&self) -> i64 {
+        let reader: BaseConsumer =
+            self.config.clone().set("enable.auto.commit", "false").create().expect("a consumer");
+        reader.assign(&list(Offset::Beginning)).expect("a valid list");
+        rdkafka::Message::offset(&reader.poll(TIMEOUT).expect("a record").expect("no error"))
     }
 
     pub(crate) fn commit(&self, offset: i64) {

@@ -8,6 +8,7 @@
 //! A *hand-over* waits for the work on some partitions, commits it, and gives the partitions up.
 //! A member is *fenced* once its group has removed it.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -178,6 +179,7 @@ impl<C: ClientContext + 'static> Committer<C> {
         let begun = Instant::now();
         let client_positions = self.client.position()?;
         let entries = self.shared.with(|dispatch| {
+            dispatch.find_truncations(&partition_offsets(&client_positions));
             let entries = dispatch.uncommitted();
             if !entries.is_empty() {
                 dispatch.totals.counts.commits_begun += 1;
@@ -279,17 +281,19 @@ impl<C: ClientContext + 'static> Committer<C> {
 /// Turns `list`, which holds the client's positions, into the list that commits `entries`.
 ///
 /// rdkafka can neither read nor set a leader epoch, but each of the client's positions carries the right epoch for its offset.
-/// So an entry reuses that element if it commits the same offset. Otherwise it gets a new element, without an epoch.
+/// So an entry reuses that element unless it commits a higher offset, which gets a new element without an epoch. The epoch of a later
+/// record serves as well: it ends before an offset that was read only if a truncation has taken that offset.
 fn commit_list(mut list: TopicPartitionList, entries: &[CommitEntry]) -> KafkaResult<TopicPartitionList> {
-    let positions = partition_offsets(&list);
+    let positions = BTreeMap::from_iter(partition_offsets(&list));
     // The client leaves elements without an offset out of the commit.
     list.set_all_offsets(Offset::Invalid)?;
 
     for entry in entries {
         let partition = &entry.lease.partition;
-        let is_at_client_position = positions.contains(&(partition.clone(), Some(entry.offset)));
+        let has_epoch =
+            positions.get(partition).copied().flatten().is_some_and(|position| entry.offset <= position);
         let mut element = match list.find_partition(partition.topic(), partition.index()) {
-            Some(element) if is_at_client_position => element,
+            Some(element) if has_epoch => element,
             _ => list.add_partition(partition.topic(), partition.index()),
         };
         element.set_offset(Offset::Offset(entry.offset))?;

@@ -24,7 +24,7 @@ pub enum Error {
     #[error("{0} has no stored position; set one, or choose another `Start`")]
     NoPosition(Partition),
     /// The log does not have the position, and the start is [`crate::Start::Fail`].
-    #[error("the position of {0} is outside its log; set a new one")]
+    #[error("the position of {0} is outside its log, after retention or a truncation; set a new one")]
     OutOfRange(Partition),
     /// The log ends before the position. Following it would lower the position, which only an operator may do.
     #[error(
@@ -96,6 +96,15 @@ pub enum Error {
     /// `stop_within` has left something undone.
     #[error("the stop is incomplete: {0}")]
     Undone(Undone),
+    /// The log has lost records that the consumer had fetched, and other records may have their offsets.
+    #[error(
+        "the log of {partition} was truncated; if a restart stops too, move the position back to before the truncation"
+    )]
+    #[non_exhaustive]
+    Truncated {
+        /// The partition.
+        partition: Partition,
+    },
 }
 
 /// Whether no retry can help, because only a person can remove the cause.

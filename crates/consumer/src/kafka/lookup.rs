@@ -11,8 +11,9 @@ use rdkafka::util::millis_to_epoch;
 use rdkafka::{ClientContext, Offset, TopicPartitionList};
 
 use super::context::Client;
-use super::dispatch::{Lease, Located};
+use super::dispatch::{Lease, Located, Row};
 use super::done::Done;
+use super::epochs::intact_logs;
 use super::error::Error;
 use super::lists::{numeric_offset, partition_list, partition_offsets, require_no_errors};
 use super::options::Start;
@@ -153,30 +154,30 @@ fn offsets_at<'a, C: ClientContext>(
 
 /// Finds where each waiting assignment begins. Also returns the list with which the client seeks there.
 ///
-/// Each assignment comes with the offset in its database row, if it has one. It begins at its stored position: in that row, or
+/// Each assignment comes with its database row, if it has one. It begins at its stored position: in that row, or
 /// in the group for a consumer without a database. Without a position, it begins at its entry in `starts`, or else at the beginning.
-pub(super) fn positions<C: ClientContext>(
+pub(super) fn positions<C: ClientContext + 'static>(
     client: &Client<C>,
     settings: &Settings,
     starts: &Offsets,
-    waiting: Vec<(Lease, Option<i64>)>,
+    waiting: Vec<(Lease, Option<Row>)>,
 ) -> Result<(Vec<Located>, TopicPartitionList), Error> {
-    let without_row = waiting.iter().filter(|(_, row_offset)| row_offset.is_none());
+    let without_row = waiting.iter().filter(|(_, row)| row.is_none_or(|row| row.next_offset.is_none()));
     let mut list = committed_offsets(client, without_row.map(|(lease, _)| &lease.partition))?;
 
     let mut located = Vec::new();
     let mut without_position = Vec::new();
-    for (lease, row_offset) in waiting {
+    for (lease, row) in waiting {
         let partition = &lease.partition;
-        if let Some(offset) = row_offset {
-            located.push(Located { lease, offset, metadata: None, done: Done::default() });
+        if let Some(Row { next_offset: Some(offset), last_record, .. }) = row {
+            located.push(Located { to_check: last_record, ..Located::at(lease, offset) });
             continue;
         }
         match find_group_offset(&list, partition) {
             Some(GroupOffset { offset, metadata }) if settings.store == PositionStore::Group => {
                 // Metadata that is foreign or damaged lists no record as finished, so nothing is skipped.
                 let done = Done::decode(&settings.group, partition, offset, &metadata).unwrap_or_default();
-                located.push(Located { lease, offset, metadata: Some(metadata), done });
+                located.push(Located { lease, offset, metadata: Some(metadata), done, to_check: None });
             }
             group_offset => {
                 // The group has no offset, or the positions are in a database, where the group's offset does not count as one.
@@ -185,7 +186,13 @@ pub(super) fn positions<C: ClientContext>(
             }
         }
     }
-    forget_unconfirmed_ranges(client, &mut located);
+    forget_unconfirmed_ranges(client, settings, &mut located);
+    // One partition without a leader must not hold up the others. Only `Start::Fail` cannot bear a seek to an expired record.
+    if let Err(error) = forget_expired_records(client, &mut located)
+        && settings.options.start == Start::Fail
+    {
+        return Err(error.into());
+    }
 
     let beginnings =
         offsets_at(client, without_position.iter().map(|lease| &lease.partition), Offset::Beginning)?;
@@ -198,20 +205,48 @@ pub(super) fn positions<C: ClientContext>(
             .max()
             .ok_or(KafkaError::OffsetFetch(Code::OffsetNotAvailable))?;
         log::info!("{} has no position, and starts at offset {offset}", lease.partition);
-        located.push(Located { lease, offset, metadata: None, done: Done::default() });
+        located.push(Located::at(lease, offset));
     }
 
     // Without a database, the seek reuses the group's answer. That list keeps the committed leader epochs, with which the client
     // detects a truncation.
-    if settings.store != PositionStore::Group {
-        list =
-            partition_list(located.iter().map(|assignment| (&assignment.lease.partition, Offset::Invalid)))?;
+    if let PositionStore::Database { copy_metadata } = settings.store {
+        list = list_with_epochs_of_copies(client, copy_metadata, &mut located)?;
     }
     for assignment in &located {
         let partition = &assignment.lease.partition;
-        list.set_partition_offset(partition.topic(), partition.index(), Offset::Offset(assignment.offset))?;
+        let offset = assignment.to_check.map_or(assignment.offset, |record| record.offset);
+        list.set_partition_offset(partition.topic(), partition.index(), Offset::Offset(offset))?;
     }
     Ok((located, list))
+}
+
+/// Lists the partitions of a consumer with a database. Where the group has a copy of the very position, the element carries the copy's
+/// leader epoch. The epoch of an older copy may have ended before the position without any truncation.
+fn list_with_epochs_of_copies<C: ClientContext>(
+    client: &Client<C>,
+    copy_metadata: &str,
+    located: &mut [Located],
+) -> KafkaResult<TopicPartitionList> {
+    let copies = committed_offsets(client, located.iter().map(|assignment| &assignment.lease.partition))?;
+    for assignment in &mut *located {
+        if let Some(copy) = find_group_offset(&copies, &assignment.lease.partition)
+            && copy.offset == assignment.offset
+            && copy.metadata == copy_metadata
+        {
+            // The copy counts as committed, because another commit of it would erase its epoch.
+            assignment.metadata = Some(copy.metadata);
+        }
+    }
+
+    // rdkafka can neither remove an element from a list nor move it to another, so the current copies are fetched again.
+    let (current, others): (Vec<_>, Vec<_>) =
+        located.iter().partition(|assignment| assignment.metadata.is_some());
+    let mut list = committed_offsets(client, current.iter().map(|assignment| &assignment.lease.partition))?;
+    for Located { lease, .. } in others {
+        list.add_partition(lease.partition.topic(), lease.partition.index());
+    }
+    Ok(list)
 }
 
 /// Reads the offset and metadata of a partition from the group's answer, if the group has an offset for it.
@@ -221,27 +256,56 @@ fn find_group_offset(answer: &TopicPartitionList, partition: &Partition) -> Opti
     Some(GroupOffset { offset, metadata: element.metadata().to_owned() })
 }
 
-/// Forgets the finished records that a commit lists, unless the log is known to reach that far. A wrong list would skip records.
+/// Forgets the finished records that a commit lists, unless the log is known to still have them. A wrong list would skip records.
 ///
 /// It never fails, or one partition without a leader would hold up all others.
-fn forget_unconfirmed_ranges<C: ClientContext>(client: &Client<C>, located: &mut [Located]) {
-    let with_ranges = located.iter().filter(|assignment| !assignment.done.ranges.is_empty());
-    let log_ends = offsets_at(client, with_ranges.map(|assignment| &assignment.lease.partition), Offset::End);
+fn forget_unconfirmed_ranges<C: ClientContext + 'static>(
+    client: &Client<C>,
+    settings: &Settings,
+    located: &mut [Located],
+) {
+    let ends: Offsets = located
+        .iter()
+        .filter_map(|assignment| {
+            Some((assignment.lease.partition.clone(), assignment.done.ranges.back()?.end))
+        })
+        .collect();
+    if ends.is_empty() {
+        return;
+    }
 
-    for Located { lease, done, .. } in located {
-        let Some(last_range) = done.ranges.back() else { continue };
-        let why = match &log_ends {
-            Ok(log_ends) => {
-                if log_ends.get(&lease.partition).is_some_and(|log_end| last_range.end <= *log_end) {
-                    continue;
-                }
-                "its log ends before them".to_owned()
-            }
-            Err(error) => format!("the end of its log is unknown: {error}"),
+    // Only the group's answer has the committed epochs.
+    let intact = committed_offsets(client, ends.keys()).and_then(|mut list| {
+        for (partition, end) in &ends {
+            list.set_partition_offset(partition.topic(), partition.index(), Offset::Offset(*end))?;
+        }
+        intact_logs(client, settings, list)
+    });
+
+    for Located { lease, done, .. } in
+        located.iter_mut().filter(|assignment| !assignment.done.ranges.is_empty())
+    {
+        let why = match &intact {
+            Ok(intact) if intact.contains(&lease.partition) => continue,
+            Ok(_) => "its log may have lost them".to_owned(),
+            Err(error) => format!("its log could not be checked: {error}"),
         };
         log::warn!("the finished records after the offset of {} come again, because {why}", lease.partition);
         *done = Done::default();
     }
+}
+
+/// Gives up the check of each last record that retention has deleted. A seek to it would be out of range.
+fn forget_expired_records<C: ClientContext>(client: &Client<C>, located: &mut [Located]) -> KafkaResult<()> {
+    let checked = located.iter().filter(|assignment| assignment.to_check.is_some());
+    let beginnings =
+        offsets_at(client, checked.map(|assignment| &assignment.lease.partition), Offset::Beginning)?;
+    for Located { lease, to_check, .. } in located {
+        if let Some(beginning) = beginnings.get(&lease.partition) {
+            to_check.take_if(|record| record.offset < *beginning);
+        }
+    }
+    Ok(())
 }
 
 /// Fails if a partition must not start without a position. With a database, the group may still have an offset for it.

@@ -10,6 +10,7 @@ mod context;
 mod dead_letters;
 pub(crate) mod dispatch;
 mod done;
+mod epochs;
 mod error;
 mod failure;
 mod lists;

@@ -74,6 +74,7 @@ pub struct Options {
     pub(crate) stuck_after: Duration,
     pub(crate) max_attempts: Option<u32>,
     pub(crate) catches_panics: bool,
+    pub(crate) checks_last_record: bool,
     pub(crate) max_in_work: usize,
     pub(crate) max_bytes: Option<usize>,
     batch_records: Option<usize>,
@@ -93,6 +94,7 @@ impl Options {
             stuck_after: Duration::from_secs(60),
             max_attempts: None,
             catches_panics: false,
+            checks_last_record: false,
             max_in_work: usize::MAX,
             max_bytes: None,
             batch_records: None,
@@ -143,6 +145,12 @@ impl Options {
     /// Your other work goes on, so it must bear the state that the panic has left, such as a poisoned lock.
     pub fn catch_panics(self) -> Self {
         Self { catches_panics: true, ..self }
+    }
+
+    /// Lets a [`crate::SqlConsumer`] notice a log that was truncated, even if the copy in its group lags behind. The table of
+    /// [`crate::sql::CREATE_LAST_RECORDS`] must exist. A [`crate::Consumer`] does not need this, because its commits have a leader epoch.
+    pub fn check_last_record(self) -> Self {
+        Self { checks_last_record: true, ..self }
     }
 
     /// How many records of all partitions may be handed out and not back. The default is no limit beside the windows.

@@ -23,7 +23,7 @@ use super::call::Call;
 use super::context::{Client, Context};
 use super::dispatch::{Located, Room, size_bytes};
 use super::error::{Error, is_fatal};
-use super::lists::partition_list;
+use super::lists::{partition_list, partition_offsets};
 use super::problem_log::Subject;
 use super::settings::Settings;
 use super::shared::Shared;
@@ -31,6 +31,8 @@ use crate::Partition;
 
 /// The most records that are read from one partition before the next has its turn.
 const MAX_READ: usize = 500;
+/// How long a round of reads relies on one check of the client's positions.
+const CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The queues from which the records of one partition come.
 struct Source<C: ClientContext> {
@@ -150,7 +152,14 @@ impl<C: ClientContext + 'static> Reader<C> {
         rooms.rotate_left(self.turn);
 
         let mut count = 0;
+        let mut check_due = Instant::now();
         for room in &rooms {
+            // After a truncation, the next record would give the client a position again. So a fresh check must come before it.
+            if check_due <= Instant::now() {
+                let positions = partition_offsets(&self.client.position()?);
+                self.shared.with(|dispatch| dispatch.find_truncations(&positions));
+                check_due = Instant::now() + CHECK_INTERVAL;
+            }
             count += self.read_partition(room, &mut common_bytes)?;
         }
         Ok(count)
@@ -190,6 +199,9 @@ impl<C: ClientContext + 'static> Reader<C> {
         if !messages.is_empty() {
             let now = Instant::now();
             self.shared.with(|dispatch| {
+                if source.stand_in.is_none() {
+                    dispatch.note_client_record(partition);
+                }
                 for message in messages {
                     dispatch.deliver(partition, message, now);
                 }

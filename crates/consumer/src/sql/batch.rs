@@ -10,10 +10,10 @@ use std::time::Instant;
 use rdkafka::message::OwnedMessage;
 
 use super::statement::Statement;
-use crate::Partition;
 use crate::kafka::Subject;
-use crate::kafka::dispatch::{Chunk, Row};
+use crate::kafka::dispatch::{Chunk, Fingerprint, Row};
 use crate::kafka::shared::Shared;
+use crate::{Error, Partition};
 
 /// Consecutive records of one partition, for one transaction. It has none if it only claims, moves or reads back the position.
 ///
@@ -66,7 +66,8 @@ impl Batch {
         };
         // The offset in the row proves that an earlier transaction was committed, so the group may get a copy of it.
         self.shared.with(|dispatch| dispatch.read_back(&self.chunk.lease, found));
-        Some(Saved { batch: self, row: Row { claim, next_offset } })
+        let needs_last_record = self.shared.with(|dispatch| dispatch.options.checks_last_record);
+        Some(Saved { batch: self, row: Row { claim, next_offset, last_record: None }, needs_last_record })
     }
 }
 
@@ -102,6 +103,8 @@ impl Drop for Batch {
 pub struct Saved {
     batch: Batch,
     row: Row,
+    /// Whether the statement for the last record has yet to run.
+    needs_last_record: bool,
 }
 
 impl Saved {
@@ -110,8 +113,29 @@ impl Saved {
         self.batch.chunk.records.iter().map(|record| &*record.message)
     }
 
+    /// With [`crate::Options::check_last_record`], the second statement for a driver that has no method here. Run it in the same
+    /// transaction, and pass its result to [`Self::last_record_saved`].
+    pub fn last_record_statement(&self) -> Option<Statement<'_>> {
+        if !self.needs_last_record {
+            return None;
+        }
+        Some(Statement::for_last_record(&self.batch.group, &self.batch.chunk, self.row.next_offset))
+    }
+
+    /// Takes the row that [`Self::last_record_statement`] returned, if any.
+    pub fn last_record_saved(&mut self, row: Option<(i64, Option<i64>)>) {
+        self.needs_last_record = false;
+        if let Some((offset, Some(checksum))) = row {
+            self.row.last_record = Some(Fingerprint { offset, checksum });
+        }
+    }
+
     /// Reports that the transaction is committed. If it is not, the database fences the next batch, and the records come again.
     pub fn finish(mut self) {
+        if self.needs_last_record {
+            let why = "check_last_record is set, but a batch was finished without it; run `last_record_statement` too";
+            self.batch.shared.with(|dispatch| dispatch.stop(Err(Error::Config(why.to_owned()))));
+        }
         self.batch.end = End::Committed(self.row);
     }
 }

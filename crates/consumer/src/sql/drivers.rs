@@ -18,7 +18,13 @@ impl Batch {
     ) -> Result<Option<Saved>, postgres::Error> {
         let statement = self.statement();
         let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters))?;
-        Ok(self.saved(row.as_ref().map(columns).transpose()?))
+        let Some(mut saved) = self.saved(row.as_ref().map(columns).transpose()?) else { return Ok(None) };
+
+        if let Some(statement) = saved.last_record_statement() {
+            let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters))?;
+            saved.last_record_saved(row.as_ref().map(columns).transpose()?);
+        }
+        Ok(Some(saved))
     }
 
     /// Writes the position in a transaction of `tokio-postgres`. `None` if the database has fenced the batch: roll back then.
@@ -32,7 +38,13 @@ impl Batch {
     ) -> Result<Option<Saved>, tokio_postgres::Error> {
         let statement = self.statement();
         let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters)).await?;
-        Ok(self.saved(row.as_ref().map(columns).transpose()?))
+        let Some(mut saved) = self.saved(row.as_ref().map(columns).transpose()?) else { return Ok(None) };
+
+        if let Some(statement) = saved.last_record_statement() {
+            let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters)).await?;
+            saved.last_record_saved(row.as_ref().map(columns).transpose()?);
+        }
+        Ok(Some(saved))
     }
 
     /// Writes the position in a transaction of `rusqlite`. `None` if the database has fenced the batch: roll back then.
@@ -43,15 +55,22 @@ impl Batch {
     pub fn save_rusqlite(self, transaction: &rusqlite::Transaction<'_>) -> rusqlite::Result<Option<Saved>> {
         use rusqlite::OptionalExtension;
 
-        let statement = self.statement();
-        let values = statement.parameters.iter().map(|parameter| match parameter {
-            Parameter::Text(text) => text as &dyn rusqlite::ToSql,
-            Parameter::Integer(number) => number,
-        });
-        let columns = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get(1)?));
-        let row =
-            transaction.query_row(statement.text, rusqlite::params_from_iter(values), columns).optional()?;
-        Ok(self.saved(row))
+        let run = |statement: super::Statement<'_>| {
+            let values = statement.parameters.iter().map(|parameter| match parameter {
+                Parameter::Text(text) => text as &dyn rusqlite::ToSql,
+                Parameter::Integer(number) => number,
+            });
+            let columns = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get(1)?));
+            transaction.query_row(statement.text, rusqlite::params_from_iter(values), columns).optional()
+        };
+
+        let row = run(self.statement())?;
+        let Some(mut saved) = self.saved(row) else { return Ok(None) };
+        if let Some(statement) = saved.last_record_statement() {
+            let row = run(statement)?;
+            saved.last_record_saved(row);
+        }
+        Ok(Some(saved))
     }
 }
 
@@ -66,7 +85,7 @@ fn with_types<'a>(parameters: &'a [Parameter<'a>]) -> Vec<(&'a (dyn ToSql + Sync
     typed.collect()
 }
 
-/// Reads the claim and the next offset from the row that a statement has returned.
+/// Reads the two numbers in the row that a statement has returned.
 #[cfg(feature = "tokio-postgres")]
 fn columns(row: &tokio_postgres::Row) -> Result<(i64, Option<i64>), tokio_postgres::Error> {
     Ok((row.try_get(0)?, row.try_get(1)?))

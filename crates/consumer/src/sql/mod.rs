@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use rdkafka::{ClientConfig, ClientContext};
 
 pub use batch::{Batch, Saved};
-pub use statement::{CREATE_TABLE, Parameter, Statement};
+pub use statement::{CREATE_LAST_RECORDS, CREATE_TABLE, Parameter, Statement};
 
 use crate::kafka::Quiet;
 use crate::kafka::dispatch::{Chunk, Dispatch};

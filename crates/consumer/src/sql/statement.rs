@@ -2,8 +2,9 @@
 //!
 //! SQLite numbers `$` parameters in the order of their first use, so each statement uses them in ascending order.
 
+use self::Parameter::{Integer, Text};
 use crate::Partition;
-use crate::kafka::dispatch::Advance;
+use crate::kafka::dispatch::{Advance, Chunk, Fingerprint};
 
 /// Creates the table of positions, unless it exists.
 pub const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS milepost_offsets (
@@ -25,6 +26,32 @@ const ADVANCE: &str = "UPDATE milepost_offsets SET next_offset = $1 \
     WHERE group_id = $2 AND topic = $3 AND partition_id = $4 AND claim = $5 AND next_offset IS NOT DISTINCT FROM $6 \
     RETURNING claim, next_offset";
 
+/// Creates the table for [`crate::Options::check_last_record`], unless it exists.
+pub const CREATE_LAST_RECORDS: &str = "CREATE TABLE IF NOT EXISTS milepost_last_records (
+    group_id      TEXT NOT NULL,
+    topic         TEXT NOT NULL,
+    partition_id  BIGINT NOT NULL,
+    next_offset   BIGINT NOT NULL,
+    record_offset BIGINT NOT NULL,
+    checksum      BIGINT NOT NULL,
+    PRIMARY KEY (group_id, topic, partition_id)
+)";
+
+/// A last record counts only for the position with which it was stored. An operator or an older consumer may have moved that since.
+const READ_LAST_RECORD: &str = "SELECT record_offset, checksum FROM milepost_last_records \
+    WHERE group_id = $1 AND topic = $2 AND partition_id = $3 AND next_offset = $4";
+
+const WRITE_LAST_RECORD: &str = "INSERT INTO milepost_last_records \
+    (group_id, topic, partition_id, next_offset, record_offset, checksum) VALUES ($1, $2, $3, $4, $5, $6) \
+    ON CONFLICT (group_id, topic, partition_id) DO UPDATE \
+    SET next_offset = excluded.next_offset, record_offset = excluded.record_offset, checksum = excluded.checksum \
+    RETURNING record_offset, checksum";
+
+/// Keeps the last record for a position that has passed only the markers of transactions.
+const KEEP_LAST_RECORD: &str = "UPDATE milepost_last_records SET next_offset = $1 \
+    WHERE group_id = $2 AND topic = $3 AND partition_id = $4 AND next_offset = $5 \
+    RETURNING record_offset, checksum";
+
 /// The value of a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Parameter<'a> {
@@ -45,10 +72,39 @@ pub struct Statement<'a> {
 }
 
 impl<'a> Statement<'a> {
+    /// Builds the statement that reads or writes the last record before `next_offset`, which the chunk has found or written.
+    pub(super) fn for_last_record(group: &'a str, chunk: &'a Chunk, next_offset: Option<i64>) -> Self {
+        let group = Text(group);
+        let topic = Text(chunk.lease.partition.topic());
+        let index = Integer(Some(chunk.lease.partition.index().into()));
+        let next_offset = Integer(next_offset);
+        let Some(advance) = chunk.advance else {
+            return Self { text: READ_LAST_RECORD, parameters: vec![group, topic, index, next_offset] };
+        };
+        let Some(last) = chunk.records.last() else {
+            let old_offset = Integer(advance.expected.next_offset);
+            return Self {
+                text: KEEP_LAST_RECORD,
+                parameters: vec![next_offset, group, topic, index, old_offset],
+            };
+        };
+
+        let Fingerprint { offset, checksum } = Fingerprint::new(&*last.message);
+        Self {
+            text: WRITE_LAST_RECORD,
+            parameters: vec![
+                group,
+                topic,
+                index,
+                next_offset,
+                Integer(Some(offset)),
+                Integer(Some(checksum)),
+            ],
+        }
+    }
+
     /// Builds the statement that advances the row of a partition, or that claims the row if there is no `advance`.
     pub(super) fn new(group: &'a str, partition: &'a Partition, advance: Option<Advance>) -> Self {
-        use Parameter::{Integer, Text};
-
         let group = Text(group);
         let topic = Text(partition.topic());
         let index = Integer(Some(partition.index().into()));

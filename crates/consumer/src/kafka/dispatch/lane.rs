@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use rdkafka::message::{Message, OwnedMessage, Timestamp};
+use rdkafka::message::{Message, OwnedMessage};
 
 use crate::kafka::done::Done;
 use crate::{Partition, Token};
@@ -22,12 +22,36 @@ pub(crate) fn size_bytes(message: &impl Message) -> usize {
     RECORD_OVERHEAD_BYTES + message.key().map_or(0, <[u8]>::len) + message.payload().map_or(0, <[u8]>::len)
 }
 
+/// Tells a record from another one that gets its offset after a truncation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Fingerprint {
+    pub(crate) offset: i64,
+    /// The CRC-32C of the timestamp, the length of the key, the key and the value. Databases store it, so it must never change.
+    pub(crate) checksum: i64,
+}
+
+impl Fingerprint {
+    pub(crate) fn new(message: &impl Message) -> Self {
+        let time_ms = message.timestamp().to_millis().unwrap_or(-1);
+        let key = message.key().unwrap_or_default();
+        let parts: [&[u8]; 4] = [
+            &time_ms.to_be_bytes(),
+            &(key.len() as u64).to_be_bytes(),
+            key,
+            message.payload().unwrap_or_default(),
+        ];
+        Self { offset: message.offset(), checksum: parts.into_iter().fold(0, crc32c::crc32c_append).into() }
+    }
+}
+
 /// The row of a partition in the caller's database.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Row {
     /// A counter that each new owner raises, so that the database can refuse an earlier owner.
     pub(crate) claim: i64,
     pub(crate) next_offset: Option<i64>,
+    /// The last record before that offset, if a claim has found it in the second table.
+    pub(crate) last_record: Option<Fingerprint>,
 }
 
 /// Ties work to the assignment that it came from.
@@ -139,6 +163,8 @@ pub(super) struct Lane {
     pub(super) read_back: Option<i64>,
     /// The offset and metadata that the group is known to have.
     pub(super) committed: Option<Committed>,
+    /// Whether the group was asked for its offset. An earlier commit could replace that with an equal one without a leader epoch.
+    pub(super) was_located: bool,
     /// The records after the committed offset that earlier owners have finished.
     pub(super) inherited: Done,
     pub(super) key_queues: HashMap<u64, KeyQueue>,
@@ -147,7 +173,13 @@ pub(super) struct Lane {
     /// The size of the unfinished records.
     pub(super) held_bytes: usize,
     /// The offset and timestamp of the last record, by which the dispatch recognises it if the client repeats it.
-    pub(super) last_delivered: Option<(i64, Timestamp)>,
+    pub(super) last_delivered: Option<(i64, rdkafka::Timestamp)>,
+    /// The last record of an earlier owner, until the client has fetched its offset again.
+    pub(super) to_check: Option<Fingerprint>,
+    /// Whether the member's own client has returned a record, and so has a position.
+    pub(super) has_client_position: bool,
+    /// Whether the log has gone back. The last commit then stays, because its leader epoch shows that to the next owner.
+    pub(super) is_truncated: bool,
     pub(super) standstill: Standstill,
 }
 
@@ -159,11 +191,15 @@ impl Lane {
             row: None,
             read_back: None,
             committed: None,
+            was_located: false,
             inherited: Done::default(),
             key_queues: HashMap::new(),
             in_work: 0,
             held_bytes: 0,
             last_delivered: None,
+            to_check: None,
+            has_client_position: false,
+            is_truncated: false,
             standstill: Standstill::new(None, now),
         }
     }

@@ -24,7 +24,7 @@ use std::time::Instant;
 use rdkafka::message::{Message, OwnedMessage};
 
 use lane::{Committed, Job, Lane, Phase, WHOLE_PARTITION};
-pub(crate) use lane::{Delivered, Lease, Row, size_bytes};
+pub(crate) use lane::{Delivered, Fingerprint, Lease, Row, size_bytes};
 pub(super) use progress::CommitEntry;
 pub(super) use returns::Letter;
 pub(crate) use take::{Advance, Chunk};
@@ -44,6 +44,15 @@ pub(super) struct Located {
     pub(super) metadata: Option<String>,
     /// The records after the offset that earlier owners have finished.
     pub(super) done: Done,
+    /// A record before the offset that the client reads first, to see that the log still has it.
+    pub(super) to_check: Option<Fingerprint>,
+}
+
+impl Located {
+    /// A start about which the group knows nothing.
+    pub(super) fn at(lease: Lease, offset: i64) -> Self {
+        Self { lease, offset, metadata: None, done: Done::default(), to_check: None }
+    }
 }
 
 /// How much a partition may take in at the moment.
@@ -61,7 +70,7 @@ pub(crate) struct Dispatch {
     pub(super) outcome: Option<Result<(), Error>>,
     /// The deadlines of `stop_within`.
     pub(super) stop_by: Option<Deadlines>,
-    pub(super) options: Options,
+    pub(crate) options: Options,
     pub(super) dead_letter_topic: Option<Arc<str>>,
     /// The dead letters that the polling thread has yet to send. Their records count as in work until they are written.
     pub(super) letters: Vec<Letter>,
@@ -107,7 +116,7 @@ impl Dispatch {
     }
 
     /// Tells the consumer to stop. An error replaces an earlier `Ok`, but nothing replaces the first error.
-    pub(super) fn stop(&mut self, outcome: Result<(), Error>) {
+    pub(crate) fn stop(&mut self, outcome: Result<(), Error>) {
         if !self.has_failed() {
             self.outcome = Some(outcome);
         }
@@ -135,15 +144,15 @@ impl Dispatch {
         self.lanes.insert(partition.clone(), lane);
     }
 
-    /// The assignments that wait for a seek, each with the offset in its database row, if it has one.
-    pub(super) fn to_locate(&self) -> Vec<(Lease, Option<i64>)> {
+    /// The assignments that wait for a seek, each with its database row, if it has one.
+    pub(super) fn to_locate(&self) -> Vec<(Lease, Option<Row>)> {
         let waiting = self.lanes.values().filter(|lane| lane.phase == Phase::Locating);
-        waiting.map(|lane| (lane.lease.clone(), lane.row.and_then(|row| row.next_offset))).collect()
+        waiting.map(|lane| (lane.lease.clone(), lane.row)).collect()
     }
 
     /// Begins to read a partition that the client has sought. Unless the group has that offset, the next commit writes it.
     pub(super) fn located(&mut self, located: Located, now: Instant) {
-        let Located { lease, offset, metadata, done } = located;
+        let Located { lease, offset, metadata, done, to_check } = located;
         // The assignment may have ended, or begun to drain, during the lookup.
         let Some(lane) = self.lane(&lease) else { return };
         if lane.phase != Phase::Locating {
@@ -151,16 +160,22 @@ impl Dispatch {
         }
 
         lane.phase = Phase::Reading;
+        lane.was_located = true;
         lane.committed = metadata.map(|metadata| Committed { offset, metadata });
         lane.inherited = done;
+        lane.to_check = to_check;
         self.tracker.assign(&lease.partition, Some(offset));
         self.schedule_read_back(&lease.partition, now);
     }
 
     /// The lowest offset that a partition may deliver next, if it is being read.
     pub(super) fn expected(&self, partition: &Partition) -> Option<i64> {
-        if self.lanes.get(partition)?.phase != Phase::Reading {
+        let lane = self.lanes.get(partition)?;
+        if lane.phase != Phase::Reading {
             return None;
+        }
+        if let Some(record) = lane.to_check {
+            return Some(record.offset);
         }
         self.tracker.window(partition)?.expected()
     }
@@ -195,11 +210,29 @@ impl Dispatch {
         }
 
         let identity = (message.offset(), message.timestamp());
+        if let Some(known) = lane.to_check.take() {
+            if known.offset == message.offset() {
+                lane.last_delivered = Some(identity);
+                if known != Fingerprint::new(&message) {
+                    self.stop_at_truncation(partition);
+                }
+                return;
+            }
+            if known.offset < message.offset() {
+                let text = format!(
+                    "{partition} no longer has a record at offset {}; unless the topic is compacted, check whether its log was truncated",
+                    known.offset
+                );
+                self.totals.alarm(text, now);
+            }
+        }
+
         let token = match self.tracker.deliver(partition, message.offset(), None, now) {
             Ok(token) => token,
             // A rebalance pauses the client, which may repeat the record that it was returning at that moment.
             Err(Refused::Overlap { .. }) if lane.last_delivered == Some(identity) => return,
             Err(refused) => {
+                lane.is_truncated = true;
                 // The position of this partition can no longer be trusted, so none of its waiting records is handed out.
                 self.drain(partition);
                 let error = match refused {
@@ -237,6 +270,35 @@ impl Dispatch {
             shares_batch: false,
         };
         self.enqueue(Job { lease, record: Some(record), due: now });
+    }
+
+    /// Notes that the member's own client has returned a record of a partition that is being read.
+    pub(super) fn note_client_record(&mut self, partition: &Partition) {
+        if let Some(lane) = self.lanes.get_mut(partition)
+            && lane.phase == Phase::Reading
+        {
+            lane.has_client_position = true;
+        }
+    }
+
+    /// Stops the consumer if the client has lost a position, which is its only sign of a truncation.
+    ///
+    /// librdkafka then seeks to the first new record by itself. That also drops the surviving records that it has fetched ahead, and
+    /// their offsets would look like a gap.
+    pub(super) fn find_truncations(&mut self, client_positions: &[(Partition, Option<i64>)]) {
+        for (partition, position) in client_positions {
+            if position.is_none() && self.lanes.get(partition).is_some_and(|lane| lane.has_client_position) {
+                self.stop_at_truncation(partition);
+            }
+        }
+    }
+
+    fn stop_at_truncation(&mut self, partition: &Partition) {
+        if let Some(lane) = self.lanes.get_mut(partition) {
+            lane.is_truncated = true;
+        }
+        self.drain(partition);
+        self.stop(Err(Error::Truncated { partition: partition.clone() }));
     }
 
     /// Makes a job ready, or lets it wait if another job of its key is ahead of it.

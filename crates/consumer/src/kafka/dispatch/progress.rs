@@ -69,8 +69,11 @@ impl Dispatch {
         }
     }
 
-    /// The offset and metadata that the group should have for a lane, or `None` while its position is unknown.
+    /// The offset and metadata that the group should have for a lane, or `None` if its position is unknown or void.
     fn commit_entry(&self, lane: &Lane) -> Option<CommitEntry> {
+        if lane.is_truncated || !lane.was_located {
+            return None;
+        }
         let partition = &lane.lease.partition;
         let (offset, metadata, is_complete) = match self.store {
             // The group gets only a position that a later statement has found in the row.
@@ -83,10 +86,11 @@ impl Dispatch {
                 (offset, metadata, is_complete)
             }
         };
-        let is_committed = lane
-            .committed
-            .as_ref()
-            .is_some_and(|committed| committed.offset == offset && committed.metadata == metadata);
+        // Before the first record the client knows no leader epoch, so a commit of other metadata would erase the stored one.
+        let is_unread = lane.last_delivered.is_none();
+        let is_committed = lane.committed.as_ref().is_some_and(|committed| {
+            committed.offset == offset && (is_unread || committed.metadata == metadata)
+        });
         Some(CommitEntry { lease: lane.lease.clone(), offset, metadata, is_complete, is_committed })
     }
 

@@ -250,6 +250,8 @@ impl Dispatch {
         // The new lane keeps the standstill, so that transactions which fail again and again lead to a warning.
         let mut lane = Lane::new(&lease.partition, Phase::Claiming, now);
         lane.read_back = old_lane.read_back;
+        lane.was_located = old_lane.was_located;
+        lane.committed = old_lane.committed.take();
         lane.standstill = old_lane.standstill;
         // A failed chunk without records says nothing about the caller's work, unless an earlier write may have been lost.
         if records > 0 || has_unconfirmed_write {

@@ -94,7 +94,8 @@ impl Play {
         let (lease, _) = self.dispatch.to_locate().remove(0);
         let (offset, metadata) = self.group.clone();
         let done = Done::decode("billing", &orders(), offset, &metadata).unwrap_or_default();
-        self.dispatch.located(Located { lease, offset, metadata: Some(metadata), done }, self.now);
+        self.dispatch
+            .located(Located { lease, offset, metadata: Some(metadata), done, to_check: None }, self.now);
     }
 
     fn read(&mut self, count: usize) {
@@ -279,7 +280,7 @@ fn a_partition_that_waits_for_a_worker_is_stuck_only_if_the_workers_finish_nothi
     let last = Partition::new("orders", 1);
     play.dispatch.assign(&last, play.now);
     let (lease, _) = play.dispatch.to_locate().remove(0);
-    play.dispatch.located(Located { lease, offset: 0, metadata: None, done: Done::default() }, play.now);
+    play.dispatch.located(Located::at(lease, 0), play.now);
     let message = OwnedMessage::new(None, None, "orders".to_owned(), Timestamp::NotAvailable, 1, 0, None);
     play.dispatch.deliver(&last, message, play.now);
     for second in 1..=12 {
