@@ -17,7 +17,7 @@ from collections.abc import Iterator
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from harness import wire
+from harness import batches, wire
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck
 from harness.server import Server
@@ -41,10 +41,23 @@ BACKLOG_RECORDS = 30
 WRITE_SECONDS_MAX = 10
 # Longer than the programs' intervals of automatic commits, and shorter than their max.poll.interval.ms.
 COMMIT_SECONDS = 1.2
+# A consumer that processes nothing for this long after a restart of the broker has stalled.
+STALL_SECONDS = 60
+# How long a truncated log stays short after the consumer is back at work in the other partitions.
+SHORT_LOG_SECONDS = 8
 
 
 def number(partition: int, offset: int) -> int:
     return offset * len(PARTITIONS) + partition
+
+
+def cut_log(kafka: Server, topic: str, offset: int) -> None:
+    """Removes the batches from this offset on from partition 0 of a stopped Kafka. Its next start rebuilds the other files."""
+    data = pathlib.Path(kafka.data)
+    (segment,) = data.rglob(f"{topic}-0/*.log")
+    segment.write_bytes(b"".join(whole for base, _, _, whole in batches.headers(segment.read_bytes()) if base < offset))
+    for path in [*segment.parent.glob("*index"), *segment.parent.glob("*.snapshot")]:
+        path.unlink()
 
 
 class Copy:
@@ -131,9 +144,12 @@ class Deployment:
             wire.create_topic(connection, "orders", len(PARTITIONS))
             # A new Kafka creates the log of the offsets on the first request.
             wire.find_coordinator(connection, "billing")
-        self.producer = Producer({"bootstrap.servers": kafka.bootstrap, "transactional.id": "orders", "linger.ms": 20})
-        self.producer.init_transactions(PATIENCE_SECONDS)
+        self.connect_producer()
         self.observer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": "billing"})
+
+    def connect_producer(self) -> None:
+        self.producer = Producer({"bootstrap.servers": self.kafka.bootstrap, "transactional.id": "orders", "linger.ms": 20})
+        self.producer.init_transactions(PATIENCE_SECONDS)
 
     def note(self, records: list[tuple[int, int]]) -> bool:
         """Returns whether the work on these records succeeds."""
@@ -148,18 +164,18 @@ class Deployment:
                 self.highest[partition] = max(self.highest[partition], offset)
         return True
 
-    def write(self) -> None:
+    def write(self, partitions: range = PARTITIONS) -> None:
         self.last_write = time.monotonic()
         stored: list[tuple[int, int]] = []
         self.producer.begin_transaction()
-        for partition in PARTITIONS:
+        for partition in partitions:
             for index in range(BURST_RECORDS):
                 order = f"order {len(self.check.written)} {partition} {index}"
                 self.producer.produce(
                     "orders", order, order, partition, on_delivery=lambda _, sent: stored.append((sent.partition(), sent.offset()))
                 )
         self.producer.commit_transaction(PATIENCE_SECONDS)
-        assert len(stored) == len(PARTITIONS) * BURST_RECORDS
+        assert len(stored) == len(partitions) * BURST_RECORDS
         for partition, offset in stored:
             self.written[partition].append(offset)
             self.check.wrote([number(partition, offset)])
@@ -241,6 +257,53 @@ class Deployment:
         self.start()
         self.write()
         self.catch_up()
+
+    def reads_to_the_end(self) -> bool:
+        """Unlike `catch_up`, this writes nothing, and gives up on a consumer that stalls."""
+        deadline = time.monotonic() + STALL_SECONDS
+        while self.backlog() > 0 and time.monotonic() < deadline:
+            self.look_after()
+            time.sleep(0.2)
+        time.sleep(COMMIT_SECONDS)
+        return self.backlog() == 0
+
+    def restart_broker(self) -> None:
+        """Raises the leader epoch while records wait."""
+        for copy in list(self.copies):
+            copy.end(signal.SIGTERM)
+        self.write()
+        self.kafka.stop()
+        self.kafka.start()
+        self.connect_producer()
+        self.start()
+        self.reads_to_the_end()
+
+    def truncate(self) -> None:
+        """The first partition loses its last burst, and gets two new ones. As in the sweep, the consumer is back before them."""
+        self.write()
+        assert self.reads_to_the_end()
+        lost = self.written[0][-BURST_RECORDS:]
+        self.kafka.stop()
+        cut_log(self.kafka, "orders", lost[0])
+        with self.lock:
+            del self.written[0][-BURST_RECORDS:]
+            self.highest[0] = self.written[0][-1]
+            for offset in lost:
+                self.check.written.remove(number(0, offset))
+                del self.check.deliveries[number(0, offset)]
+        needless_before = len(self.needless)
+
+        self.kafka.start()
+        self.connect_producer()
+        self.write(PARTITIONS[1:])
+        self.reads_to_the_end()
+        time.sleep(SHORT_LOG_SECONDS)
+        self.write()
+        self.write()
+        assert self.written[0][-2 * BURST_RECORDS] == lost[0], "the new records must get the lost offsets"
+        self.reads_to_the_end()
+        # A client that does not know where the logs diverge is right to read everything again.
+        del self.needless[needless_before:]
 
 
 @contextlib.contextmanager

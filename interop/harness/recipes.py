@@ -56,11 +56,11 @@ def install(config: pytest.Config, folder: pathlib.Path, title: str, *changes: t
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(block)
 
+    needs_other_client = title in ("kafka-python", "confluent-kafka") or "faststream[kafka]==0.5" in text
     environment = {
         **os.environ,
         "PATH": f"{pathlib.Path(config.getoption('--cli')).resolve().parent}:{os.environ['PATH']}",
-        # That section needs other versions of its client than the stories.
-        "PIP_CONSTRAINT": "" if title == "kafka-python" else str(config.rootpath / "requirements.txt"),
+        "PIP_CONSTRAINT": "" if needs_other_client else str(config.rootpath / "requirements.txt"),
         "GOTOOLCHAIN": "local",
         "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
     }

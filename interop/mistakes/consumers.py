@@ -234,6 +234,29 @@ def buffered(test: Test, on_revoke: Callable[[Consumer, list[Message], set[int]]
                 commit(consumer, order.partition(), order.offset() + 1)
 
 
+def sink(test: Test, size: int, on_revoke: Callable[[Consumer, list[Message], set[int]], None]) -> None:
+    """Gathers orders, and bills them when it has `size` of them, or every two seconds."""
+    buffer: list[Message] = []
+    due = time.monotonic() + 2
+    with subscribed(test) as consumer:
+        consumer.subscribe(["orders"], on_revoke=lambda _, revoked: on_revoke(consumer, buffer, {lost.partition for lost in revoked}))
+        for batch in polls(test, consumer):
+            buffer.extend(batch)
+            if len(buffer) >= size or time.monotonic() >= due:
+                flush(test, consumer, buffer)
+                due = time.monotonic() + 2
+        flush(test, consumer, buffer)
+
+
+def flush(test: Test, consumer: Consumer, buffer: list[Message]) -> None:
+    batch = buffer.copy()
+    buffer.clear()
+    for order in batch:
+        test.bill(order)
+    for partition, last in {order.partition(): order.offset() for order in batch}.items():
+        commit(consumer, partition, last + 1)
+
+
 def commit_and_drop(consumer: Consumer, buffer: list[Message], revoked: set[int]) -> None:
     with suppress(KafkaException):
         consumer.commit(asynchronous=False)
@@ -289,6 +312,23 @@ def remembering(test: Test) -> None:
             commit(consumer, order.partition(), order.offset() + 1)
 
 
+def deduplicating(test: Test, on_known: Callable[[Message], None]) -> None:
+    """Takes each order for a known one if it has billed that offset before."""
+    positions: dict[int, int] = defaultdict(int)
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            if order.offset() < positions[order.partition()]:
+                on_known(order)
+                continue
+            test.bill(order)
+            positions[order.partition()] = order.offset() + 1
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def refuse(order: Message) -> None:
+    raise SystemExit(f"the log was truncated at offset {order.offset()}")
+
+
 def seeking_back(test: Test, count: int, to_seek: Callable[[list[Message]], list[Message]]) -> None:
     """Leaves its poll at a failure. `to_seek` chooses from the failed order and those after it."""
     with subscribed(test) as consumer:
@@ -326,6 +366,13 @@ def impatient(test: Test) -> None:
             for index, order in enumerate(batch):
                 wait([worker.submit(test.bill, order)], timeout=0.3 if index else None)
                 commit(consumer, order.partition(), order.offset() + 1)
+
+
+def circling(test: Test) -> None:
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            test.bill(order)
+            consumer.seek(TopicPartition("orders", order.partition(), order.offset()))
 
 
 def never_commits(test: Test) -> None:
@@ -382,8 +429,6 @@ def automatic(test: Test) -> None:
     settings = {name.replace(".", "_"): value for name, value in test.settings.items() if name != "fetch.wait.max.ms"}
     own = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 100, "max_poll_records": 5}
     with closing(KafkaConsumer("orders", **own, **settings)) as consumer:
-        # kafka-python 3.0.12 joins again when it learns the partitions, and drops that assignment if the poll ends meanwhile.
-        consumer.partitions_for_topic("orders")
         while not test.should_stop():
             for batch in consumer.poll(100).values():
                 for order in batch:
@@ -417,6 +462,15 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "faulty-13-consumer-protocol": lambda test: buffered(test.using(CONSUMER_PROTOCOL), drop_all),
     "repaired-13-consumer-protocol": lambda test: buffered(test.using(CONSUMER_PROTOCOL), drop),
     "faulty-14": over_consecutive_offsets,
+    "sink-clearing": lambda test: sink(test.using(COOPERATIVE), 10, drop_all),
+    "sink-clearing-consumer-protocol": lambda test: sink(test.using(CONSUMER_PROTOCOL), 10, drop_all),
+    "sink-clearing-of-3": lambda test: sink(test.using(COOPERATIVE), 3, drop_all),
+    "sink-committing": lambda test: sink(test, 10, commit_and_drop),
+    "sink-dropping": lambda test: sink(test.using(COOPERATIVE), 10, drop),
+    "sink-flushing": lambda test: sink(test.using(COOPERATIVE), 10, lambda consumer, buffer, _: flush(test, consumer, buffer)),
+    "whole-polls": lambda test: in_batches(test.using({**COOPERATIVE, "max.poll.interval.ms": 20_000}), count=20),
+    "skipping-known": lambda test: deduplicating(test, lambda _: None),
+    "refusing-known": lambda test: deduplicating(test, refuse),
     "counting": counting,
     "remembering": remembering,
     "seeking-back-one": lambda test: seeking_back(test, 5, only_failed),
@@ -427,6 +481,7 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "gathering": lambda test: buffered(test, commit_and_drop, pause_seconds=5),
     "replaying": lambda test: seeking(test, lambda _: OFFSET_BEGINNING),
     "impatient": impatient,
+    "circling": circling,
     "never-commits": never_commits,
     "synchronous": synchronous,
     "asynchronous": asynchronous,

@@ -100,9 +100,10 @@ def test_the_sweep_finds_no_mistake_in_an_example(
     script = f"{prepare}; exec {shlex.join([str(examples / f'consumer_{example}'), *SETTINGS])}"
     flags = ("--each-fault", "--jobs", "7", "--forbid", "no_reports", "--consumer", shlex.join(["sh", "-c", script]))
     # With pauses there are several commits, which the sweep needs to judge their order.
-    said = cli.run("test", *flags, "--", sys.executable, "-c", PRODUCE, "0.8")
+    said = cli.run("test", *flags, "--also=new-leader,truncated-log", "--", sys.executable, "-c", PRODUCE, "0.8")
     print(said)
     said.ok()
+    assert "truncated-log: the consumer stopped" in said.out
 
 
 class Worker:

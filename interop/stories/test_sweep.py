@@ -101,6 +101,11 @@ def test_a_consumer_that_never_commits_fails(python: Sweep) -> None:
     assert ran.returncode == 5 and "it has never committed" in ran.stdout
 
 
+def test_the_sweep_ends_a_consumer_that_repeats_a_record_for_ever(alone: Sweep) -> None:
+    ran = alone("circling")
+    assert ran.returncode == 5 and re.search(r"last reports: 0 \(\d+ times", ran.stdout)
+
+
 def test_a_consumer_of_its_own_is_killed_and_the_printed_command_repeats_a_failure(alone: Sweep) -> None:
     (only,) = json.loads(alone("synchronous", "--scenario=kill", "--format=json").stdout)["runs"]
     assert (only["scenario"], only["passed"], only["obstacle"]) == ("kill", True, None), only
@@ -140,12 +145,50 @@ def test_one_scenario_shows_the_mistake(name: str, scenario: str, mistake: int, 
         ("faulty-13-consumer-protocol", "rebalance", 13, "has not consumed"),
         ("counting", "gaps", 14, "counts the records"),
         ("faulty-14", "gaps", 14, "its commits stop at offset 3"),
-        ("seeking-back-one-of-15", "failed-record", 12, "a record of another partition failed"),
+        ("sink-clearing-of-3", "second-member", 13, "committed but never processed"),
     ],
 )
 def test_a_mistake_that_needs_several_partitions(name: str, scenario: str, mistake: int, evidence: str, alone: Sweep) -> None:
     ran = alone(name, f"--scenario={scenario}", "--set=num.partitions=3")
     assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake}) and evidence in ran.stdout
+
+
+def test_a_loss_beside_a_failed_record_gets_no_name_because_a_client_can_cause_it(alone: Sweep) -> None:
+    ran = alone("seeking-back-one-of-15", "--scenario=failed-record", "--set=num.partitions=3")
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, set()) and "a record of another partition failed" in ran.stdout
+
+
+@pytest.mark.parametrize("number", range(1, 6))
+@pytest.mark.parametrize("name, mistake", [("sink-clearing", 13), ("sink-clearing-consumer-protocol", 13), ("sink-committing", 9)])
+def test_a_second_member_hits_the_buffer_of_a_sink(name: str, mistake: int, number: int, alone: Sweep) -> None:
+    ran = alone(name, "--scenario=second-member", "--set=num.partitions=3")
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake}), f"sweep {number}"
+
+
+@pytest.mark.parametrize("name, status", [("sink-dropping", "not found"), ("sink-flushing", "not found"), ("whole-polls", "not judged")])
+def test_a_second_member_judges_only_with_pending_work(name: str, status: str, alone: Sweep) -> None:
+    ran = alone(name, "--scenario=second-member", "--set=num.partitions=3")
+    assert ran.returncode == 0 and 13 in numbers(ran, status)
+
+
+def test_a_consumer_that_takes_new_records_for_known_ones_fails_with_its_trail(alone: Sweep) -> None:
+    ran = alone("skipping-known", "--scenario=truncated-log")
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, set())
+    assert "never processed 15 records (offsets 15-29): a new leader wrote them" in ran.stdout
+    assert "client: confluent-kafka-python 2." in ran.stdout
+    assert re.search(r"last reports: 0-29 \S+ s\), log cut at 15 \S+ s\), 30-44", ran.stdout)
+
+
+def test_a_consumer_may_stop_with_an_error_about_the_truncation(alone: Sweep, command: Sweep) -> None:
+    flag = "--scenario=truncated-log"
+    for ran in (alone("refusing-known", flag), command(flag, "--", *BILLING, "refusing-known")):
+        assert ran.returncode == 0 and "It said: the log was truncated at offset" in ran.stdout
+    silent = command(flag, "--", "sh", "-c", shlex.join([*BILLING, "refusing-known"]) + " 2>/dev/null")
+    assert silent.returncode == 5
+    went_on = command(flag, "--", "sh", "-c", shlex.join([*BILLING, "synchronous"]) + "; echo the log was truncated; exit 1")
+    assert went_on.returncode == 5
+    banner = "echo log.truncate=true; exec " + shlex.join([*BILLING, "refusing-known", "--alone"]) + " 2>/dev/null"
+    assert "It said" not in command(flag, "--consumer", banner, "--", *BILLING, "produce").stdout
 
 
 def test_a_second_copy_that_cannot_run_is_not_judged(command: Sweep) -> None:
@@ -167,9 +210,10 @@ def test_a_sweep_without_reports_says_so_and_fails_on_request(command: Sweep, py
 def test_a_correct_process_passes_all_scenarios(name: str, alone: Sweep) -> None:
     # After an exception, kafka-python commits the whole poll when it closes.
     also = "second-member,gaps" if name == "automatic" else "second-member,gaps,failed-record"
-    ran = alone(name, "--jobs=6", "--set=num.partitions=3", f"--also={also}")
+    ran = alone(name, "--jobs=6", "--set=num.partitions=3", f"--also={also},new-leader,truncated-log")
     assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 14}
     assert name == "automatic" or 12 in numbers(ran, "not found")
+    assert not re.search("(new-leader|truncated-log) showed nothing", ran.stdout)
 
 
 def test_a_consumer_within_the_test_may_stop_at_a_failed_record(command: Sweep) -> None:

@@ -1,6 +1,8 @@
 """The recipes for frameworks pass the sweep as the page has them, and their known bugs and traps get the right names."""
 
+import contextlib
 import re
+import sqlite3
 import subprocess
 from collections.abc import Callable
 
@@ -30,8 +32,11 @@ def rows(ran: subprocess.CompletedProcess[str], status: str) -> set[int]:
 def test_a_recipe_passes(title: str, sweep: Sweep) -> None:
     ran = sweep(title)
     # The occasions for the others depend on the assignor, or on the speed of the machine.
-    assert ran.returncode == 0 and rows(ran, "not found") >= {1, 2, 3, 7, 8, 10, 11, 12, 13, 14}
+    assert ran.returncode == 0 and rows(ran, "not found") >= {1, 2, 3, 7, 8, 10, 11, 12, 14}
+    # Kafka Streams keeps partitions through a rebalance and commits in batches, so the server cannot tell what its buffer held.
+    assert title == "Kafka Streams" or 13 in rows(ran, "not found")
     assert ("note unreported_topic" in ran.stdout) == (title == "Kafka Streams")
+    assert "new-leader, truncated-log\n" in ran.stdout and not re.search("(new-leader|truncated-log) showed nothing", ran.stdout)
 
 
 def test_faust_gets_no_assignment_that_its_leader_has_not_made(sweep: Sweep) -> None:
@@ -64,3 +69,19 @@ def test_spring_kafka_sent_saved_offsets_after_newer_ones(boot: str, code: int, 
     each_record = ("java -cp", "java -Dspring.kafka.listener.ack-mode=record -cp")
     ran = sweep("Spring Kafka", "refused-commit", ("3.5.6", boot), each_record, ("properties = {", "properties = {" + cooperative))
     assert (ran.returncode, rows(ran, "FOUND")) == (code, found)
+
+
+def test_the_sql_recipe_reads_a_log_that_was_cut_and_has_grown_while_it_was_away(pytestconfig, tmp_path) -> None:
+    recipe = recipes.install(pytestconfig, tmp_path, "Offsets in the SQL transaction")
+    script = f"""
+        consume() ({recipe.consumer_command} & trap "kill $!" EXIT; milepost control verdict --wait 3m)
+        milepost topic create orders
+        seq 30 | milepost produce orders
+        consume
+        milepost control truncate-log orders 0 20
+        seq 31 60 | milepost produce orders
+        consume
+    """
+    subprocess.run(["milepost", "test", "--", "bash", "-ec", script], cwd=tmp_path, env=recipe.environment, check=True)
+    with contextlib.closing(sqlite3.connect(tmp_path / "billing.db")) as database:
+        assert [int(item) for (item,) in database.execute("SELECT item FROM bills")] == list(range(1, 61))
