@@ -33,6 +33,8 @@ pub(super) const BUSY_RECORD: u64 = 3;
 /// How long a fetch waits while records are hidden. The node has them, so it would answer at once.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
+/// How long a new leader takes to tell the end of an epoch. An instant answer can hide a client that asks again at each poll.
+const EPOCH_DELAY: Duration = Duration::from_millis(500);
 /// How long a restarted consumer waits for its committed offsets: longer than most consumers wait in one poll.
 const OFFSETS_DELAY: Duration = Duration::from_millis(1500);
 
@@ -259,6 +261,10 @@ impl Stage {
         arrival: Arrival,
         request: &RequestBody<'_>,
     ) -> Option<Route> {
+        if self.plays(Scenario::NewLeader) && matches!(request, RequestBody::OffsetForLeaderEpoch(_)) {
+            return Some(Route::Delay(EPOCH_DELAY));
+        }
+
         let ledger = self.test.watch.ledger();
         let scenario_state = &mut self.test.scenario_state;
         let heartbeat_group = match request {

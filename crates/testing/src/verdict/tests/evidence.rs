@@ -62,3 +62,41 @@ fn a_fault_is_not_blamed_for_what_also_happens_without_it() {
     let verdict = judge(&story.ledger, &mut Log(10), test, &Question::default()).unwrap();
     assert!(!verdict.passed && verdict.findings.iter().all(|finding| finding.mistake.is_none()), "{verdict}");
 }
+
+#[test]
+fn records_that_wait_in_a_kept_partition_are_dropped_only_if_the_consumer_rests_or_goes_past_them() {
+    let revoked = TopicPartition { partition: PartitionIndex(1), ..PARTITION };
+    let partial_rebalance = || {
+        let mut story = Story::new();
+        story.ledger.note_assignment("g", "a", &[PARTITION, revoked].into(), story.requests);
+        story.process(0..2);
+        story.commit(2);
+        story.ledger.note_assignment("g", "a", &[PARTITION].into(), story.requests);
+        story
+    };
+    let mut story = partial_rebalance();
+    assert_eq!(story.failures(), [(Kind::Unfinished, None)]);
+    story.ledger.set_time(7000);
+    assert_eq!(story.failures(), [(Kind::Unfinished, Some(Mistake::DropsKeptRecords))]);
+
+    let mut story = partial_rebalance();
+    story.process(9..10);
+    story.commit(10);
+    assert_eq!(story.failures(), [(Kind::NeverProcessed, Some(Mistake::DropsKeptRecords))]);
+
+    let mut story = partial_rebalance();
+    story.assign("a", 2);
+    story.ledger.set_time(7000);
+    assert_eq!(story.failures(), [(Kind::Unfinished, None)], "it has got the records again");
+}
+
+#[test]
+fn reports_under_another_group_id_name_the_group_that_reads() {
+    let mut story = Story::new();
+    story.commit(10);
+    for offset in 0..10 {
+        story.ledger.note_processed("typo", PARTITION, offset);
+    }
+    assert!(story.says("no consumer is in this group, but the group \"g\" reads these records"));
+    assert!(!story.says("commit after the work"));
+}
