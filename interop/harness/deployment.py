@@ -41,7 +41,9 @@ BACKLOG_RECORDS = 30
 WRITE_SECONDS_MAX = 10
 # Longer than the programs' intervals of automatic commits, and shorter than their max.poll.interval.ms.
 COMMIT_SECONDS = 1.2
-# A consumer that processes nothing for this long after a restart of the broker has stalled.
+# So many bursts wait at a restart of the broker, because a stalled client may still get a poll through now and then.
+WAITING_BURSTS = 10
+# A consumer that has not caught up this long after a restart of the broker has stalled.
 STALL_SECONDS = 60
 # How long a truncated log stays short after the consumer is back at work in the other partitions.
 SHORT_LOG_SECONDS = 8
@@ -271,7 +273,8 @@ class Deployment:
         """Raises the leader epoch while records wait."""
         for copy in list(self.copies):
             copy.end(signal.SIGTERM)
-        self.write()
+        for _ in range(WAITING_BURSTS):
+            self.write()
         self.kafka.stop()
         self.kafka.start()
         self.connect_producer()
