@@ -179,3 +179,14 @@ fn an_undo_between_two_polls_ends_the_skip() {
     polls.poll(&["b"], 60);
     assert_eq!(alarms(&polls.history()), []);
 }
+
+#[test]
+fn the_next_advance_clears_the_doubt_after_a_start_of_the_recorder() {
+    for (offset, is_in_doubt) in [(40, false), (4_000, true)] {
+        let mut polls = Polls::reading(0);
+        polls.group = PolledGroup::default();
+        polls.poll(&["a"], offset);
+        polls.poll(&["a"], offset + 10);
+        assert_eq!(polls.history().doubtful_stop("g").is_some(), is_in_doubt);
+    }
+}

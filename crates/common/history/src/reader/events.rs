@@ -49,8 +49,12 @@ impl SortKey {
 }
 
 /// Sorts events, and drops the copies that several recorders wrote. Among copies it prefers an exact one, and then one with an actor.
+/// A recorder also writes a stop again when it has cleared its doubt.
 pub(super) fn sorted_without_copies(mut events: Vec<Event>) -> Vec<Event> {
-    events.sort_by_cached_key(|event| (SortKey::new(event), !event.is_exact, event.actor.is_none()));
+    let is_in_doubt = |event: &Event| event.is_stop() && event.moves.iter().any(Move::is_in_doubt);
+    events.sort_by_cached_key(|event| {
+        (SortKey::new(event), !event.is_exact, event.actor.is_none(), is_in_doubt(event))
+    });
     events.dedup_by(|later, earlier| SortKey::new(later) == SortKey::new(earlier));
     events
 }

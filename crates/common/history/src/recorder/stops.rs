@@ -41,6 +41,8 @@ pub struct PolledGroup {
     pace: Option<Pace>,
     /// A leap that the group's next advance confirms as a jump, or explains.
     suspect: Option<Box<Event>>,
+    /// A stop that is in doubt only because the pace was unknown, as after a start of the recorder.
+    unjudged: Option<Box<Event>>,
 }
 
 /// How fast the consumers have gone since they last got into a backlog, or out of one.
@@ -147,7 +149,7 @@ impl Recorder {
                 // A consumer with `assign()` shows its stop only by a pause of its commits.
                 let has_paused = polled.advanced_at != polled.polled_at;
                 is_progress = !has_paused || !polled.is_implausible(&advances, time);
-                if has_paused && !polled.is_usual(&advances) {
+                if has_paused && !polled.is_usual(&advances) && polled.unjudged.is_none() {
                     let stop = Event { members: Members::Never, ..stop };
                     self.write_stop(index, polled, stop, Vec::new(), context);
                 }
@@ -155,6 +157,9 @@ impl Recorder {
         }
 
         if is_progress && !advances.is_empty() {
+            if let Some(stop) = polled.unjudged.take_if(|stop| stop.time < time) {
+                self.clear_if_usual(*stop, &advances, time);
+            }
             let is_as_slow = polled.is_usual(&advances);
             polled.learn(&advances, self.waiting_after(&advances), time);
             if let Some(jump) = polled.suspect.take()
@@ -192,6 +197,19 @@ impl Recorder {
             Some((end.0 - moved.offset_after()?.0).max(0) as f64)
         };
         moves.iter().filter_map(lag).sum()
+    }
+
+    /// Writes a stop again without its doubt, if the advance that has followed it until `time` is alike.
+    fn clear_if_usual(&mut self, mut stop: Event, next: &[Move], time: Timestamp) {
+        let (Some(index), Some(previous)) = (self.groups.find(&stop.group), stop.previous) else { return };
+        let times_as_long = (stop.time.0 - previous.0) as f64 / (time.0 - stop.time.0) as f64;
+        if distance(&stop.moves) > distance(next) * times_as_long.max(1.0) * PACE_FACTOR {
+            return;
+        }
+        for moved in &mut stop.moves {
+            moved.began = moved.offset_before();
+        }
+        self.outbox.push_event(&stop, self.groups.at(index).quotas.consumers());
     }
 
     fn write_jump(&mut self, mut jump: Event, context: &mut dyn Context) {
@@ -248,6 +266,10 @@ impl Recorder {
         let is_unusual = polled.pace.is_some() && !is_usual;
         if !stop.moves.is_empty() && (is_unusual || quota.is_half_free(stop.time)) {
             self.outbox.push_event(&stop, quota);
+            if polled.pace.is_none() && stop.members != Members::Empty && !stop.moves.iter().any(drops_epoch)
+            {
+                polled.unjudged = Some(Box::new(stop));
+            }
         }
     }
 }
