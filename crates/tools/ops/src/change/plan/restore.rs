@@ -225,7 +225,7 @@ fn keep_progress(session: &Session, plan: &mut OffsetPlan, restored: &BTreeSet<S
     if plan.touched().len() < touched_count {
         session.note(&format!(
             "{}: the change was undone before or its replay is over, and the group has moved on, so it stays; \
-             milepost takes that for reading, and if another tool has moved the group, reset it to snapshot:{snapshot}",
+             milepost takes that for reading, and if another tool has moved the group, reset it to snapshot:{snapshot} with --all-topics",
             shown_name(&plan.group)
         ));
     }

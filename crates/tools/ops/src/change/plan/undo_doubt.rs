@@ -2,13 +2,15 @@
 //! and leave the records that the user means unread.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Event, Move, Place};
 use milepost_kafka_admin::plan::{self, OffsetPlan, Presence};
+use milepost_kafka_admin::recorded::choice::Author;
 use milepost_kafka_admin::recorded::{partition, words};
-use milepost_kafka_admin::{GroupFacts, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, counted, few, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use crate::change::Options;
@@ -71,7 +73,7 @@ pub(super) fn refuse_after_doubtful_advance(
     session: &Session,
     found: &Found,
     group: &GroupFacts,
-    event: &Event,
+    (event, author): (&Event, Author),
     plan: &OffsetPlan,
     options: &Options,
 ) -> Result<(), Error> {
@@ -98,11 +100,16 @@ pub(super) fn refuse_after_doubtful_advance(
 
     let name = shown_name(&group.group);
     let is_running = matches!(plan.presence, Presence::Members { .. });
-    let older = format!(
-        "to undo {}, run: {}",
-        words::headline(event),
-        past::undo_command(session, event, is_running)
-    );
+    // The undo of an undo skips records again, and `--event` would switch off the guard against that.
+    let older = if author == Author::Undo {
+        "the last known change is itself an undo; `milepost group history` lists the events".to_owned()
+    } else {
+        format!(
+            "to undo only {}, run: {}",
+            words::headline(event),
+            past::undo_command(session, event, is_running)
+        )
+    };
     if let Some(stop) = later_stops.find(|stop| stop.moves.iter().any(hides_skip)) {
         return Err(Error::Failed(format!(
             "{name}: nothing was changed, because {} may be a newer reset ({}); to undo that, run: {}; {older}",
@@ -123,19 +130,36 @@ pub(super) fn refuse_after_doubtful_advance(
         found.history.through.is_some_and(|time| session.clock.now() < time.plus_ms(SILENCE_MS_MAX));
     let is_watched = found.is_followed() && !found.is_current && is_recent;
     let mut others = gather::committed(group);
-    others.retain(|partition, _| options.takes(partition) && !planned.contains(partition));
+    let moved: Vec<&TopicPartition> = plan
+        .moves
+        .iter()
+        .filter(|planned| planned.old.as_ref().is_none_or(|old| old.offset != planned.new.offset))
+        .map(|planned| &planned.partition)
+        .chain(plan.forgets.iter().map(|(partition, _)| partition))
+        .collect();
+    for partition in moved {
+        others.remove(partition);
+    }
+    others.retain(|partition, _| options.takes(partition));
+    let unseen = if is_running { Vec::new() } else { unseen_resets(session, found, plan, &others) };
 
     // A recorder that runs has seen all but small or very recent resets. Somebody who asks for an undo with
     // nothing to do probably means one of those.
     let is_in_doubt = if is_watched {
-        (has_gone_on && plan.is_noop()) || (!is_running && has_unseen_reset(found, &group.group, &others))
+        has_gone_on && plan.is_noop()
     } else {
         others.retain(|other, _| event.move_in(&Place::new(other.topic.clone(), other.partition)).is_none());
-        has_gone_on
-            || (!is_running && has_unseen_reset(found, &group.group, &others))
-            || may_have_moved_too(event, &others, session.clock.now())
+        has_gone_on || may_have_moved_too(event, &others, session.clock.now())
     };
-    if is_in_doubt {
+    if is_in_doubt || !unseen.is_empty() {
+        session.note_few(&unseen);
+        if unseen.is_empty() && !is_watched && !others.is_empty() {
+            let names: Vec<String> = others.keys().map(ToString::to_string).collect();
+            session.note(&format!(
+                "{name}: no history has the earlier offsets of {}; if those were moved, reset them to a time",
+                few(names.iter().map(String::as_str))
+            ));
+        }
         past::offer_stops(session, &found.history, group);
         return Err(Error::Failed(format!(
             "{name}: nothing was changed, because milepost cannot tell whether another tool has moved the group \
@@ -158,13 +182,46 @@ fn may_have_moved_too(event: &Event, others: &BTreeMap<TopicPartition, Committed
     now > event.time.plus_ms(RECENT_MS) || (had_epochs && has_dropped_epoch)
 }
 
-/// Whether one of these offsets is beyond the last that the history has, and lacks a consumer's leader epoch.
-fn has_unseen_reset(found: &Found, group: &str, offsets: &BTreeMap<TopicPartition, Committed>) -> bool {
-    found.history.points_of(group).any(|(place, points)| {
+/// Names the offsets that are beyond the last that the history has, and lack a consumer's leader epoch.
+fn unseen_resets(
+    session: &Session,
+    found: &Found,
+    plan: &OffsetPlan,
+    offsets: &BTreeMap<TopicPartition, Committed>,
+) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for (place, points) in found.history.points_of(&plan.group) {
+        let partition = partition(place);
         let known = points.last().and_then(|point| point.position.as_ref());
-        let (Some(known), Some(present)) = (known, offsets.get(&partition(place))) else { return false };
-        present.offset > known.offset && present.leader_epoch.is_none()
-    })
+        let (Some(known), Some(present)) = (known, offsets.get(&partition)) else { continue };
+        if present.offset > known.offset && present.leader_epoch.is_none() {
+            sentences
+                .push(unproven_reading(session, plan, &partition, known.offset..present.offset).to_string());
+        }
+    }
+    sentences
+}
+
+/// Says that the group may have been moved over these offsets, with the command that goes back.
+fn unproven_reading(
+    session: &Session,
+    plan: &OffsetPlan,
+    partition: &TopicPartition,
+    offsets: Range<Offset>,
+) -> Remark {
+    let Range { start, end } = offsets;
+    let message = format!(
+        "{} {partition}: milepost cannot prove that the group has read from {start} to {end}; if something has moved it there, run",
+        shown_name(&plan.group)
+    );
+    let live = if matches!(plan.presence, Presence::Members { .. }) { " --live" } else { "" };
+    let flags = format!(
+        "{} --if-at {end}{live}{}",
+        quote::flag("--topic", &partition.to_string()),
+        session.cluster_flags()
+    );
+    let command = quote::command("group reset", [plan.group.as_str(), &start.to_string()], &flags);
+    Remark::new(Code::UncertainEvent, message, Remedy::Command(command))
 }
 
 /// Says where a plan takes commits for reading, although no `__consumer_offsets` shows that.
@@ -190,19 +247,7 @@ pub(super) fn report_unproven_reading(
     let mut notes = Vec::new();
     for plan::Move { partition, old, new, .. } in settled {
         let Some(present) = old.as_ref().filter(|present| present.offset > new.offset) else { continue };
-        let message = format!(
-            "{name} {partition}: milepost cannot prove that the group has read from {} to {}; if something has moved it there, run",
-            new.offset, present.offset
-        );
-        let live = if matches!(plan.presence, Presence::Members { .. }) { " --live" } else { "" };
-        let flags = format!(
-            "{} --if-at {}{live}{}",
-            quote::flag("--topic", &partition.to_string()),
-            present.offset,
-            session.cluster_flags()
-        );
-        let command = quote::command("group reset", [plan.group.as_str(), &new.offset.to_string()], &flags);
-        let remark = Remark::new(Code::UncertainEvent, message, Remedy::Command(command));
+        let remark = unproven_reading(session, plan, partition, new.offset..present.offset);
         if plan.is_noop() {
             session.warn(remark);
         } else {
