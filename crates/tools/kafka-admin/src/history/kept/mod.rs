@@ -162,11 +162,23 @@ impl Location {
         cluster_id: &str,
         acknowledgements: &[Acknowledgement],
     ) -> Result<(), HistoryError> {
+        const LOCK_RETRIES_MAX: usize = 40;
+        const LOCK_RETRY_PAUSE: std::time::Duration = std::time::Duration::from_millis(50);
+
         let location = match self {
             Self::Folder(path) => &Self::Folder(acknowledgements_folder(path)),
             Self::Topic(_) => self,
         };
-        let (mut writer, _logs) = location.open_to_write(cluster, Limits::default())?;
+        // Another command may hold the folder's lock for a moment.
+        let mut opened = location.open_to_write(cluster, Limits::default());
+        for _ in 0..LOCK_RETRIES_MAX {
+            if !matches!((location, &opened), (Self::Folder(_), Err(HistoryError::Unusable(_)))) {
+                break;
+            }
+            cluster.pause(LOCK_RETRY_PAUSE)?;
+            opened = location.open_to_write(cluster, Limits::default());
+        }
+        let (mut writer, _logs) = opened?;
         let chunks = acknowledgements.iter().map(|acknowledgement| acknowledgement.seal(cluster_id));
         writer.append(chunks.collect())
     }
