@@ -504,7 +504,7 @@ impl Ledger {
         if let Some(commit) = &mut commit {
             let now_ms = self.now.ms;
             self.update_account(group, topic_partition, &|account, _| {
-                account.last_commits.push(Event::Committed(commit.offset), now_ms)
+                account.last_commits.push(Event::Committed(commit.offset), now_ms);
             });
 
             // A consumer may commit truncated records before it can know of the truncation. That commit passes no new record.

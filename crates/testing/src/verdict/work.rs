@@ -175,7 +175,7 @@ impl Ledger {
                 delivered.add(&reads.delivered);
             }
             self.update_account(&name, topic_partition, &|account, _| {
-                account.truncate(cut, &delivered, now_ms)
+                account.truncate(cut, &delivered, now_ms);
             });
         }
 

@@ -26,6 +26,8 @@ use crate::position::{Members, Place, Position};
 
 /// An advance is unusual from this multiple of what the group's pace explains.
 const PACE_FACTOR: f64 = 8.0;
+/// Any consumer can read this many records in a moment, however slow it was.
+const LEAP_MIN: f64 = 200.0;
 /// A group works on a backlog if this many times its last advance still waits.
 const BACKLOG_FACTOR: f64 = 4.0;
 /// With each advance, the largest earlier one counts only this much, so that a burst is soon forgotten.
@@ -86,7 +88,7 @@ impl PolledGroup {
     fn is_implausible(&self, moves: &[Move], time: Timestamp) -> bool {
         let (Some(pace), Some(since)) = (self.pace, self.advanced_at) else { return false };
         let due = pace.offsets / pace.duration_ms * (time.0 - since.0) as f64;
-        pace.has_backlog && distance(moves) > (pace.largest_step + due) * PACE_FACTOR
+        pace.has_backlog && distance(moves) > LEAP_MIN.max((pace.largest_step + due) * PACE_FACTOR)
     }
 }
 
@@ -119,6 +121,10 @@ impl Recorder {
         context: &mut dyn Context,
     ) {
         let members = hashes(member_ids);
+        // Somebody has confirmed the plan of a live move, and the group may go on at another pace after it.
+        if member_ids.iter().any(|id| is_moving_guest(id)) {
+            polled.pace = None;
+        }
         let has_lasting_member = polled.members.as_ref().is_some_and(|before| !before.is_disjoint(&members));
         let (advances, unmoved): (Vec<Move>, Vec<Move>) =
             self.moves_within_logs(name, positions).into_iter().partition(Move::is_forward);

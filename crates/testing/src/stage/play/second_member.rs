@@ -181,7 +181,7 @@ impl Stage {
                 self.offer_bait(group, Phase::Leaving);
             }
             Phase::Leaving if holds_records || is_overdue => {
-                scenario_state.begin(group, Step::Holding(Ending::Term))
+                scenario_state.begin(group, Step::Holding(Ending::Term));
             }
             _ => {}
         }

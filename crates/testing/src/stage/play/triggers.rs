@@ -338,7 +338,7 @@ impl Stage {
             match (play.scenario, scenario_state.step) {
                 (Scenario::Restart, Step::Waiting) => scenario_state.begin(group, Step::CatchingUp),
                 (Scenario::NewLeader | Scenario::TruncatedLog, Step::Waiting) => {
-                    scenario_state.begin(group, Step::Electing)
+                    scenario_state.begin(group, Step::Electing);
                 }
                 (Scenario::SecondMember, Step::Waiting) => {
                     scenario_state.begin(group, Step::ScalingOut);

@@ -18,11 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{self, GroupDescription, Retention};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_doctor::{CommitFacts, GroupKind, KAFKAS_DEFAULT_MS, NEAR_PART};
-use milepost_history::History;
+use milepost_history::{History, Members};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::plan::{Deletion, Expiry, OffsetPlan, Presence};
-use milepost_kafka_admin::{GroupFacts, Reason, checkup, counted, shown_name};
+use milepost_kafka_admin::recorded::partition;
+use milepost_kafka_admin::{GroupFacts, Reason, checkup, counted, gather, shown_name};
 use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
@@ -137,7 +138,7 @@ pub(super) fn settle(
             counts_from_stop: counts_from_stop(plan, description),
             log,
             unread_deadline: None,
-            polled_stop: polled.stopped_at(&plan.group),
+            polled_stop: polled_stop(&polled, group),
         };
         if let (Err(_), Some(own_commits), Choice::Automatic) = (log, &own_commits, choice) {
             clocks.unread_deadline = unread_deadline(cluster, own_commits, plan, group, &clocks)?;
@@ -154,6 +155,25 @@ pub(super) fn settle(
         expiries.insert(plan.group.clone(), clocks.expiries(plan, unwritten));
     }
     Ok(expiries)
+}
+
+/// Returns the last stop that polls have seen, unless the group's offsets show that it has run since.
+fn polled_stop(history: &History, group: &GroupFacts) -> Option<Timestamp> {
+    let committed = gather::committed(group);
+    for (place, points) in history.points_of(&group.group) {
+        let known = points.last().and_then(|point| point.position.as_ref());
+        if let (Some(known), Some(present)) = (known, committed.get(&partition(place)))
+            && present.offset > known.offset
+            && present.leader_epoch.is_some()
+        {
+            return None;
+        }
+    }
+
+    let stopped_at = history.stopped_at(&group.group)?;
+    let mut seen = history.stops_of(&group.group).chain(history.events_of(&group.group));
+    let has_run = seen.any(|event| event.members == Members::Active && event.time > stopped_at);
+    if has_run { None } else { Some(stopped_at) }
 }
 
 /// Returns the deadline that a plain commit may cut short, or that a first offset beside kept ones would lack.
