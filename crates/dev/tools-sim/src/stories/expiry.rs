@@ -90,6 +90,10 @@ pub(super) async fn staggered_expiry(case: &mut Case) {
 pub(super) async fn return_after_expiry(case: &mut Case) {
     run_and_stop(case).await;
     wait_for_expiry(case).await;
+    // No poll can show an expiry that a commit follows within seconds.
+    if case.world.setup.cluster.is_restricted() {
+        case.wait(15 * SECOND).await;
+    }
     return_without_offsets(case).await;
 }
 

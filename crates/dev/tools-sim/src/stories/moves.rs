@@ -47,6 +47,13 @@ pub(super) async fn return_without_offsets(case: &mut Case) {
     case.wait(MINUTE).await;
     case.stop();
     case.app.behaviour.records_per_minute = usual_speed;
+    let offsets = case.committed_offsets();
+    let mut delivered = case.topic().ledger.records.iter().filter(|record| !record.deliveries.is_empty());
+    // Compaction may have left so few records that the replay is over.
+    if delivered.all(|record| offsets[record.partition as usize].is_some_and(|offset| record.offset < offset))
+    {
+        return;
+    }
     case.wait(MINUTE).await;
     let has_heard_of_lost_place =
         |case: &mut Case| case.alerts().iter().any(|alert| Harm::LostPlace.is_announced_by(&alert.rule));
