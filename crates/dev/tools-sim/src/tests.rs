@@ -31,8 +31,19 @@ fn an_undo_finds_a_reset_that_looks_like_a_commit_without_membership() {
 }
 
 #[test]
-fn polled_samples_do_not_replace_a_rhythm_that_is_nearly_learned() {
-    for report in Search::with_stories(&["bad_record_on_quiet_topic"]).play(362_073_831).unwrap() {
-        assert!(report.failures.is_empty(), "{report:?}");
+fn polls_judge_these_rare_timings_rightly() {
+    let cases = [
+        ("bad_record_on_quiet_topic", 362_073_831),
+        ("listener_expiry", 358_454_751),
+        ("listener_expiry", 65_589_098),
+        ("live_reset_and_undo", 65_589_103),
+        ("slowdown", 65_589_142),
+        ("crash_loop", 612_728_314),
+        ("quick_foreign_reset", 612_728_350),
+    ];
+    for (story, seed) in cases {
+        for report in Search::with_stories(&[story]).play(seed).unwrap() {
+            assert!(report.failures.is_empty(), "{seed}: {report:?}");
+        }
     }
 }

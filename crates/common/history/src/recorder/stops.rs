@@ -28,6 +28,8 @@ use crate::position::{Members, Place, Position};
 const PACE_FACTOR: f64 = 8.0;
 /// Any consumer can read this many records in a moment, however slow it was.
 const LEAP_MIN: f64 = 200.0;
+/// Kubernetes waits for up to five minutes before it restarts a container.
+const RESTART_PAUSE_MS_MAX: i64 = 6 * 60_000;
 /// A group works on a backlog if this many times its last advance still waits.
 const BACKLOG_FACTOR: f64 = 4.0;
 /// With each advance, the largest earlier one counts only this much, so that a burst is soon forgotten.
@@ -129,6 +131,12 @@ impl Recorder {
         let (advances, unmoved): (Vec<Move>, Vec<Move>) =
             self.moves_within_logs(name, positions).into_iter().partition(Move::is_forward);
 
+        // After a rewind or a first commit, the group has other records before it.
+        if advances.len() + unmoved.len() < positions.len() {
+            polled.pace = polled.pace.map(|pace| Pace { has_backlog: false, ..pace });
+        }
+        let is_crash_loop = self.is_crash_loop(polled, &advances, &unmoved, time);
+
         let mut is_progress = has_lasting_member;
         if !has_lasting_member && let Some(index) = self.groups.find(name) {
             let series = &self.groups.at(index).series;
@@ -151,6 +159,9 @@ impl Recorder {
                 self.write_stop(index, polled, stop, unmoved, context);
             } else if has_members {
                 self.write_stop(index, polled, stop, Vec::new(), context);
+            } else if is_crash_loop && series.membership.members() == Members::Empty {
+                self.write_stop(index, polled, stop, unmoved, context);
+                self.observe(name, Members::Active, positions, time, context);
             } else if series.membership.is_self_assigned && !advances.iter().any(drops_epoch) {
                 // A consumer with `assign()` shows its stop only by a pause of its commits.
                 let has_paused = polled.advanced_at != polled.polled_at;
@@ -180,6 +191,22 @@ impl Recorder {
         }
         polled.polled_at = Some(time);
         polled.members = Some(members);
+    }
+
+    /// A consumer that crashes at a record comes and goes between two polls. It takes its usual steps in the
+    /// other partitions, with leader epochs, while one stays behind.
+    fn is_crash_loop(
+        &self,
+        polled: &PolledGroup,
+        advances: &[Move],
+        unmoved: &[Move],
+        time: Timestamp,
+    ) -> bool {
+        !advances.is_empty()
+            && polled.advanced_at.is_some_and(|last| time < last.plus_ms(RESTART_PAUSE_MS_MAX))
+            && advances.iter().all(Move::has_epoch_after)
+            && polled.is_usual(advances)
+            && self.waiting_after(unmoved) > 0.0
     }
 
     /// Returns the partitions that have stayed or advanced. All other changes are events of their own.
