@@ -1,10 +1,10 @@
 //! Collects the facts for the rules of `doctor`. It needs only permissions to describe, and reports what it could not read.
 
+mod convert;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{
-    self, GroupDescription, GroupKind, Pending, Retention, SuspectCommits, Suspicion,
-};
+use milepost_client::groups::{self, Pending, Retention};
 use milepost_client::tasks::{self, Background, Wanted};
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
@@ -13,12 +13,15 @@ use milepost_history::Skip;
 use milepost_model::PartitionIndex;
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
-use crate::facts::{GroupFacts, PartitionFacts, Position};
+use crate::facts::{GroupFacts, PartitionFacts};
 use crate::ledger::Ledger;
 use crate::offsets_topic::{Layout, OffsetsTopic, TOPIC as OFFSETS_TOPIC};
 use crate::reason::{Cause, Reason};
 use crate::recorded;
 use crate::words::few;
+use convert::suspect_facts;
+
+pub use convert::{group_facts, kind};
 
 /// The error of brokers for an offset that an open transaction is about to change.
 const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
@@ -536,112 +539,4 @@ fn pending_partitions(commits: groups::Commits) -> BTreeSet<TopicPartition> {
         .filter(|(_, commit)| commit.as_ref().is_err_and(is_pending))
         .map(|(partition, _)| partition)
         .collect()
-}
-
-/// Converts a group to the form that the rules take. An open transaction is about to change its offsets in the partitions `pending`.
-#[must_use]
-pub fn group_facts(group: &GroupFacts, pending: &BTreeSet<TopicPartition>) -> doctor::GroupFacts {
-    let known = group.known();
-    let partitions = group
-        .partitions
-        .iter()
-        .map(|facts| partition_facts(facts, pending.contains(&facts.partition)))
-        .collect();
-    doctor::GroupFacts {
-        group: group.group.clone(),
-        state: known.map(|description| description.state.clone()),
-        members: known.map(|description| description.members.len()),
-        subscribed: known.and_then(GroupDescription::subscribed),
-        kind: known.and_then(kind),
-        guest: known
-            .and_then(GroupDescription::guest)
-            .map(|guest| (guest.member_id.clone(), guest.host.clone())),
-        elsewhere: group.elsewhere(),
-        epoch: known.and_then(|description| description.epochs).map(|epochs| epochs.group),
-        members_behind: known.map(members_behind).unwrap_or_default(),
-        partitions,
-        ..doctor::GroupFacts::default()
-    }
-}
-
-fn suspect_facts(commits: SuspectCommits) -> doctor::SuspectFacts {
-    doctor::SuspectFacts {
-        suspicion: match commits.suspicion {
-            Suspicion::ForeignStored => doctor::Suspicion::ForeignStored,
-            Suspicion::ForeignRefused => doctor::Suspicion::ForeignRefused,
-            Suspicion::Rewind => doctor::Suspicion::Rewind,
-        },
-        count: commits.count,
-        time: commits.time,
-        member_id: commits.member_id,
-        topic: commits.partition.topic.to_string(),
-        partition: commits.partition.partition,
-        offset: commits.offset,
-        before: commits.before,
-    }
-}
-
-/// Returns the members that have not reached the epoch of the group, with their epochs.
-fn members_behind(description: &GroupDescription) -> BTreeMap<String, i32> {
-    let mut behind = BTreeMap::new();
-    let Some(epochs) = description.epochs else { return behind };
-    for member in &description.members {
-        // A member that is temporarily away has a negative epoch, and does not count.
-        if let Some(epoch) = member.epoch
-            && (0..epochs.group).contains(&epoch)
-        {
-            behind.insert(member.member_id.clone(), epoch);
-        }
-    }
-    behind
-}
-
-/// The kind of a group, as far as the expiry of its offsets depends on it.
-#[must_use]
-pub fn kind(description: &GroupDescription) -> Option<doctor::GroupKind> {
-    match (&description.kind, description.protocol_type.as_str()) {
-        // A classic group gets its protocol type from its first member, so a group without one has only ever stored offsets.
-        (GroupKind::Classic, "") => Some(doctor::GroupKind::OffsetsOnly),
-        (GroupKind::Classic, "consumer") => Some(doctor::GroupKind::Classic),
-        (GroupKind::Classic, "connect") => Some(doctor::GroupKind::Connect),
-        (GroupKind::Classic, _) => Some(doctor::GroupKind::ClassicOther),
-        (GroupKind::Consumer | GroupKind::Streams, _) => Some(doctor::GroupKind::Consumer),
-        (GroupKind::Share | GroupKind::Other(_), _) => None,
-    }
-}
-
-fn partition_facts(facts: &PartitionFacts, is_pending: bool) -> doctor::PartitionFacts {
-    let position = if is_pending { doctor::Position::Pending } else { position_facts(&facts.position) };
-    let log = match &facts.log {
-        Ok(log) => doctor::Log::Ends {
-            start: log.start.offset,
-            end: log.end.offset,
-            leader_epoch: log.end.leader_epoch,
-        },
-        Err(reason) if reason.is_gone() => doctor::Log::Gone,
-        Err(reason) if reason.is_offline() => doctor::Log::Offline,
-        Err(_) => doctor::Log::Unknown,
-    };
-    doctor::PartitionFacts {
-        topic: facts.partition.topic.to_string(),
-        partition: facts.partition.partition,
-        position,
-        log,
-        has_reader: facts.member.is_some(),
-        commits: None,
-    }
-}
-
-fn position_facts(position: &Position) -> doctor::Position {
-    match position {
-        Position::Committed(committed) => doctor::Position::Committed {
-            offset: committed.offset,
-            leader_epoch: committed.leader_epoch,
-            metadata: committed.metadata.clone(),
-        },
-        Position::Never => doctor::Position::Never,
-        Position::Negative => doctor::Position::Negative,
-        // The rules only check committed offsets.
-        Position::Share(_) | Position::Unknown(_) => doctor::Position::Unknown,
-    }
 }
