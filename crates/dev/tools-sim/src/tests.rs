@@ -31,7 +31,7 @@ fn an_undo_finds_a_reset_that_looks_like_a_commit_without_membership() {
 }
 
 #[test]
-fn polls_judge_these_rare_timings_rightly() {
+fn rare_timings_are_judged_rightly() {
     let cases = [
         ("bad_record_on_quiet_topic", 362_073_831),
         ("listener_expiry", 358_454_751),

@@ -283,7 +283,13 @@ impl<'a> Track<'a> {
     /// reaches from the start of the log to where the group went on.
     fn take_overtaking(&mut self, event: &'a Event, moved: &'a Move, deleted: Range<Offset>) {
         let mut delivery = moved.resumed.as_ref().map_or(Delivery::Unknown, |resumed| resumed.delivery);
-        let evidence = evidence_for_deleted(event, &deleted, delivery);
+        let mut evidence = evidence_for_deleted(event, &deleted, delivery);
+        // Nothing shows whether a consumer with `assign()` has started and fetched since its last loss.
+        let follows_loss =
+            self.skips.last().is_some_and(|last| last.is_deleted && last.offsets.end == deleted.start);
+        if follows_loss && event.members == Members::Never && delivery == Delivery::Unknown {
+            evidence = evidence.max(Evidence::Possible);
+        }
         self.add(Skip {
             is_deleted: true,
             time: event.time,

@@ -37,6 +37,8 @@ pub struct Wanted {
     pub fine: Option<Range<Timestamp>>,
     /// Whether to read `__consumer_offsets`.
     pub offsets_log: OffsetsLog,
+    /// Whether the command must see the very events from which `doctor` makes its findings.
+    pub is_for_findings: bool,
 }
 
 /// Whether a command reads `__consumer_offsets`.

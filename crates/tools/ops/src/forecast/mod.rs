@@ -175,6 +175,7 @@ fn wanted_history<'a>(
     }
 
     Wanted {
+        is_for_findings: false,
         groups: Some(names),
         topics,
         coarse: Some(now.plus_ms(-lookback_ms)..now),

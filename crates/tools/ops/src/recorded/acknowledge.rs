@@ -16,7 +16,7 @@ use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{TopicFilter, gather};
 use milepost_model::Timestamp;
 
-use super::{HistoryOrigin, is_server_recording, overwritten, past, removed};
+use super::{HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
 use crate::log::Operation;
 use crate::log::events::unconfirmed_skips;
 use crate::pipeline::resolve_group;
@@ -78,7 +78,8 @@ pub fn acknowledge(
     let (session, group) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
     let absence = gather::group(&mut cluster, group)?.absence();
-    let found = past::load(session, &mut cluster, &past::want_events(group))?;
+    let wanted = Wanted { is_for_findings: true, ..past::want_events(group) };
+    let found = past::load(session, &mut cluster, &wanted)?;
     let now = session.clock.now();
     past::require_last_event(&found, group)?;
     let metadata = cluster.metadata(Some(&[]))?;

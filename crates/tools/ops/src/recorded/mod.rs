@@ -104,9 +104,11 @@ impl Found {
     /// Whether the history is as recent as it can be. A recorder is always some seconds behind, and only
     /// `__consumer_offsets` can make up for that.
     pub(crate) fn is_followed(&self) -> bool {
-        let has_recorder =
-            matches!(self.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));
-        self.is_current || (has_recorder && self.stopped.is_none() && self.lacks_log())
+        self.is_current || (self.has_recorder() && self.stopped.is_none() && self.lacks_log())
+    }
+
+    fn has_recorder(&self) -> bool {
+        matches!(self.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)))
     }
 
     /// Whether the history must do without the newest records of `__consumer_offsets`.
@@ -372,10 +374,13 @@ impl Loading<'_> {
         Ok(())
     }
 
-    /// Adds milepost's own changes. Our server knows them all, and findings need them only beside polls.
+    /// Adds milepost's own changes. Our server knows them all, and findings need them only beside a recorder.
     fn add_operations(&mut self, cluster_id: Option<&str>) {
-        let is_for_command = matches!(self.wanted.offsets_log, OffsetsLog::IfNeeded(_));
-        if self.found.sources.contains(&HistoryOrigin::Server) || !(is_for_command || self.extent.is_polled) {
+        let is_for_command =
+            matches!(self.wanted.offsets_log, OffsetsLog::IfNeeded(_)) && !self.wanted.is_for_findings;
+        if self.found.sources.contains(&HistoryOrigin::Server)
+            || !(is_for_command || self.found.has_recorder())
+        {
             return;
         }
 
@@ -387,7 +392,11 @@ impl Loading<'_> {
         if self.found.sources.is_empty() && !operations.is_empty() {
             self.found.sources.push(HistoryOrigin::Operations);
         }
-        let logged_until = if self.extent.is_polled { None } else { self.extent.through };
+        let mut logged_until = if self.extent.is_polled { None } else { self.extent.through };
+        // A recorder that follows the log writes an event long before the cursor that covers it.
+        if !is_for_command && !self.extent.is_polled && self.found.stopped.is_none() {
+            logged_until = Some(self.began);
+        }
         self.reader.add_operations(operations, logged_until);
     }
 

@@ -58,6 +58,7 @@ pub(super) fn group_story(
 
     let fine_since = since.max(now.plus_ms(-Tier::Fine.default_retention_ms()));
     let wanted = Wanted {
+        is_for_findings: false,
         groups: Some([name.clone()].into()),
         topics: group.topics().into_iter().map(str::to_owned).collect(),
         coarse: Some(since..now),
