@@ -157,6 +157,8 @@ pub(super) async fn bad_record(case: &mut Case) {
 pub(super) async fn bad_record_on_quiet_topic(case: &mut Case) {
     case.app.shape.record_gap_ms = 2 * MINUTE;
     case.launch(26..=30).await;
+    // An outage costs records, and it takes about a dozen commits to show that a reader keeps up.
+    case.wait_until(10 * MINUTE, |case| case.topic().ends[0] >= 13).await;
     block_and_unblock(case, 0).await;
 }
 
