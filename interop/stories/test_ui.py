@@ -207,7 +207,7 @@ def test_it_applies_the_plan_that_it_showed_or_nothing(page: Page, own: Cli, own
     page.goto(reader.replace("reader?name", "?q"))
     # The link to its history gives way to a row, once the finding of its lost offsets has come.
     page.locator('main a[href^="reader?name=billing"]').first.click()
-    expect(page.locator("main")).to_contain_text("There is no such reader now")
+    expect(page.locator("main")).to_contain_text("records wait, and it has no offset")
     page.locator(".events li", has_text="deletion").get_by_role("link").click()
     apply(page)
     assert committed(own_server, "billing") == 4
