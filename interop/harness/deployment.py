@@ -41,7 +41,7 @@ BACKLOG_RECORDS = 30
 WRITE_SECONDS_MAX = 10
 # Longer than the programs' intervals of automatic commits, and shorter than their max.poll.interval.ms.
 COMMIT_SECONDS = 1.2
-# So many bursts wait at a restart of the broker, because a stalled client may still get a poll through now and then.
+# This many bursts wait at a restart of the broker, because a stalled client may still get a poll through now and then.
 WAITING_BURSTS = 10
 # A consumer that has not caught up this long after a restart of the broker has stalled.
 STALL_SECONDS = 60

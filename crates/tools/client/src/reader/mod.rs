@@ -42,7 +42,7 @@ const WAIT_PER_LEADER: Duration = Duration::from_millis(5);
 const EMPTY_ANSWER_PAUSE: Duration = Duration::from_millis(1);
 /// How long a broker may take for a Fetch beyond the requested wait.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// So many empty answers in a row are no accident.
+/// This many empty answers in a row are no accident.
 const EMPTY_ANSWERS_MIN: u32 = 3;
 /// On Redpanda, the end of a transaction takes an offset in this topic, but no Fetch returns it.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -5,7 +5,7 @@
 
 use milepost_model::{Offset, Timestamp};
 
-/// So many deletions in a row must agree.
+/// This many deletions in a row must agree.
 const AGREEING_MIN: usize = 3;
 /// Ages agree if they differ by at most this part. Kafka looks for old segments only every five minutes.
 const TOLERANCE_PART: i64 = 5;
