@@ -162,6 +162,28 @@ def unpublished_table(request: Request, trouble: str) -> None:
         pair.judge()
 
 
+def connected_without_copy(request: Request, is_new: bool) -> None:
+    """Somebody ends the cause, and ignores the steps of the finding."""
+    pair = Replication(request, publish=PUBLISH_ONE)
+    pair.at_source(UNPUBLISH)
+    if is_new:
+        pair.at_copy(f"alter subscription {NAME} refresh publication")
+    pair.insert(3)
+    if is_new:
+        pair.at_source(REPUBLISH)
+    assert "no rows of public.records" in pair.doctor.warnings()["table-unsubscribed"]["says"]
+
+    if is_new:
+        pair.at_copy(f"alter subscription {NAME} refresh publication with (copy_data = false)")
+    else:
+        pair.at_source(REPUBLISH)
+    for _ in range(2):
+        found = pair.doctor.warnings()["table-unsubscribed"]
+        assert "may lack rows of public.records" in found["says"]
+    pair.copy_again(found["fix"])
+    pair.judge()
+
+
 def unpublished_partitions(request: Request) -> None:
     """The subscription still lists a partition that was dropped, and one that now comes with its root. It misses nothing."""
     pair = Replication(request, publish=PUBLISH_ONE)
@@ -314,6 +336,8 @@ ROWS: Rows = {
     "postgres/table-unsubscribed/unchecked": unchecked_table,
     "postgres/table-unsubscribed/recreated": functools.partial(unpublished_table, trouble=RECREATE),
     "postgres/table-unsubscribed/unpublished": functools.partial(unpublished_table, trouble=UNPUBLISH),
+    "postgres/table-unsubscribed/republished": functools.partial(connected_without_copy, is_new=False),
+    "postgres/table-unsubscribed/uncopied": functools.partial(connected_without_copy, is_new=True),
     "postgres/table-unsubscribed/unpublished-partitions": unpublished_partitions,
     "postgres/table-unsubscribed/two-phase": new_table_with_two_phase,
     "postgres/table-unsubscribed/two-phase-unpublished": unpublished_table_with_two_phase,

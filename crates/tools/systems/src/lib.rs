@@ -8,6 +8,7 @@ mod connect;
 mod context;
 #[cfg(feature = "flink")]
 pub mod flink;
+mod gaps;
 pub mod kafka;
 #[cfg(feature = "kinesis")]
 mod kinesis;
@@ -37,6 +38,7 @@ mod system;
 mod zookeeper;
 
 pub use context::{ConnectKafka, Context, Opened};
+pub use gaps::{Gap, SeenGaps, follow_gaps};
 pub use system::{Moves, System};
 
 /// The systems of this build.

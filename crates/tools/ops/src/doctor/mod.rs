@@ -6,6 +6,7 @@ mod coverage;
 mod expiries;
 mod fixes;
 mod followed;
+mod gaps;
 mod ignored;
 mod kafka;
 mod markers;

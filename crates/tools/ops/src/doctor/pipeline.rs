@@ -219,6 +219,7 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
         .filter(|(listing, ..)| !is_kafka(&listing.address))
         .map(|(.., finding)| finding)
         .collect();
+    rule_findings.extend(super::gaps::follow(&pipeline.session, &poll));
     if query.between.is_none() {
         // Nobody has chosen the time between these polls, and most healthy readers stand still for some seconds.
         rule_findings.retain(|finding| finding.rule != UNMOVED_BETWEEN_LOOKS.info.id);

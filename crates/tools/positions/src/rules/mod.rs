@@ -9,7 +9,8 @@ pub mod shared;
 #[cfg(test)]
 pub(crate) mod testing;
 
-use milepost_doctor::{Command, Extent, Finding, Subject};
+pub use milepost_doctor::Finding;
+use milepost_doctor::{Command, Extent, Subject};
 pub use milepost_doctor::{Fix, Need, RULES as KAFKA_RULES, RuleInfo, Severity, over_time, visibility};
 use milepost_model::Timestamp;
 
@@ -114,7 +115,9 @@ impl Rule {
         hits.into_iter().map(|hit| self.to_finding(hit)).collect()
     }
 
-    fn to_finding(self, hit: Hit) -> Finding {
+    /// Adds the constant parts of the rule to a hit.
+    #[must_use]
+    pub fn to_finding(self, hit: Hit) -> Finding {
         Finding {
             rule: self.info.id,
             severity: hit.alarm.severity,

@@ -2,6 +2,7 @@
 
 mod counts;
 mod lsn;
+pub(crate) mod missed_rows;
 mod options;
 pub(crate) mod own_positions;
 mod peek;

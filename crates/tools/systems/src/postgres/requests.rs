@@ -102,7 +102,8 @@ const TABLES: &str = "select jsonb_build_object(
       left join pg_inherits i on i.inhrelid = c.oid and c.relispartition
       left join pg_class k on k.oid = i.inhparent left join pg_namespace s on s.oid = k.relnamespace
     where c.relkind in ('r', 'p') and n.nspname !~ '^(pg_|information_schema$)' limit $1::int) t),
-  'subscribed', array(select jsonb_build_array(s.subname, n.nspname || '.' || c.relname)
+  'subscribed', array(select jsonb_build_object('subscription', s.subname, 'name', n.nspname || '.' || c.relname,
+      'is_ready', r.srsubstate = 'r', 'copied_at', r.srsublsn)
     from pg_subscription_rel r join pg_subscription s on s.oid = r.srsubid join pg_class c on c.oid = r.srrelid
       join pg_namespace n on n.oid = c.relnamespace limit $1::int))::text";
 

@@ -63,8 +63,17 @@ pub(super) struct Tables {
     /// All tables up to a limit, each with the table of which it is a partition.
     #[serde(default)]
     pub(super) parents: BTreeMap<String, Option<String>>,
-    /// The names of a subscription and of one of its tables.
-    pub(super) subscribed: BTreeSet<(String, String)>,
+    pub(super) subscribed: Vec<SubscribedTable>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct SubscribedTable {
+    pub(super) subscription: String,
+    pub(super) name: String,
+    /// Whether the first copy has ended, or was left out.
+    pub(super) is_ready: bool,
+    /// Where the first copy ended in the publisher's WAL. It is `None` after `copy_data = false`.
+    pub(super) copied_at: Option<Lsn>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -244,7 +244,7 @@ fn slot_missing(
 /// Applies a check to each subscription within the listing's address.
 pub(super) fn each_subscription(
     listing: &Listing,
-    check: impl Fn(&ServerFacts, &Subscription) -> Option<Alarm>,
+    mut check: impl FnMut(&ServerFacts, &Subscription) -> Option<Alarm>,
 ) -> Vec<Hit> {
     // A standby has the subscriptions of its primary, but never runs them.
     let Some(facts) = primary_facts(listing) else { return Vec::new() };

@@ -18,6 +18,8 @@ const DATABASES_MAX: usize = 32;
 const NAMED_TABLES_MAX: usize = 5;
 const COMPARE_BY_HAND: &str =
     "compare the publisher's pg_publication_tables with the subscriber's pg_subscription_rel";
+pub(super) const ROLL_BACK_PREPARED: &str = "If the old subscription leaves transactions in the subscriber's \
+    pg_prepared_xacts (named pg_gid_ and its oid), roll them back before you delete rows";
 
 /// Adds the tables of the address's publishers and subscribers to a look. Returns what could not be read.
 pub(super) fn read(
@@ -99,7 +101,7 @@ pub(super) const TABLE_UNSUBSCRIBED: Rule = Rule {
             "if it cannot be checked, because the name of the slot is not unique",
         )],
         needs: None,
-        finds: "with the publisher and the subscriber in the same command: a subscription lacks a table of its publications, or has one that they no longer publish",
+        finds: "with the publisher and the subscriber in the same command: a subscription lacks a table of its publications, or has one that they no longer publish. If `doctor` has seen that, the warning lasts until the table is copied again, or for seven days after it is connected without a copy",
         why: "the subscriber misses every change of that table, without an error and without lag",
         fix: "create the table on the subscriber, and run ALTER SUBSCRIPTION with REFRESH PUBLICATION, which copies its rows; with `two_phase`, or for a table that is no longer published, follow the steps in the finding",
     },
@@ -159,7 +161,7 @@ fn unsubscribed(
     Some(Alarm::by_hand(Severity::Warning, message, gaps.fix(subscription, source)))
 }
 
-fn list(tables: &BTreeSet<&str>) -> String {
+pub(super) fn list(tables: &BTreeSet<&str>) -> String {
     let named = Vec::from_iter(tables.iter().copied().take(NAMED_TABLES_MAX)).join(", ");
     if tables.len() <= NAMED_TABLES_MAX {
         return named;
@@ -168,17 +170,17 @@ fn list(tables: &BTreeSet<&str>) -> String {
 }
 
 /// The tables whose changes a subscription misses.
-struct Gaps<'a> {
+pub(super) struct Gaps<'a> {
     /// The tables that only its publications have.
-    unsubscribed: BTreeSet<&'a str>,
+    pub(super) unsubscribed: BTreeSet<&'a str>,
     /// The tables that it asks for, and that the publisher has outside of its publications.
-    unpublished: BTreeSet<&'a str>,
+    pub(super) unpublished: BTreeSet<&'a str>,
 }
 
 impl<'a> Gaps<'a> {
-    fn find(subscription: &Subscription, source: &'a Tables, copy: &'a Tables) -> Self {
-        let subscribed = copy.subscribed.iter().filter(|(name, _)| *name == subscription.name);
-        let subscribed: BTreeSet<&str> = subscribed.map(|(_, table)| table.as_str()).collect();
+    pub(super) fn find(subscription: &Subscription, source: &'a Tables, copy: &'a Tables) -> Self {
+        let subscribed = copy.subscribed.iter().filter(|table| table.subscription == subscription.name);
+        let subscribed: BTreeSet<&str> = subscribed.map(|table| table.name.as_str()).collect();
         let published =
             source.published.iter().filter(|table| subscription.publications.contains(&table.publication));
         let published_names: BTreeSet<&str> = published.clone().map(|table| table.name.as_str()).collect();
@@ -239,9 +241,8 @@ impl<'a> Gaps<'a> {
             if self.unsubscribed.is_empty() { " unless you no longer need these tables" } else { "" };
         format!(
             "with two_phase, PostgreSQL refuses REFRESH PUBLICATION. Do not follow its hint of copy_data = false{exception}: \
-             that ends this warning, but the missed rows never arrive. See that the publication and the subscriber have each \
-             table, and {}. If the old subscription leaves transactions in the subscriber's pg_prepared_xacts (named pg_gid_ \
-             and its oid), roll them back before you delete rows",
+             the missed rows would never arrive. See that the publication and the subscriber have each table, and {}. \
+             {ROLL_BACK_PREPARED}",
             copy_again(subscription)
         )
     }
