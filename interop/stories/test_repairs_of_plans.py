@@ -209,6 +209,9 @@ def stopped_streams(kafka, class_path, folder):
     assert "streams-state" in codes(rewind)
     assert {row["topic"] for row in rewind["groups"][0]["partitions"] if row["change"] == "replays"} == {service.name}
 
+    service.cli.run("group", "reset", service.name, "1", "--topic", service.name, "--yes").ok()
+    assert "streams-state" in codes(refused(service, "group reset NAME earliest --topic NAME"))
+
 
 def test_people_who_follow_a_plan_lose_no_record(kafka_server, pytestconfig, tmp_path):
     server = kafka_server(settings=SETTINGS | {"offsets.retention.minutes": "2", "log.retention.check.interval.ms": "2000"})

@@ -56,6 +56,18 @@ pub fn writable(metadata: &str) -> &str {
     if metadata.starts_with(DONE_MAP_PREFIX) { "" } else { metadata }
 }
 
+/// Returns the metadata that replaces that of `old` in a move. It has no state, which would fit only the old offset.
+#[must_use]
+pub fn cleared(old: &Committed) -> &str {
+    match decode(old) {
+        // The position is kept elsewhere at any offset, and the next command must see that too.
+        Some(CommitMetadata::CopyOfTable(_)) => &old.metadata,
+        // Nothing else shows the next command that a stopped group is a Kafka Streams application.
+        Some(CommitMetadata::Streams(_)) => streams::BLANK,
+        Some(CommitMetadata::Done(_)) | None => "",
+    }
+}
+
 /// Decodes metadata. `None` if no known program wrote it.
 #[must_use]
 pub fn decode(committed: &Committed) -> Option<CommitMetadata> {

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 
+/// Version 1 with an unknown time, in Base64. Kafka Streams treats it as no metadata.
+pub(super) const BLANK: &str = "Af//////////";
 /// The value for an unknown time.
 const UNKNOWN: i64 = -1;
 /// The size of the shortest entry: the length of an empty name, and a number.

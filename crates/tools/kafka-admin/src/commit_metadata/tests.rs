@@ -115,6 +115,7 @@ fn metadata_of_kafka_streams_has_the_stream_time() {
         read(5, "AgAAAYvP5WgAAAAAAgAAAAZhZ2ctw6kAAAGLz+VkGAAAAAFiAAAAAAAAAAU="),
         decoded(2, Some(time), &[("agg-é", time - 1000), ("b", 5)])
     );
+    assert_eq!(read(5, super::streams::BLANK), decoded(1, None, &[]));
     // Kafka Streams wrote this version before 3.2.
     assert_eq!(read(5, "AQAAAYvP5WgA"), decoded(1, Some(time), &[]));
 }

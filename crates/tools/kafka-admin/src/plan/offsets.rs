@@ -117,7 +117,8 @@ impl Move {
     }
 
     /// Whether the partition gets its first offset, and that lies after the start of the log.
-    fn is_late_first(&self) -> bool {
+    #[must_use]
+    pub fn is_late_first(&self) -> bool {
         self.old.is_none() && self.log.is_some_and(|log| log.start.offset < self.new.offset)
     }
 
@@ -273,6 +274,8 @@ pub struct OffsetPlan {
     pub is_forward_only: bool,
     /// Whether the target is `+0`: the position that the group has at the time of the write.
     pub is_in_place: bool,
+    /// Whether the target is `latest`, so that the user intends to pass all records.
+    pub is_to_end: bool,
     /// Whether a partition moves only from the offset that the plan shows.
     pub is_conditional: bool,
     /// Whether the new offsets keep the records that `milepost-consumer` has finished beyond them.
@@ -321,6 +324,7 @@ impl OffsetPlan {
             outside: Outside::NotSeen,
             is_forward_only: false,
             is_in_place: false,
+            is_to_end: false,
             is_conditional: false,
             keeps_finished: false,
             verdicts: None,
@@ -382,12 +386,6 @@ impl OffsetPlan {
         }
     }
 
-    /// Returns the moves that give an existing group a first offset after the start of a log. Its consumers may not have read the
-    /// records before that offset.
-    pub fn late_first_offsets(&self) -> impl Iterator<Item = &Move> {
-        self.moves.iter().filter(|planned| self.presence != Presence::Absent && planned.is_late_first())
-    }
-
     /// Removes the moves that may make the group skip records. Returns their number.
     pub fn keep_only_moves_back(&mut self) -> usize {
         let may_exist = self.presence != Presence::Absent;
@@ -433,8 +431,10 @@ impl OffsetPlan {
             if let Some(old) = &planned.old
                 && old.offset < planned.new.offset
             {
-                planned.new.metadata =
+                let finished =
                     commit_metadata::finished_from(&self.group, &planned.partition, old, planned.new.offset);
+                planned.new.metadata =
+                    if finished.is_empty() { commit_metadata::cleared(old).to_owned() } else { finished };
             }
         }
     }

@@ -68,6 +68,7 @@ pub struct Facts {
 pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
     plan.is_in_place = matches!(destination, Destination::Shift(0));
+    plan.is_to_end = matches!(destination, Destination::End);
     for partition in &facts.scope {
         if ends_without_offset(facts, destination, partition) {
             if let Some(old) = facts.committed.get(partition) {
@@ -117,12 +118,10 @@ fn plan_move(
     let log = known_log(&facts.logs, partition)?;
     let old = facts.committed.get(partition);
 
-    // Metadata may say that the offset is only a copy of a position that is kept elsewhere. That is true of any offset, and the next
-    // command must see it too.
-    let keeps_metadata = metadata == Metadata::Kept || commit_metadata::elsewhere(old).is_some();
-    let new_metadata = match old {
-        Some(old) if keeps_metadata => old.metadata.clone(),
-        _ => String::new(),
+    let new_metadata = match (old, metadata) {
+        (Some(old), Metadata::Kept) => old.metadata.clone(),
+        (Some(old), Metadata::Cleared) => commit_metadata::cleared(old).to_owned(),
+        (None, _) => String::new(),
     };
 
     let (new, clamped) = match destination {
@@ -145,7 +144,13 @@ fn plan_move(
             let given = given
                 .get(partition)
                 .ok_or_else(|| Reason::other(format!("the source has no offset for {partition}")))?;
-            clamp_commit(given, &log)
+            let (mut new, clamped) = clamp_commit(given, &log);
+            // A file or a replay names only offsets, while a snapshot or another group gives whole commits.
+            let is_whole = matches!(destination, Destination::Given(_, EpochSource::AsGiven));
+            if let (Some(old), false, "") = (old, is_whole, new.metadata.as_str()) {
+                new.metadata = commit_metadata::cleared(old).to_owned();
+            }
+            (new, clamped)
         }
         Destination::Earlier(positions) => {
             let position = positions.get(partition).and_then(Option::as_ref);

@@ -8,9 +8,8 @@ use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::{Doubt, Move, OffsetPlan, Presence, share};
 use milepost_kafka_admin::{counted, shown_name};
 
-use super::unread::with_others;
 use crate::log::Kind;
-use crate::{Code, Remark, Remedy};
+use crate::{Code, Remark};
 
 /// Whether it is the purpose of a change to create a group, or to bring one back.
 pub(super) fn expects_new_group(kind: Kind) -> bool {
@@ -138,19 +137,6 @@ fn repeated_finished(plan: &OffsetPlan) -> Vec<Remark> {
         }
     }
     warnings
-}
-
-/// Warns if the plan gives a group its first offset in a partition, and that offset is after the start of the log.
-///
-/// The plan's total counts no skip there, but a consumer with `auto.offset.reset=earliest` would have read the records before the offset.
-pub(super) fn late_first_offsets(plan: &OffsetPlan) -> Option<Remark> {
-    let mut late = plan.late_first_offsets();
-    let first = late.next()?;
-    let first_place = format!("{} {}", shown_name(&plan.group), first.partition);
-    let place = with_others(first_place, late.count(), "more partition");
-    let message =
-        format!("{place}: the group has no offset yet, and never reads the records before the new one");
-    Some(Remark::new(Code::FirstOffset, message, Remedy::OnlyBack))
 }
 
 /// Returns the warnings for a protected group, for which the server holds unread records past their retention.

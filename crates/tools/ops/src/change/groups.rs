@@ -100,23 +100,8 @@ impl GroupChange {
         Ok(self.plans.len() - 1)
     }
 
-    /// Reports the warnings that a function finds in each plan.
-    pub(super) fn report<Warnings: IntoIterator<Item = Remark>>(
-        &self,
-        warnings: impl Fn(&OffsetPlan) -> Warnings,
-    ) {
-        for warning in self.plans.iter().flat_map(warnings) {
-            self.session.warn(warning);
-        }
-    }
-
-    /// Checks the plans of groups that addresses have chosen.
-    pub(super) fn warn(&mut self) -> Result<(), Error> {
-        self.check(&Intent { kind: Kind::Reset, topics: &[], undoes: None })
-    }
-
     /// Gathers the facts for the check of each plan, and reports its result.
-    fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+    pub(super) fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
         let groups = outlook::gather::groups(&self.session, &mut self.cluster, &self.plans)?;
         let mut expiries = self.settle(&groups)?;
         let holds = holds(&mut self.cluster).unwrap_or_else(|error| {
@@ -353,7 +338,9 @@ impl Steps for GroupChange {
     fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
         self.kind = intent.kind;
         if self.retention.is_none() {
-            self.report(|plan| group_warnings::for_name(plan, intent.kind));
+            for warning in self.plans.iter().flat_map(|plan| group_warnings::for_name(plan, intent.kind)) {
+                self.session.warn(warning);
+            }
         }
         if let (Kind::Undo, Some(id)) = (intent.kind, intent.undoes) {
             self.keep_as_before(id);

@@ -12,12 +12,13 @@ use milepost_kafka_admin::snapshot::Scope;
 use milepost_kafka_admin::{GroupFacts, Reason, collect, gather};
 use milepost_model::words::counted;
 
+use super::outlook::{self, Facts};
 use super::request::Protect;
 use super::retention;
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_protect::{GroupProtect, Protection};
 use crate::documents::plan::ClusterName;
-use crate::log::{State, Subject};
+use crate::log::{self, State, Subject};
 use crate::pipeline::resolve_group;
 use crate::{Code, Error, Remark, Session};
 
@@ -161,24 +162,24 @@ impl ProtectionChange {
         // The offsets of a protected group do not expire. With its last topic, that ends too. Each removed topic has set `is_risky`,
         // so a group that was not protected is left out.
         if self.new.topics.is_empty() && self.is_risky {
-            let earlier = groups::GroupRetention {
-                is_protected: false,
-                ..retention::read(&mut self.cluster, &self.subject.name)?
-            };
-            if let Some(danger) = retention::expiry_danger(
-                &self.session,
-                &mut self.cluster,
-                &self.subject.name,
-                earlier.effective(),
-            )? {
-                self.warn(
-                    Code::Retention,
-                    &format!("its offsets get their earlier retention back: {danger}"),
-                    "set a longer retention first",
-                );
-                self.may_expire = true;
-            }
+            self.check_earlier_retention(group)?;
         }
+        Ok(())
+    }
+
+    /// Checks whether the group's offsets expire at once when their earlier retention applies again.
+    fn check_earlier_retention(&mut self, group: &GroupFacts) -> Result<(), Error> {
+        let Self { session, cluster, .. } = self;
+        let present = retention::read(cluster, &group.group)?;
+        let earlier = groups::GroupRetention { is_protected: false, ..present }.effective();
+
+        let mut facts = Facts::new(log::Kind::Protect, group, session.cluster_flags());
+        // Each removed topic has had its own warning.
+        facts.topics.clear();
+        facts.shortened = outlook::gather::shortened(session, cluster, &group.group, earlier)?;
+        let outlook = outlook::check(&facts);
+        outlook.report(session);
+        self.may_expire = outlook.may_expire_at_once;
         Ok(())
     }
 

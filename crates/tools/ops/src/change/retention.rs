@@ -2,11 +2,10 @@
 
 use milepost_client::groups::{self, Retention};
 use milepost_client::{ClientError, Cluster};
-use milepost_doctor::{Position, expires};
 use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::plan::Expiry;
 use milepost_kafka_admin::snapshot::{Header, Scope};
-use milepost_kafka_admin::{Reason, checkup, counted, gather, shown_name};
+use milepost_kafka_admin::{Reason, gather, shown_name};
 
 use super::kept;
 use super::outlook::{self, Facts};
@@ -14,10 +13,7 @@ use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::plan::ClusterName;
 use crate::log::{Kind, State, Subject};
-use crate::{Code, Error, Remark, Session, ledger};
-
-/// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
-const AT_ONCE_MS: i64 = 10 * 60_000;
+use crate::{Error, Session};
 
 pub(super) struct RetentionChange {
     session: Session,
@@ -87,37 +83,37 @@ impl RetentionChange {
         let mut change = Self { subject, ..Self::shown(session, cluster, group, retention, None) };
 
         let is_shorter = retention.effective() < old.effective();
-        if is_shorter
-            && let Some(danger) =
-                expiry_danger(&change.session, &mut change.cluster, &change.group, retention.effective())?
-        {
-            let message = format!("{}: {danger}", shown_name(&change.group));
-            change.session.warn(Remark::manual(
-                Code::Retention,
-                message,
-                "choose a longer retention if it needs them",
-            ));
-            change.is_risky = true;
-        }
-        if let Some(Some(own)) = own
-            && own > old.default
-        {
-            change.check_promise(own)?;
+        let promised = own.flatten().filter(|own| *own > old.default);
+        if is_shorter || promised.is_some() {
+            change.check(is_shorter, promised)?;
         }
         Ok(change)
     }
 
-    /// Checks whether a consumer that returns within this retention gets all its records.
-    fn check_promise(&mut self, retention: Retention) -> Result<(), Error> {
+    /// Checks whether offsets expire at once, and whether a consumer that returns within the `promised` time gets
+    /// all its records.
+    fn check(&mut self, is_shorter: bool, promised: Option<Retention>) -> Result<(), Error> {
         let Self { session, cluster, .. } = self;
         let holds = groups::holds(cluster)?;
         for group in collect::groups(cluster, &[&self.group], Detail::Times(session.clock.now()))? {
             let mut facts = Facts::new(Kind::Retention, &group, session.cluster_flags());
             facts.hold = holds.get(&self.group);
-            facts.promised_ms = Some(kept::to_ms(retention));
-            facts.record_retentions_ms =
-                outlook::gather::record_retentions_ms(session, cluster, &facts.topics)?;
-            outlook::check(&facts).report(session);
+            if is_shorter {
+                let retention = self.retention.effective();
+                facts.shortened = outlook::gather::shortened(session, cluster, &self.group, retention)?;
+            }
+            if let Some(promised) = promised {
+                facts.promised_ms = Some(kept::to_ms(promised));
+                facts.record_retentions_ms =
+                    outlook::gather::record_retentions_ms(session, cluster, &facts.topics)?;
+            } else {
+                // Without a promise, the change claims nothing about the records of any topic.
+                facts.topics.clear();
+            }
+
+            let outlook = outlook::check(&facts);
+            outlook.report(session);
+            self.is_risky = outlook.may_expire_at_once;
         }
         Ok(())
     }
@@ -180,42 +176,6 @@ pub(super) fn read(cluster: &mut Cluster, group: &str) -> Result<groups::GroupRe
              its brokers, or save the offsets with `milepost group snapshot create`",
         ))
     })
-}
-
-/// Returns a warning if a shorter retention lets offsets of a group expire at once, or if that cannot be told.
-pub(super) fn expiry_danger(
-    session: &Session,
-    cluster: &mut Cluster,
-    name: &str,
-    shorter: Retention,
-) -> Result<Option<String>, Error> {
-    let mut found = ledger::with_commits(session, cluster, &[name.to_owned()])?;
-    let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
-    group.retention = checkup::retention(Some(shorter));
-
-    let soon = session.clock.now().plus_ms(AT_ONCE_MS);
-    let expiring_count = group
-        .partitions
-        .iter()
-        .filter(|partition| expires(&found.facts, &group, partition).is_some_and(|end| end <= soon))
-        .count();
-    if expiring_count > 0 {
-        return Ok(Some(format!(
-            "this retention lets {} expire at once",
-            counted(expiring_count, "committed offset")
-        )));
-    }
-
-    // The expiry of an offset depends on the kind of its group, and on the time of its commit.
-    let lacks_commit_time = group
-        .partitions
-        .iter()
-        .any(|partition| partition.position != Position::Never && partition.commits.is_none());
-    if group.kind.is_some() && !lacks_commit_time {
-        return Ok(None);
-    }
-    let why = found.unseen().into_iter().next().map(|reason| format!(" ({reason})")).unwrap_or_default();
-    Ok(Some(format!("cannot tell whether this retention lets offsets expire at once{why}")))
 }
 
 /// Returns how far a change of settings has come. An error code is a refusal. After any other failure, the change may have been made.

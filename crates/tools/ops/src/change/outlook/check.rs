@@ -15,10 +15,13 @@ use milepost_model::words::format_ms;
 use super::facts::Facts;
 use crate::change::group_warnings;
 use crate::change::kept::FOREVER_MS;
+use crate::change::unread::with_others;
 use crate::log::Kind;
 use crate::{Code, Remark, Remedy, Session, quote};
 
 const DAY_MS: i64 = 86_400_000;
+/// An expiry within this time counts as immediate: by default the server looks for expired offsets that often.
+const AT_ONCE_MS: i64 = 10 * 60_000;
 /// The most partitions that a message lists.
 const PARTITIONS_SHOWN_MAX: usize = 10;
 
@@ -28,6 +31,8 @@ pub(in crate::change) struct Outlook {
     pub(in crate::change) notes: Vec<String>,
     pub(in crate::change) warnings: Vec<Remark>,
     pub(in crate::change) refusals: Vec<Remark>,
+    /// Whether a shorter retention may delete offsets, so that the change needs a snapshot.
+    pub(in crate::change) may_expire_at_once: bool,
 }
 
 impl Outlook {
@@ -76,7 +81,12 @@ impl Start<'_> {
 /// Checks a change of any kind for one group.
 pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
     let mut outlook = Outlook::default();
+    if let Some(warning) = shortened_retention(facts) {
+        outlook.warnings.push(warning);
+        outlook.may_expire_at_once = true;
+    }
     if let Some(plan) = facts.plan {
+        outlook.warnings.extend(late_first_offsets(facts));
         outlook.warnings.extend(group_warnings::for_any(plan));
         if let Some(hold) = facts.hold {
             outlook.warnings.extend(group_warnings::for_protected(plan, hold));
@@ -146,6 +156,46 @@ fn place(starts: &[&Start<'_>]) -> Option<String> {
 
 fn waiting_in<'a>(starts: impl IntoIterator<Item = &'a Start<'a>>) -> i64 {
     starts.into_iter().map(Start::waiting).fold(0, i64::saturating_add)
+}
+
+/// Warns if a shorter retention lets offsets expire at once, or if that cannot be told.
+fn shortened_retention(facts: &Facts<'_>) -> Option<Remark> {
+    let shortened = facts.shortened.as_ref()?;
+    let soon = shortened.now.plus_ms(AT_ONCE_MS);
+    let expiring_count = shortened.expiries.iter().filter(|expiry| **expiry <= soon).count();
+    let danger = if expiring_count > 0 {
+        format!("this retention lets {} expire at once", counted(expiring_count, "committed offset"))
+    } else if shortened.is_complete {
+        return None;
+    } else {
+        let why = shortened.unseen.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        format!("cannot tell whether this retention lets offsets expire at once{why}")
+    };
+
+    let group = shown_name(&facts.group.group);
+    if facts.kind == Kind::Protect {
+        let message = format!("{group}: its offsets get their earlier retention back: {danger}");
+        return Some(Remark::manual(Code::Retention, message, "set a longer retention first"));
+    }
+    let remedy = "choose a longer retention if it needs them";
+    Some(Remark::manual(Code::Retention, format!("{group}: {danger}"), remedy))
+}
+
+/// Warns if a reset gives an existing group its first offset in a partition, after the start of the log.
+///
+/// The plan's total counts no skip there, but a consumer with `auto.offset.reset=earliest` would have read the
+/// records before the offset.
+fn late_first_offsets(facts: &Facts<'_>) -> Option<Remark> {
+    let plan = facts.plan?;
+    if facts.kind != Kind::Reset || plan.is_to_end || plan.presence == Presence::Absent {
+        return None;
+    }
+    let mut late = plan.moves.iter().filter(|planned| planned.is_late_first());
+    let first_place = format!("{} {}", shown_name(&plan.group), late.next()?.partition);
+    let place = with_others(first_place, late.count(), "more partition");
+    let message =
+        format!("{place}: the group has no offset yet, and never reads the records before the new one");
+    Some(Remark::new(Code::FirstOffset, message, Remedy::OnlyBack))
 }
 
 /// Nearly every retired group has lag, so only the deletion of a kept group is a warning.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::Hold;
-use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::plan::OffsetPlan;
+use milepost_kafka_admin::{GroupFacts, Reason};
 use milepost_model::Timestamp;
 
 use crate::log::Kind;
@@ -22,6 +22,8 @@ pub(in crate::change) struct Facts<'a> {
     pub(in crate::change) hold: Option<&'a Hold>,
     pub(in crate::change) interruption: Option<Interruption>,
     pub(in crate::change) expiries: Expiries,
+    /// `None` unless the change shortens the retention of the group's offsets.
+    pub(in crate::change) shortened: Option<Shortened>,
     /// Whether somebody has given the group a longer retention than the cluster's.
     pub(in crate::change) is_kept: bool,
     /// For how long the change promises to keep the group's place.
@@ -56,6 +58,17 @@ pub(in crate::change) struct Expiries {
     pub(in crate::change) may_be_overdue: bool,
 }
 
+/// When the offsets of a group expire under a shorter retention.
+pub(in crate::change) struct Shortened {
+    pub(in crate::change) now: Timestamp,
+    /// One time for each offset that is known to expire.
+    pub(in crate::change) expiries: Vec<Timestamp>,
+    /// Whether all other offsets are known not to expire.
+    pub(in crate::change) is_complete: bool,
+    /// The first thing that could not be read.
+    pub(in crate::change) unseen: Option<Reason>,
+}
+
 impl<'a> Facts<'a> {
     /// The facts of a change that is about all topics of the group, and commits nothing.
     pub(in crate::change) fn new(kind: Kind, group: &'a GroupFacts, cluster_flags: String) -> Self {
@@ -67,6 +80,7 @@ impl<'a> Facts<'a> {
             hold: None,
             interruption: None,
             expiries: Expiries::default(),
+            shortened: None,
             is_kept: false,
             promised_ms: None,
             record_retentions_ms: BTreeMap::new(),

@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_client::groups::Retention;
 use milepost_client::{ClientError, Cluster, topics, transactions};
-use milepost_doctor::NEAR_PART;
+use milepost_doctor::{NEAR_PART, expires};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, shown_name};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, checkup, shown_name};
 use milepost_model::Timestamp;
 
-use crate::{Error, Session};
+use super::facts::Shortened;
+use crate::{Error, Session, ledger};
 
 /// People start their consumers within this time after a reset.
 const START_DELAY_MS_MAX: i64 = 3_600_000;
@@ -124,6 +126,31 @@ pub(in crate::change) fn expiring_until(
     let until =
         |retention_ms: i64| now.plus_ms((retention_ms / NEAR_PART).min(START_DELAY_MS_MAX) - retention_ms);
     Ok(retentions_ms.into_iter().map(|(topic, retention_ms)| (topic, until(retention_ms))).collect())
+}
+
+/// Returns when the offsets of a group expire under a shorter retention, or `None` if the group does not exist.
+pub(in crate::change) fn shortened(
+    session: &Session,
+    cluster: &mut Cluster,
+    name: &str,
+    retention: Retention,
+) -> Result<Option<Shortened>, Error> {
+    let mut found = ledger::with_commits(session, cluster, &[name.to_owned()])?;
+    let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
+    group.retention = checkup::retention(Some(retention));
+
+    let partitions = &group.partitions;
+    let expiries = partitions.iter().filter_map(|partition| expires(&found.facts, &group, partition));
+    // The expiry of an offset depends on the kind of its group, and on the time of its commit.
+    let lacks_commit_time = partitions.iter().any(|partition| {
+        partition.position != milepost_doctor::Position::Never && partition.commits.is_none()
+    });
+    Ok(Some(Shortened {
+        now: session.clock.now(),
+        expiries: expiries.collect(),
+        is_complete: group.kind.is_some() && !lacks_commit_time,
+        unseen: found.unseen().into_iter().next(),
+    }))
 }
 
 /// Names the producer of the open transaction that a move would pass. The name only adds to a refusal, so it is

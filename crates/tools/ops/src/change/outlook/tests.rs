@@ -6,6 +6,7 @@ use milepost_kafka_admin::plan::{OffsetPlan, Presence};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, gather};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
+use super::facts::Shortened;
 use super::{Expiries, Facts, check};
 use crate::Code;
 use crate::log::Kind;
@@ -63,6 +64,31 @@ fn a_warning_names_each_partition_that_is_left_to_the_reset_policy() {
     plan.moves[0].new.offset = Offset(1);
     let outlook = check(&facts(Kind::Restore, &group, &plan));
     assert!(outlook.warnings[0].message.starts_with("t:0: offset 1 is outside the log"), "{outlook:?}");
+}
+
+#[test]
+fn only_a_reset_that_does_not_ask_for_the_end_warns_of_a_late_first_offset() {
+    let group = group(&[None], "");
+    let mut plan = move_first_partition(&group, 5);
+    assert_eq!(codes(&facts(Kind::Reset, &group, &plan)), [Code::FirstOffset]);
+    assert_eq!(codes(&facts(Kind::Restore, &group, &plan)), []);
+    assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 2))), []);
+    plan.is_to_end = true;
+    assert_eq!(codes(&facts(Kind::Reset, &group, &plan)), []);
+}
+
+#[test]
+fn a_shorter_retention_is_safe_only_if_all_offsets_are_known_to_last() {
+    let group = group(&[Some(5)], "");
+    for (expiry_ms, is_complete, is_risky) in
+        [(600_000, true, true), (600_001, true, false), (600_001, false, true)]
+    {
+        let mut facts = Facts::new(Kind::Retention, &group, String::new());
+        let expiries = vec![Timestamp(expiry_ms)];
+        facts.shortened = Some(Shortened { now: Timestamp(0), expiries, is_complete, unseen: None });
+        let outlook = check(&facts);
+        assert_eq!((outlook.may_expire_at_once, outlook.warnings.len()), (is_risky, usize::from(is_risky)));
+    }
 }
 
 #[test]
@@ -128,6 +154,17 @@ fn a_stopped_streams_application_is_known_by_its_metadata() {
     let group = group(&[Some(5)], STREAMS_METADATA);
     assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 3))), [Code::StreamsState]);
     assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 5))), []);
+}
+
+#[test]
+fn each_move_of_a_stopped_streams_application_warns() {
+    let mut group = group(&[Some(5)], STREAMS_METADATA);
+    for offset in [3, 7, 2] {
+        let plan = move_first_partition(&group, offset);
+        assert_eq!(codes(&facts(Kind::Reset, &group, &plan)), [Code::StreamsState]);
+        assert_ne!(plan.moves[0].new.metadata, STREAMS_METADATA);
+        group.partitions[0].position = Position::Committed(plan.moves[0].new.clone());
+    }
 }
 
 #[test]

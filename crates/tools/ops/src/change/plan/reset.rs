@@ -14,7 +14,7 @@ use crate::addresses::{is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::unread::only_back_note;
-use crate::change::{Options, Prepared, Reset, condition, group_warnings};
+use crate::change::{Options, Prepared, Reset, condition};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::select::{self, Selection};
@@ -81,12 +81,7 @@ fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Re
     }
 
     let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
-    let is_latest = matches!(Target::parse(&reset.target, pipeline.session.clock.now()), Ok(Target::Latest));
     for groups in change.clusters.values_mut() {
-        // A user who asks for the end of the log intends to skip all records, and needs no warning.
-        if !is_latest {
-            groups.report(group_warnings::late_first_offsets);
-        }
         let names: Vec<&str> = groups.plans.iter().map(|plan| plan.group.as_str()).collect();
         flink_copy::check(&groups.session, &mut groups.cluster, &names)?;
     }
@@ -177,10 +172,6 @@ fn plan_for_groups(
     }
 
     let mut change = GroupChange::new(session, cluster, planned.plans)?;
-    // A user who asks for the end of the log intends to skip all records, and needs no warning.
-    if *target != Target::Latest {
-        change.report(group_warnings::late_first_offsets);
-    }
     change.unlisted = unlisted;
     Ok(change)
 }

@@ -15,7 +15,7 @@ use milepost_positions::{Cause, Obstacle, ObstacleKind, Plan, Problem, Record, S
 
 use super::request::Live;
 use crate::change::groups::GroupChange;
-use crate::change::steps::{Capture, Document, Notice, Report, Steps};
+use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::change::{Options, keepers};
 use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::Moves;
@@ -211,6 +211,15 @@ impl Steps for ReaderChange {
             all.extend(cluster.forecasts()?);
         }
         Ok(all)
+    }
+
+    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+        // The plan of an address has its own notes about the topics that the user has named.
+        let intent = Intent { topics: &[], ..*intent };
+        for cluster in self.clusters.values_mut() {
+            cluster.check(&intent)?;
+        }
+        Ok(())
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {

@@ -91,10 +91,6 @@ impl ReaderChange {
             }
         }
         session.fail(problems)?;
-
-        for cluster in change.clusters.values_mut() {
-            cluster.warn()?;
-        }
         Ok(change)
     }
 
