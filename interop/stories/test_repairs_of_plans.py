@@ -209,8 +209,17 @@ def stopped_streams(kafka, class_path, folder):
     assert "streams-state" in codes(rewind)
     assert {row["topic"] for row in rewind["groups"][0]["partitions"] if row["change"] == "replays"} == {service.name}
 
-    service.cli.run("group", "reset", service.name, "1", "--topic", service.name, "--yes").ok()
-    assert "streams-state" in codes(refused(service, "group reset NAME earliest --topic NAME"))
+    by_address = f"kafka://{service.server.bootstrap}/NAME"
+    assert "only --topic rewinds a repartition topic" in service.cli.run(*words(service, f"group reset {by_address} earliest --dry-run")).err
+
+    line = "group reset NAME earliest --topic NAME --yes --format json"
+    rewound = json.loads(service.cli.run(*words(service, line)).ok())
+    assert {row["new_metadata"] for row in rewound["groups"][0]["partitions"]} == {"Af//////////"}
+    application = WordCount(class_path, service.server, service.name, service.name, sink.name, folder, **settings)
+    with contextlib.ExitStack() as stack:
+        stack.callback(application.end)
+        stack.enter_context(contextlib.closing(Counted(service.server, sink.name, 2))).wait_for(20)
+        application.close()
 
 
 def test_people_who_follow_a_plan_lose_no_record(kafka_server, pytestconfig, tmp_path):

@@ -66,6 +66,17 @@ fn a_retention_that_lets_offsets_expire_at_once_needs_a_confirmation_and_leaves_
 }
 
 #[test]
+fn the_end_of_a_protection_warns_if_the_earlier_retention_lets_offsets_expire_at_once() {
+    let server = server();
+    commit(&server, "g", &[(0, 4, None, "")]);
+    server.run(&["group", "protect", "g", "--yes"]).ok();
+    retention(&server, &["5m", "--yes"]);
+    let done = server.run(&["group", "protect", "g", "--off", "--yes"]);
+    assert!(done.stderr.contains("get their earlier retention back: this retention lets 1"), "{done:?}");
+    assert!(format!("{}{}", done.stdout, done.stderr).contains("snapshot restore"), "{done:?}");
+}
+
+#[test]
 fn the_server_and_the_exporter_show_when_a_group_with_waiting_records_expires() {
     const EXPIRY: &str = "milepost_consumergroup_expiry_timestamp_seconds";
     let server = Server::start_with(tempfile::tempdir().unwrap(), &["--metrics", "0"]);

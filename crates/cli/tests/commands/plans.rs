@@ -186,3 +186,30 @@ fn a_repeated_change_names_the_run_that_was_killed() {
     std::fs::write(path, unfinished).unwrap();
     assert!(plan().contains(&format!("group snapshot restore {snapshot}")));
 }
+
+#[test]
+fn a_late_first_offset_warns_by_name_and_by_address() {
+    let server = lagging();
+    commit(&server, "half", &[(1, 8, Some(0), "")]);
+    for name in ["half".to_owned(), format!("kafka://{}/half", server.bootstrap)] {
+        let plan = run(&server, &format!("group reset {name} 5 --topic t --dry-run --format json")).json();
+        assert_eq!(codes(&plan, "warnings"), ["first-offset only-back"]);
+        run(&server, &format!("group reset {name} latest --topic t --dry-run --strict")).ok();
+    }
+}
+
+#[test]
+fn a_printed_undo_moves_nothing_the_second_time() {
+    let server = lagging();
+    for name in ["g".to_owned(), format!("kafka://{}/g", server.bootstrap)] {
+        commit(&server, "g", &[(0, 2, Some(0), ""), (1, 8, Some(0), "")]);
+        let moved = run(&server, &format!("group reset {name} latest --topic t --yes --format json")).json();
+        let undo = format!("{} --yes", moved["undo"].as_str().unwrap().strip_prefix("milepost ").unwrap());
+        run(&server, &undo).ok();
+        assert_eq!(offsets(&server, "g"), [2, 8]);
+
+        commit(&server, "g", &[(0, 6, Some(0), "")]);
+        run(&server, &undo).ok();
+        assert_eq!(offsets(&server, "g"), [6, 8]);
+    }
+}

@@ -34,8 +34,25 @@ pub fn follow_gaps(seen: &mut SeenGaps, listings: &[Listing], now: Timestamp) ->
     #[cfg(not(feature = "postgres"))]
     let findings = Vec::new();
 
-    while seen.len() > GAPS_MAX {
-        seen.pop_last();
+    if seen.len() > GAPS_MAX {
+        let mut newest_first = Vec::from_iter(std::mem::take(seen));
+        newest_first.sort_by_key(|(_, gap)| std::cmp::Reverse(gap.seen_ms));
+        seen.extend(newest_first.into_iter().take(GAPS_MAX));
     }
     findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_gaps_are_forgotten() {
+        let gap = |seen_ms: i64| (seen_ms.to_string(), Gap { seen_ms, copied_at: None });
+        let mut seen: SeenGaps = (0..=20_000).map(gap).collect();
+        follow_gaps(&mut seen, &[], Timestamp(20_000));
+        assert!(seen.len() == GAPS_MAX && !seen.contains_key("0"));
+        follow_gaps(&mut seen, &[], Timestamp(AGE_MS_MAX + 19_999));
+        assert_eq!(seen, [gap(20_000)].into());
+    }
 }

@@ -10,6 +10,7 @@ use milepost_client::offsets::Found;
 use super::offsets::{Doubt, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
 use super::reset::{clamp_commit, known_log};
 use crate::by_record::{Located, Match, Refusal};
+use crate::commit_metadata;
 use crate::facts::Logs;
 use crate::reason::Reason;
 
@@ -92,12 +93,13 @@ fn plan_move(facts: &Facts, partition: &TopicPartition, copied: &Copied) -> Resu
             )));
         }
         // Metadata may list later records by their offsets, which can differ even if this one does not.
-        wanted = Committed { offset, leader_epoch: None, metadata: String::new() };
+        wanted =
+            Committed { offset, leader_epoch: None, metadata: commit_metadata::cleared(&wanted).to_owned() };
         epoch = EpochSource::Log;
     } else if let Some(found) = copied.by_time {
         if found.offset != wanted.offset {
             // The metadata may list processed records by their offsets in the other log.
-            wanted.metadata.clear();
+            wanted.metadata = commit_metadata::cleared(&wanted).to_owned();
         }
         wanted.offset = found.offset;
         wanted.leader_epoch = found.leader_epoch;

@@ -18,7 +18,7 @@ use crate::reason::Reason;
 /// old offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Metadata {
-    /// The metadata is removed, as by Kafka's own tool.
+    /// The state is removed, as by Kafka's own tool; see [`commit_metadata::cleared`].
     #[default]
     Cleared,
     /// The metadata is kept.
@@ -145,10 +145,10 @@ fn plan_move(
                 .get(partition)
                 .ok_or_else(|| Reason::other(format!("the source has no offset for {partition}")))?;
             let (mut new, clamped) = clamp_commit(given, &log);
-            // A file or a replay names only offsets, while a snapshot or another group gives whole commits.
-            let is_whole = matches!(destination, Destination::Given(_, EpochSource::AsGiven));
-            if let (Some(old), false, "") = (old, is_whole, new.metadata.as_str()) {
-                new.metadata = commit_metadata::cleared(old).to_owned();
+            // A snapshot or another group gives whole commits, while a file or a replay may name only offsets.
+            let is_whole_commit = matches!(destination, Destination::Given(_, EpochSource::AsGiven));
+            if !is_whole_commit && new.metadata.is_empty() {
+                new.metadata = old.map_or("", commit_metadata::cleared).to_owned();
             }
             (new, clamped)
         }
@@ -218,7 +218,7 @@ pub(super) fn clamp_commit(given: &Committed, log: &LogFacts) -> (Committed, Opt
     let (offset, clamped) = clamp(given.offset, log);
     match clamped {
         None => (given.clone(), None),
-        Some(_) => (commit_at(offset, log, String::new()), clamped),
+        Some(_) => (commit_at(offset, log, commit_metadata::cleared(given).to_owned()), clamped),
     }
 }
 

@@ -147,3 +147,21 @@ fn an_offset_without_an_epoch_gets_none_unless_it_is_moved() {
     assert_eq!(lacking(EpochSource::AsGiven), (vec![], Some(LeaderEpoch(7))));
     assert_eq!(lacking(EpochSource::Log), (vec![t(0)], Some(LeaderEpoch(7))));
 }
+
+#[test]
+fn each_kind_of_move_leaves_kafka_streams_its_blank_metadata() {
+    let with_time = "AgAAAYvP5WgA";
+    let mut facts = facts();
+    facts.scope = BTreeSet::from([t(0)]);
+    facts.committed.insert(t(0), committed(50, None, with_time));
+    let from_file = Destination::Given([(t(0), committed(20, None, ""))].into(), EpochSource::Log);
+    let deleted_since = Destination::Earlier([(t(0), Some(committed(5, None, with_time)))].into());
+    for destination in [Destination::Start, from_file, deleted_since] {
+        assert_eq!(plan(&facts, &destination, Metadata::Cleared).moves[0].new.metadata, "Af//////////");
+    }
+
+    let mut skip = plan(&facts, &Destination::Shift(1), Metadata::Cleared);
+    skip.keeps_finished = true;
+    skip.carry_finished();
+    assert_eq!(skip.moves[0].new.metadata, "Af//////////");
+}

@@ -33,7 +33,7 @@ use crate::{Code, Error, Remark, Remedy, Session, quote, snapshots};
 pub(super) struct GroupChange {
     pub(super) session: Session,
     pub(super) cluster: Cluster,
-    cluster_id: Option<String>,
+    pub(super) cluster_id: Option<String>,
     pub(super) plans: Vec<OffsetPlan>,
     /// The errors of brokers that did not list their groups, so that the plans may lack some.
     pub(super) unlisted: Vec<ClientError>,

@@ -14,17 +14,17 @@ const NAME: &str = "readers";
 pub(super) fn follow(session: &Session, poll: &Poll) -> Vec<Finding> {
     // Without a home folder, nothing can be remembered.
     let Ok(files) = Files::in_session(session, EXTENSION) else { return Vec::new() };
-    let saved: SeenGaps = match files.read(NAME) {
-        Ok(saved) => saved.unwrap_or_default(),
+    let saved: Option<SeenGaps> = match files.read(NAME) {
+        Ok(saved) => Some(saved.unwrap_or_default()),
         Err(Unread::Damaged(why) | Unread::Refused(why)) => {
             session.note(&format!("not checked: tables that a subscription has missed earlier ({why})"));
-            SeenGaps::new()
+            None
         }
     };
 
-    let mut seen = saved.clone();
+    let mut seen = saved.clone().unwrap_or_default();
     let findings = follow_gaps(&mut seen, &poll.listings, poll.time);
-    if seen != saved
+    if saved.as_ref() != Some(&seen)
         && !files.must_not_be_replaced(NAME)
         && let Err(why) = files.write(NAME, &seen)
     {

@@ -12,7 +12,7 @@ use milepost_positions::rules::{Alarm, Finding, Severity};
 use super::publishers::Primaries;
 use super::slots::{SubscribedTable, Subscription, Tables};
 use super::subscriptions::{copy_again, each_subscription};
-use super::tables::{Gaps, ROLL_BACK_PREPARED, TABLE_UNSUBSCRIBED, list};
+use super::tables::{Differences, ROLL_BACK_PREPARED, TABLE_UNSUBSCRIBED, list};
 use super::{SYSTEM, ServerFacts};
 use crate::gaps::{Gap, SeenGaps};
 
@@ -37,26 +37,26 @@ fn follow_subscription(
     now: Timestamp,
 ) -> Option<Alarm> {
     let copy = subscriber.server.tables.get(&subscription.database)?;
-    let key = |table: &str| {
+    let key_of = |table: &str| {
         let ServerFacts { host, port, .. } = subscriber;
         format!("postgres://{host}:{port}/{}/{}/{table}", subscription.database, subscription.name)
     };
     let copied_at = |table: &SubscribedTable| table.copied_at.map(|lsn| lsn.to_string());
 
-    let mut present = BTreeSet::new();
+    let mut missing = BTreeSet::new();
     if let Some(source) = source_tables(subscriber, subscription, primaries) {
-        let gaps = Gaps::find(subscription, source, copy);
-        for table in &gaps.unsubscribed {
-            seen.insert(key(table), Gap { seen_ms: now.0, copied_at: None });
+        let differences = Differences::find(subscription, source, copy);
+        for table in &differences.unsubscribed {
+            seen.insert(key_of(table), Gap { seen_ms: now.0, copied_at: None });
         }
-        present.extend(gaps.unsubscribed);
-        present.extend(gaps.unpublished);
+        missing.extend(differences.unsubscribed);
+        missing.extend(differences.unpublished);
     }
 
     let mut uncopied = BTreeSet::new();
     for table in copy.subscribed.iter().filter(|table| table.subscription == subscription.name) {
-        let key = key(&table.name);
-        if present.contains(table.name.as_str()) {
+        let key = key_of(&table.name);
+        if missing.contains(table.name.as_str()) {
             seen.insert(key, Gap { seen_ms: now.0, copied_at: copied_at(table) });
             continue;
         }
@@ -68,8 +68,7 @@ fn follow_subscription(
         }
     }
 
-    // While a table is still missing, the rule itself reports the subscription.
-    if uncopied.is_empty() || !present.is_empty() {
+    if uncopied.is_empty() {
         return None;
     }
     Some(uncopied_alarm(subscription, &uncopied))
@@ -91,7 +90,7 @@ fn uncopied_alarm(subscription: &Subscription, tables: &BTreeSet<&str>) -> Alarm
         list(tables)
     );
     let mut fix = format!(
-        "compare the rows on both sides; if they agree, ignore this warning. Otherwise see that the publication has each table, and {}",
+        "compare the rows on both sides; if they agree, or you repair them yourself, ignore this warning, which ends within seven days. Otherwise see that the publication has each table, and {}",
         copy_again(&subscription.name)
     );
     if subscription.two_phase_state == Some('e') {

@@ -142,23 +142,25 @@ fn unsubscribed(
     };
     let copy = subscriber.server.tables.get(&subscription.database)?;
     let source = publisher.server.tables.get(&slot.database)?;
-    let gaps = Gaps::find(subscription, source, copy);
+    let differences = Differences::find(subscription, source, copy);
 
     let place = format!("{}:{}/{}", publisher.host, publisher.port, slot.database);
     let mut troubles = Vec::new();
-    if !gaps.unsubscribed.is_empty() {
-        troubles.push(format!("no rows of {}, which {place} publishes", list(&gaps.unsubscribed)));
+    if !differences.unsubscribed.is_empty() {
+        troubles.push(format!("no rows of {}, which {place} publishes", list(&differences.unsubscribed)));
     }
-    if !gaps.unpublished.is_empty() {
-        troubles
-            .push(format!("no rows of {}, which {place} no longer publishes to it", list(&gaps.unpublished)));
+    if !differences.unpublished.is_empty() {
+        troubles.push(format!(
+            "no rows of {}, which {place} no longer publishes to it",
+            list(&differences.unpublished)
+        ));
     }
     if troubles.is_empty() {
         return None;
     }
 
     let message = format!("the subscription {name} gets {}", troubles.join(", and "));
-    Some(Alarm::by_hand(Severity::Warning, message, gaps.fix(subscription, source)))
+    Some(Alarm::by_hand(Severity::Warning, message, differences.fix(subscription, source)))
 }
 
 pub(super) fn list(tables: &BTreeSet<&str>) -> String {
@@ -170,14 +172,14 @@ pub(super) fn list(tables: &BTreeSet<&str>) -> String {
 }
 
 /// The tables whose changes a subscription misses.
-pub(super) struct Gaps<'a> {
+pub(super) struct Differences<'a> {
     /// The tables that only its publications have.
     pub(super) unsubscribed: BTreeSet<&'a str>,
     /// The tables that it asks for, and that the publisher has outside of its publications.
     pub(super) unpublished: BTreeSet<&'a str>,
 }
 
-impl<'a> Gaps<'a> {
+impl<'a> Differences<'a> {
     pub(super) fn find(subscription: &Subscription, source: &'a Tables, copy: &'a Tables) -> Self {
         let subscribed = copy.subscribed.iter().filter(|table| table.subscription == subscription.name);
         let subscribed: BTreeSet<&str> = subscribed.map(|table| table.name.as_str()).collect();

@@ -80,7 +80,13 @@ fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Re
         return Err(Error::Failed("no reader to move".to_owned()));
     }
 
-    let mut change = ReaderChange::plan(pipeline, options, wanted, choice)?;
+    let is_saved = wanted.iter().any(|(_, target)| matches!(target, milepost_positions::Target::Saved(_)));
+    let takes_all_topics = options.lanes().is_all() && !is_saved;
+    let mut change = ReaderChange::plan_amended(pipeline, options, wanted, choice, &mut |groups, plan| {
+        if takes_all_topics {
+            spare_repartition_topics(&groups.session, plan);
+        }
+    })?;
     for groups in change.clusters.values_mut() {
         let names: Vec<&str> = groups.plans.iter().map(|plan| plan.group.as_str()).collect();
         flink_copy::check(&groups.session, &mut groups.cluster, &names)?;

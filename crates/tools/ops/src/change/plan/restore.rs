@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::TopicPartition;
 use milepost_client::groups::{Committed, GroupDescription};
 use milepost_kafka_admin::plan::{OffsetPlan, restore};
-use milepost_kafka_admin::snapshot::Snapshot;
+use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
 use milepost_positions::{Address, Saved, Target};
 use milepost_systems::kafka::logs::partition_lane_name;
@@ -42,6 +42,7 @@ pub(super) fn plan(
 
     // A `kafka://` address may mean a group that was saved by name, or under another host. A reader saved at that very address wins.
     let mut converted = snapshots::as_readers(&named, &snapshot, &named.addresses)?;
+    let deadlines = snapshot.kept_until();
     let mut saved = snapshot.readers;
     for reader in &saved {
         converted.remove(&reader.address.key());
@@ -50,7 +51,18 @@ pub(super) fn plan(
 
     let wanted = chosen_readers(saved, names)?;
     let pipeline = Pipeline::with(session, wanted.iter().map(|(address, _)| address.clone()).collect())?;
-    let change = ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?;
+    let log = log_since(session, &snapshot.header)?;
+    let mut restored_by_cluster = BTreeMap::new();
+    let change =
+        ReaderChange::plan_amended(&pipeline, options, wanted, Choice::InSnapshot, &mut |groups, plan| {
+            let restored = restored_by_cluster
+                .entry(groups.cluster_id.clone())
+                .or_insert_with(|| restored_lanes(log.as_ref(), name, groups.cluster_id.as_deref()));
+            if let Some(lanes) = restored.get(&plan.group) {
+                keep_progress(session, plan, lanes, name);
+            }
+            plan.kept_until = deadlines.get(&plan.group).copied();
+        })?;
     into_prepared(session, name, options, change)
 }
 
@@ -131,7 +143,9 @@ pub(super) fn plan_for_groups(
         || log::has(&session.store()?, &snapshot.header.name);
 
     let deadlines = snapshot.kept_until();
-    let restored = restored_lanes(session, &snapshot)?;
+    let header = &snapshot.header;
+    let restored =
+        restored_lanes(log_since(session, header)?.as_ref(), &header.name, header.cluster_id.as_deref());
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
         let now = gather::group(&mut cluster, group)?;
@@ -181,31 +195,36 @@ pub(super) fn plan_for_groups(
     GroupChange::new(session, cluster, plans)
 }
 
+/// Returns the log of operations since a snapshot, or `None` if no operation has saved the snapshot.
+fn log_since(session: &Session, header: &Header) -> Result<Option<Log>, Error> {
+    if !log::has(&session.store()?, &header.name) {
+        return Ok(None);
+    }
+    Ok(Some(Log::read(session, Some(header.created))?))
+}
+
 /// For the snapshot of an operation: the lanes of each group that need no move back, because their last
 /// logged change has undone that operation, or is that operation's own rewind.
 fn restored_lanes(
-    session: &Session,
-    snapshot: &Snapshot,
-) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
-    let header = &snapshot.header;
+    log: Option<&Log>,
+    snapshot: &str,
+    cluster_id: Option<&str>,
+) -> BTreeMap<String, BTreeSet<String>> {
     let mut restored: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    if !log::has(&session.store()?, &header.name) {
-        return Ok(restored);
-    }
+    let Some(log) = log else { return restored };
 
-    let log = Log::read(session, Some(header.created))?;
-    for (operation, subject) in events::changed(&log, header.cluster_id.as_deref()) {
-        let is_undo = operation.undoes.as_ref() == Some(&header.name) && subject.state == State::Done;
+    for (operation, subject) in events::changed(log, cluster_id) {
+        let is_undo = operation.undoes.as_deref() == Some(snapshot) && subject.state == State::Done;
         let lanes = restored.entry(subject.name.clone()).or_default();
         for change in &subject.lanes {
-            if is_undo || (operation.id == header.name && is_rewind(change)) {
+            if is_undo || (operation.id == snapshot && is_rewind(change)) {
                 lanes.insert(change.lane.clone());
             } else if change.from != change.to {
                 lanes.remove(&change.lane);
             }
         }
     }
-    Ok(restored)
+    restored
 }
 
 fn is_rewind(change: &LaneChange) -> bool {

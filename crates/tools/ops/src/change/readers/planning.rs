@@ -3,8 +3,8 @@
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data for an undo.
 //! A *pipeline* is the addresses that a command names, with the settings that reach them.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::{TopicFilter, counted};
@@ -33,6 +33,9 @@ pub(in crate::change) enum Choice {
     Filtered,
 }
 
+/// Takes partitions out of the plan of a Kafka group, or completes it, as for a group that was chosen by name.
+type Amend<'a> = &'a mut dyn FnMut(&GroupChange, &mut OffsetPlan);
+
 impl ReaderChange {
     fn without_moves(pipeline: &Pipeline, options: &Options) -> Self {
         // Each adapter gets a copy of the pipeline, and none needs the thousands of Kafka groups that it may have.
@@ -54,6 +57,17 @@ impl ReaderChange {
         wanted: Vec<(Address, Target)>,
         choice: Choice,
     ) -> Result<Self, Error> {
+        Self::plan_amended(pipeline, options, wanted, choice, &mut |_, _| ())
+    }
+
+    /// Plans like [`Self::plan`], and lets `amend` change the plan of each Kafka group.
+    pub(in crate::change) fn plan_amended(
+        pipeline: &Pipeline,
+        options: &Options,
+        wanted: Vec<(Address, Target)>,
+        choice: Choice,
+        amend: Amend<'_>,
+    ) -> Result<Self, Error> {
         let session = &pipeline.session;
         let mut change = Self::without_moves(pipeline, options);
 
@@ -61,7 +75,7 @@ impl ReaderChange {
         for (address, target) in wanted {
             check_movable(&address)?;
             let planned = if is_kafka(&address) {
-                change.plan_group(&address, target, choice)?
+                change.plan_group(&address, target, choice, amend)?
             } else {
                 change.plan_reader(&address, target, choice, |adapter, reader, target| {
                     adapter.plan(reader, target)
@@ -203,6 +217,7 @@ impl ReaderChange {
         address: &Address,
         mut target: Target,
         choice: Choice,
+        amend: Amend<'_>,
     ) -> Result<Result<Move, Problem>, Error> {
         let groups = match self.clusters.entry(address.server()) {
             Entry::Occupied(known) => known.into_mut(),
@@ -234,16 +249,18 @@ impl ReaderChange {
         // Only a group that the user has named is expected to have each partition of `--topic`.
         let expected_topics = if choice == Choice::Named { &self.options.topics[..] } else { &[] };
         let mut notes = left_out_notes(&reader, &target, &offsets, expected_topics);
-        let left_count = if self.options.only_back { offsets.keep_only_moves_back() } else { 0 };
-        if left_count > 0 {
+        let planned_count = offsets.all_partitions().len();
+        amend(groups, &mut offsets);
+        let ahead_count = if self.options.only_back { offsets.keep_only_moves_back() } else { 0 };
+        if ahead_count > 0 {
+            notes.push(only_back_note(ahead_count, "partition"));
+        }
+
+        let partitions = offsets.all_partitions();
+        if partitions.len() < planned_count {
             is_partial = true;
-            reader.lanes.retain(|lane| {
-                offsets
-                    .moves
-                    .iter()
-                    .any(|planned| kafka::logs::partition_lane_name(&planned.partition) == lane.name)
-            });
-            notes.push(only_back_note(left_count, "partition"));
+            let names: BTreeSet<String> = partitions.iter().map(kafka::logs::partition_lane_name).collect();
+            reader.lanes.retain(|lane| names.contains(&lane.name));
         }
 
         let index = match groups.add(offsets) {
