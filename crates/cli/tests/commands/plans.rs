@@ -204,12 +204,12 @@ fn a_printed_undo_moves_nothing_the_second_time() {
     for name in ["g".to_owned(), format!("kafka://{}/g", server.bootstrap)] {
         commit(&server, "g", &[(0, 2, Some(0), ""), (1, 8, Some(0), "")]);
         let moved = run(&server, &format!("group reset {name} latest --topic t --yes --format json")).json();
-        let undo = format!("{} --yes", moved["undo"].as_str().unwrap().strip_prefix("milepost ").unwrap());
-        run(&server, &undo).ok();
+        let undo = moved["undo"].as_str().unwrap().strip_prefix("milepost ").unwrap();
+        run(&server, undo).ok();
         assert_eq!(offsets(&server, "g"), [2, 8]);
 
         commit(&server, "g", &[(0, 6, Some(0), "")]);
-        run(&server, &undo).ok();
+        run(&server, undo).ok();
         assert_eq!(offsets(&server, "g"), [6, 8]);
     }
 }
