@@ -73,6 +73,12 @@ pub trait File: Send + Sync {
     /// # Errors
     /// The errors of the operating system.
     fn set_length(&self, length_bytes: u64) -> io::Result<()>;
+
+    /// Takes an exclusive lock if the file has no name any more, and no reader holds a lock on it. Returns `false` otherwise, and in
+    /// any doubt.
+    fn claim_if_unused(&self) -> bool {
+        false
+    }
 }
 
 /// A shared open file.

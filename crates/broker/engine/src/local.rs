@@ -42,6 +42,7 @@ mod names;
 mod new_folder;
 mod reader;
 mod recovery;
+mod removed;
 mod segments;
 mod settings;
 mod space;

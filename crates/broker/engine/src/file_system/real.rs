@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -112,6 +112,11 @@ impl File for RealFile {
 
     fn set_length(&self, length_bytes: u64) -> io::Result<()> {
         self.file.set_len(length_bytes)
+    }
+
+    fn claim_if_unused(&self) -> bool {
+        let has_no_name = self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
+        has_no_name && self.file.try_lock().is_ok()
     }
 }
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -80,6 +80,13 @@ fn parent(path: &str) -> &str {
     path.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
+/// Keeps a running server from shortening this file after it has removed it. Fails with `NotFound` if that may have begun.
+fn keep_whole(file: &fs::File) -> io::Result<()> {
+    // The server shortens only a file without a name on which it gets a lock itself, so the name alone decides.
+    let _refused = file.try_lock_shared();
+    if file.metadata()?.nlink() == 0 { Err(not_found()) } else { Ok(()) }
+}
+
 impl UnchangedFolder {
     /// The folder at `root`. Changes go to `scratch`, which must be empty and should have no name.
     #[must_use]
@@ -147,6 +154,12 @@ impl FileSystem for UnchangedFolder {
         };
         drop(names);
         let original = node.original.as_ref().map(fs::File::open).transpose()?;
+        // The files at the top are never shortened, and a server that starts must be able to lock some of them.
+        if let Some(original) = &original
+            && !parent(path).is_empty()
+        {
+            keep_whole(original)?;
+        }
         let file = UnchangedFile { node, original, scratch: Arc::clone(&self.scratch) };
         if mode == OpenMode::Emptied {
             file.set_length(0)?;

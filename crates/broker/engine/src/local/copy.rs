@@ -2,7 +2,7 @@
 //!
 //! The copy is what the server would find after a crash at this moment: the last checkpoint, the files that it names, and the
 //! journal. First everything is opened, which takes milliseconds. If the checkpoint is still the same then, nothing in the copy can
-//! change any more, however long copying takes: an open file stays readable after the server has removed it, segment files only grow
+//! change any more, however long copying takes: a file that is open and locked stays whole after the server has removed it, segment files only grow
 //! behind what the checkpoint names, and the engine does not use a journal file again while it is locked (`space`).
 //!
 //! A server also removes files that the checkpoint names, after a later round says so. Then the copy has that round, and not the file.

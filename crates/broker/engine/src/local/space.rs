@@ -191,10 +191,15 @@ impl Core {
         }
     }
 
+    /// Whether the device has space for [`PLENTY_FILES`] journal files of this size.
+    pub(super) fn has_plenty_of_space(&self, file_bytes: u64) -> bool {
+        self.system.free_bytes().is_ok_and(|free_bytes| free_bytes / PLENTY_FILES >= file_bytes)
+    }
+
     fn retire_one(&self, file: &LiveFile) -> io::Result<()> {
         let path = JournalName::Numbered(file.number).path();
-        let has_plenty = self.system.free_bytes().is_ok_and(|free| free / PLENTY_FILES >= file.size_bytes);
-        let max_spares = if has_plenty { MAX_SPARES } else { MAX_SPARES_IF_SCARCE };
+        let max_spares =
+            if self.has_plenty_of_space(file.size_bytes) { MAX_SPARES } else { MAX_SPARES_IF_SCARCE };
         // A backup holds a lock on the files that it still reads. After a removal it can read on; new rounds would destroy the content.
         let keep = file.size_bytes == self.file_bytes()
             && locked(&self.spares).ready.len() < max_spares
