@@ -47,6 +47,21 @@ def test_compare(pytestconfig, tmp_path, server, workloads):
     assert not list(tmp_path.iterdir())
 
 
+def test_tools(pytestconfig, tmp_path):
+    program = pytestconfig.getoption("--bench")
+    if not program:
+        pytest.skip("needs `bench`, which the Rust tests build")
+    command = [program, "tools", "--rounds=1", "--scale=0.002", "--format=json", f"--folder={tmp_path}"]
+    command.append(f"--binary={pytestconfig.getoption('--milepost')}")
+    done = subprocess.run(command, capture_output=True, text=True, timeout=5 * PATIENCE_SECONDS)
+    assert done.returncode == 0, done.stderr
+    tasks = {task["name"]: task["servers"] for task in json.loads(done.stdout)["workloads"]}
+    assert [len(tools) for tools in tasks.values()] == [2, 1, 2, 1, 2], tasks
+    for tools in tasks.values():
+        assert all(tool["figures"]["time_ms"]["median"] and tool["figures"]["memory_mb"]["median"] for tool in tools.values())
+    assert not list(tmp_path.iterdir())
+
+
 @pytest.mark.skipif(shutil.which("valgrind") is None, reason="no valgrind on this machine")
 def test_instructions(pytestconfig, tmp_path):
     program, milepost = pytestconfig.getoption("--bench"), pytestconfig.getoption("--milepost")

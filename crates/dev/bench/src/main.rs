@@ -58,6 +58,8 @@ enum Command {
     Disk(disk::Disk),
     /// Run the same workloads on milepost and on real Kafka brokers, which it starts and stops
     Compare(compare::Compare),
+    /// Run the command line of milepost and kafka-consumer-groups against a real Kafka broker
+    Tools(compare::tools::Tools),
     /// Count the instructions of a commit with callgrind, and compare two builds
     Instructions(compare::instructions::Instructions),
     /// Measure how long groups wait when one of three servers ends
@@ -80,6 +82,7 @@ fn main() -> ExitCode {
         Command::Produce(produce) => produce::run(produce),
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
+        Command::Tools(flags) => compare::tools::run(flags),
         Command::Instructions(flags) => compare::instructions::run(flags),
         Command::Failover(flags) => failover::run(flags),
         Command::FragmentStore(flags) => fragments::run(flags),

@@ -20,7 +20,7 @@ pub trait Subject: Copy + Ord + Serialize {
 pub struct Document<S> {
     /// How often each subject was measured.
     pub rounds: u32,
-    /// Seconds of each measurement.
+    /// Seconds of each measurement; 0 if each runs to its end.
     pub seconds: u64,
     /// Share of the full size of workloads with a fixed size.
     pub scale: f64,

@@ -7,9 +7,10 @@ use crate::{DiskFigures, Document, Entry, Figures, Outcome, Spread, Subject, Sub
 
 /// The whole text.
 pub(crate) fn render<S: Subject>(document: &Document<S>) -> String {
+    let length = if document.seconds == 0 { String::new() } else { format!(" of {} s", document.seconds) };
     let mut text = format!(
-        "Each figure is the median of {} rounds of {} s, with the smallest and the largest. A ratio compares figures of the same round.\n",
-        document.rounds, document.seconds
+        "Each figure is the median of {} rounds{length}, with the smallest and the largest. A ratio compares figures of the same round.\n",
+        document.rounds
     );
     if document.scale < 1.0 {
         add(

@@ -90,7 +90,7 @@ impl Launcher {
         Self { network_threads, ..self }
     }
 
-    fn binary(&self) -> Result<&Path, BenchError> {
+    pub(crate) fn binary(&self) -> Result<&Path, BenchError> {
         if let Some(binary) = self.binary.get() {
             return Ok(binary);
         }

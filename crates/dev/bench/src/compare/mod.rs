@@ -12,6 +12,7 @@ mod members;
 mod page;
 mod sample;
 mod server;
+pub(crate) mod tools;
 mod workloads;
 
 use std::io::Write;
@@ -81,6 +82,15 @@ enum Format {
     Json,
 }
 
+impl Format {
+    fn render(self, document: &Document<Subject>) -> String {
+        match self {
+            Self::Table => document.to_tables(),
+            Self::Json => document.to_json(),
+        }
+    }
+}
+
 fn scale(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(scale) if scale > 0.0 && scale <= 1.0 => Ok(scale),
@@ -91,12 +101,7 @@ fn scale(text: &str) -> Result<f64, String> {
 /// Measures and reports. A workload that fails is reported, and the others still run.
 pub(crate) fn run(compare: &Compare) -> Result<Report, BenchError> {
     allow_many_connections();
-    let folder = match &compare.folder {
-        Some(folder) => folder.clone(),
-        None => server::default_folder()?,
-    };
-    // The servers are prepared in another working folder.
-    let folder = std::path::absolute(&folder).map_err(|source| BenchError::Disk { folder, source })?;
+    let folder = server::absolute_folder(compare.folder.as_deref())?;
     let launcher = Launcher::new(compare.binary.clone(), compare.other_binary.clone(), folder.clone())
         .with_network_threads(compare.network_threads);
     let is_chosen = |workload: &&Workload| {
@@ -107,7 +112,7 @@ pub(crate) fn run(compare: &Compare) -> Result<Report, BenchError> {
         let outcome = match measure(compare, workload, &launcher, &folder) {
             Ok(outcome) => outcome,
             Err(error) => {
-                progress(workload, &error.to_string());
+                progress(workload.name, &error.to_string());
                 Outcome::Failed { error: error.to_string() }
             }
         };
@@ -119,10 +124,7 @@ pub(crate) fn run(compare: &Compare) -> Result<Report, BenchError> {
         scale: compare.scale,
         workloads: entries,
     };
-    let text = match compare.format {
-        Format::Table => document.to_tables(),
-        Format::Json => document.to_json(),
-    };
+    let text = compare.format.render(&document);
     let verdict = if document.has_failures() { Verdict::Incomplete } else { Verdict::Complete };
     Ok(Report { text, verdict })
 }
@@ -145,7 +147,7 @@ fn measure(
 ) -> Result<Outcome<Subject>, BenchError> {
     let mut contestants = Vec::new();
     for subject in &compare.servers {
-        progress(workload, &format!("starting {}", subject.name()));
+        progress(workload.name, &format!("starting {}", subject.name()));
         let server = Server::start(launcher, *subject, workload.protocol, workload.settings)?;
         if *subject == Subject::Large {
             large::fill(&server, Scale(compare.scale))?;
@@ -162,7 +164,7 @@ fn measure(
     }
     if workload.rounds == Rounds::Warm {
         for contestant in &mut contestants {
-            progress(workload, &format!("warming up {}", contestant.subject.name()));
+            progress(workload.name, &format!("warming up {}", contestant.subject.name()));
             contestant.warm_up(Duration::from_secs(compare.warm_up_seconds))?;
         }
     }
@@ -170,7 +172,7 @@ fn measure(
     let rounds = if workload.rounds == Rounds::Once { 1 } else { compare.rounds as usize };
     let count = contestants.len();
     for round in 0..rounds {
-        progress(workload, &format!("round {} of {rounds}", round + 1));
+        progress(workload.name, &format!("round {} of {rounds}", round + 1));
         // Another server begins each round, so that none always runs in the wake of the same one.
         for turn in 0..count {
             contestants[(round + turn) % count].measure(compare, workload)?;
@@ -200,7 +202,7 @@ impl Contestant {
             _ => measure(&mut self.server)?,
         });
         for step in self.server.long_steps().iter().skip(earlier_steps) {
-            progress(workload, &format!("{}: {step}", self.subject.name()));
+            progress(workload.name, &format!("{}: {step}", self.subject.name()));
         }
         Ok(())
     }
@@ -226,7 +228,7 @@ impl Contestant {
 }
 
 /// Reports on standard error what happens, because a comparison takes minutes.
-fn progress(workload: &Workload, what: &str) {
+fn progress(name: &str, what: &str) {
     // The comparison goes on if nobody reads this.
-    let _written = writeln!(std::io::stderr(), "{}: {what}", workload.name);
+    let _written = writeln!(std::io::stderr(), "{name}: {what}");
 }

@@ -41,6 +41,8 @@ pub(crate) struct Server {
     subject: Subject,
     /// The shell command that starts it.
     command: String,
+    /// The jars of a Kafka broker, which also have Kafka's tools.
+    class_path: Option<String>,
     address: String,
     /// That of its second listener, if it has one.
     tls_address: Option<String>,
@@ -150,8 +152,19 @@ impl Server {
     ) -> Result<Self, BenchError> {
         let arguments = launcher.command(subject, &keeper.folder, &address, flags)?;
         let command = wrapper.iter().chain(&arguments).map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
+        let class_path = arguments.iter().skip_while(|argument| *argument != "-cp").nth(1).cloned();
         let pid = keeper.run(&command)?;
-        Ok(Self { keeper, subject, command, address, tls_address: None, pid, _behind: None, _page: None })
+        Ok(Self {
+            keeper,
+            subject,
+            command,
+            class_path,
+            address,
+            tls_address: None,
+            pid,
+            _behind: None,
+            _page: None,
+        })
     }
 
     /// Sends a signal to its process.
@@ -186,6 +199,12 @@ impl Server {
     /// HOST:PORT.
     pub(crate) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// The class path of a Kafka broker.
+    pub(crate) fn class_path(&self) -> Result<&str, BenchError> {
+        let lacking = || BenchError::Unexpected(format!("{} has no class path", self.subject.name()));
+        self.class_path.as_deref().ok_or_else(lacking)
     }
 
     /// HOST:PORT of its listener with TLS.
@@ -328,6 +347,15 @@ fn quoted(argument: &str) -> String {
 /// folder for temporary files may be in memory, where a sync costs nothing.
 pub(crate) fn default_folder() -> Result<PathBuf, BenchError> {
     Ok(this_program()?.parent().unwrap_or(Path::new(".")).to_owned())
+}
+
+/// The folder that a flag names, or else the default. It is absolute, because the servers are prepared in another working folder.
+pub(crate) fn absolute_folder(named: Option<&Path>) -> Result<PathBuf, BenchError> {
+    let folder = match named {
+        Some(folder) => folder.to_owned(),
+        None => default_folder()?,
+    };
+    std::path::absolute(&folder).map_err(|source| BenchError::Disk { folder, source })
 }
 
 #[cfg(test)]
