@@ -1,27 +1,76 @@
 //! Keeps the batches of logs that are read again and again, and that compaction never changes.
+//!
+//! A reader goes through a log from its start, so a copy of only a part would save little. A large copy therefore
+//! moves into a file without a name, which the system removes with the process.
 
 use std::collections::BTreeMap;
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use milepost_model::Offset;
+use tempfile::SpooledTempFile;
 
 use crate::reader::Fetched;
 use crate::topic_partition::TopicPartition;
 
-/// The most bytes of one log. The oldest batches make room.
-const LOG_BYTES_MAX: usize = 8 << 20;
-/// A copy that lacks more offsets than this is dropped, because few readers want all that has come since.
-const BEHIND_MAX: i64 = 256;
+/// The most bytes of one log in memory.
+const MEMORY_BYTES_MAX: usize = 8 << 20;
+/// The most bytes of one log in a file. A partition of a history has a third of this by default.
+const FILE_BYTES_MAX: u64 = 4 << 30;
 
 /// Batches that one login has fetched. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct BatchCache(Arc<Mutex<BTreeMap<TopicPartition, CachedLog>>>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct CachedLog {
-    by_base_offset: BTreeMap<Offset, Vec<u8>>,
-    bytes: usize,
+    file: SpooledTempFile,
+    file_bytes: u64,
+    by_base_offset: BTreeMap<Offset, Stored>,
+}
+
+/// Where a batch is in the file.
+#[derive(Debug)]
+struct Stored {
+    start: u64,
+    size_bytes: usize,
+}
+
+impl Default for CachedLog {
+    fn default() -> Self {
+        Self { file: SpooledTempFile::new(MEMORY_BYTES_MAX), file_bytes: 0, by_base_offset: BTreeMap::new() }
+    }
+}
+
+impl CachedLog {
+    /// A batch that cannot be read counts as missing, so the caller fetches it.
+    fn get(&mut self, offset: Offset) -> Option<Vec<u8>> {
+        let stored = self.by_base_offset.get(&offset)?;
+        let mut bytes = vec![0; stored.size_bytes];
+        self.file.seek(SeekFrom::Start(stored.start)).ok()?;
+        self.file.read_exact(&mut bytes).ok()?;
+        Some(bytes)
+    }
+
+    fn append(&mut self, offset: Offset, bytes: &[u8]) -> io::Result<()> {
+        let end = self.file_bytes + bytes.len() as u64;
+        if end > FILE_BYTES_MAX {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.file.seek(SeekFrom::Start(self.file_bytes))?;
+        self.file.write_all(bytes)?;
+        self.by_base_offset.insert(offset, Stored { start: self.file_bytes, size_bytes: bytes.len() });
+        self.file_bytes = end;
+        Ok(())
+    }
+
+    /// Whether retention has deleted most of the copy. A new copy then costs less than the log has grown.
+    fn is_mostly_before(&self, log_start: Offset) -> bool {
+        let deleted = self.by_base_offset.range(..log_start);
+        let deleted_bytes: u64 = deleted.map(|(_, stored)| stored.size_bytes as u64).sum();
+        deleted_bytes > self.file_bytes / 2
+    }
 }
 
 impl BatchCache {
@@ -31,7 +80,7 @@ impl BatchCache {
     pub fn resume_at(&self, log: &TopicPartition, offsets: &Range<Offset>) -> Option<Offset> {
         self.with(log, |cached| {
             let last = *cached.by_base_offset.last_key_value()?.0;
-            if offsets.contains(&last) && offsets.end.0 - last.0 <= BEHIND_MAX {
+            if offsets.contains(&last) && !cached.is_mostly_before(offsets.start) {
                 return Some(last);
             }
             *cached = CachedLog::default();
@@ -42,7 +91,7 @@ impl BatchCache {
     /// Returns the batch that begins at this offset.
     #[must_use]
     pub fn get(&self, log: &TopicPartition, offset: Offset) -> Option<Fetched> {
-        let bytes = self.with(log, |cached| cached.by_base_offset.get(&offset).cloned())?;
+        let bytes = self.with(log, |cached| cached.get(offset))?;
         Fetched::new(log.clone(), offset, bytes).ok()?
     }
 
@@ -50,19 +99,16 @@ impl BatchCache {
     pub fn add(&self, fetched: &Fetched) {
         self.with(fetched.partition(), |cached| {
             for batch in fetched.batches() {
-                match cached.by_base_offset.get(&batch.base_offset()) {
-                    Some(known) if known.as_slice() == batch.bytes() => continue,
+                match cached.get(batch.base_offset()) {
+                    Some(known) if known == batch.bytes() => continue,
                     // The log was truncated, or its topic was created again.
                     Some(_) => *cached = CachedLog::default(),
                     None => {}
                 }
-                cached.bytes += batch.bytes().len();
-                cached.by_base_offset.insert(batch.base_offset(), batch.bytes().to_vec());
-            }
-            while cached.bytes > LOG_BYTES_MAX
-                && let Some((_, oldest)) = cached.by_base_offset.pop_first()
-            {
-                cached.bytes -= oldest.len();
+                // Without room, as on a read-only file system, the copy begins again. That costs only traffic.
+                if cached.append(batch.base_offset(), batch.bytes()).is_err() {
+                    *cached = CachedLog::default();
+                }
             }
         });
     }
@@ -70,5 +116,45 @@ impl BatchCache {
     fn with<T>(&self, log: &TopicPartition, work: impl FnOnce(&mut CachedLog) -> T) -> T {
         let mut logs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         work(logs.entry(log.clone()).or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_batch::{BatchBuilder, BatchOptions};
+    use milepost_model::{PartitionIndex, Timestamp};
+
+    use super::*;
+
+    fn log() -> TopicPartition {
+        TopicPartition::new("t", PartitionIndex(0))
+    }
+
+    fn add(cache: &BatchCache, offset: i64, value: &[u8]) {
+        let mut builder = BatchBuilder::new(BatchOptions::coordinator(None));
+        builder.append(Timestamp(1), None, Some(value), &[]).unwrap();
+        cache.add(&Fetched::new(log(), Offset(offset), builder.build(Offset(offset))).unwrap().unwrap());
+    }
+
+    #[test]
+    fn a_large_log_stays_whole_until_retention_has_deleted_most_of_it() {
+        let cache = BatchCache::default();
+        for offset in 0..20 {
+            add(&cache, offset, &vec![7; MEMORY_BYTES_MAX / 8]);
+        }
+        assert_eq!(cache.resume_at(&log(), &(Offset(5)..Offset(9_000))), Some(Offset(19)));
+        for offset in (0..20).map(Offset) {
+            assert_eq!(cache.get(&log(), offset).unwrap().next_offset(), offset.plus(1));
+        }
+        assert_eq!(cache.resume_at(&log(), &(Offset(11)..Offset(9_000))), None);
+    }
+
+    #[test]
+    fn another_batch_at_a_known_offset_ends_the_copy() {
+        let cache = BatchCache::default();
+        for (offset, value) in [(0, b"old"), (1, b"old"), (1, b"new")] {
+            add(&cache, offset, value);
+        }
+        assert!(cache.get(&log(), Offset(0)).is_none());
     }
 }
