@@ -465,3 +465,62 @@ fn the_printed_undo_of_a_finished_replay_repeats_nothing() {
     server.run(&["group", "snapshot", "restore", reset["snapshot"].as_str().unwrap(), "--yes"]).ok();
     assert_eq!(server.run(&["group", "export", "g", "--as", "csv"]).lines(), ["t,0,9"]);
 }
+
+/// A cluster like Kafka, on which nobody may read `__consumer_offsets`.
+fn server_with_hidden_log() -> Server {
+    let settings = [
+        "milepost.history.enable=false",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let flags: Vec<&str> = settings.into_iter().flat_map(|setting| ["--set", setting]).collect();
+    let server = Server::start_with(tempfile::tempdir().unwrap(), &flags);
+    fill(&server);
+    let acl = "acl create --allow nobody --topic __consumer_offsets --operation Read --yes";
+    server.run(&acl.split(' ').collect::<Vec<_>>()).ok();
+    server
+}
+
+#[test]
+fn without_a_history_an_undo_notices_that_the_group_has_moved_elsewhere() {
+    let server = server_with_hidden_log();
+    server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
+    // No leader epoch tells this group's consumers from a tool.
+    reset(&server, &[(0, 3), (1, 1)]);
+    server.run(&["group", "reset", "g", "latest", "--topic", "t:0", "--yes"]).ok();
+    server.run(&["group", "undo", "g", "--dry-run"]).ok();
+
+    for offset in [3, 0] {
+        reset(&server, &[(1, offset)]);
+        let refused = server.run(&["group", "undo", "g", "--yes"]);
+        assert_says(
+            &refused,
+            1,
+            &["cannot tell whether another tool has moved", "offsets of t:1", "--event"],
+        );
+        assert_eq!(committed(&server, "g")[0].1, 10);
+    }
+    server.run(&["group", "undo", "g", "--topic", "t:0", "--yes"]).ok();
+    assert_eq!(committed(&server, "g")[0].1, 3);
+}
+
+#[test]
+fn polls_show_no_reading_between_a_reset_and_its_undo() {
+    let server = server_with_hidden_log();
+    consume(&server, &[(0, 3)]);
+    let mut recorder = server.spawn(&["record", "--poll-interval=0.2", "--sample-interval=0.1"]);
+    recorder.line();
+    reset(&server, &[(0, 10)]);
+    recorder.line();
+    server.run(&["group", "undo", "g", "--yes"]).ok();
+    recorder.line();
+    server.run(&["group", "reset", "g", "8", "--topic", "t:0", "--yes"]).ok();
+    recorder.line();
+    server.run(&["group", "undo", "g", "--yes"]).ok();
+    recorder.line();
+    recorder.signal("TERM");
+    recorder.end().ok();
+
+    let history = server.run(&["group", "history", "g", "--format", "json"]).json();
+    assert!(history["progress"].as_array().unwrap().iter().all(|step| step["consumed"] == 0), "{history}");
+}

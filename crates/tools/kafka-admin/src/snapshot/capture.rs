@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::GroupDescription;
+use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
+use milepost_model::Offset;
 
 use super::{Captured, Header, Place, Row, Snapshot};
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts, Position};
+use crate::gather;
 use crate::reason::Reason;
 
 /// No topic can have this name. To users who may describe all topics, brokers answer that it does not exist or is invalid.
@@ -153,11 +155,16 @@ fn group_rows(
         }
     }
 
+    let mut others = gather::committed(group);
+    others.retain(|partition, _| !scope.takes(partition));
+    let others_checksum = checksum(&others);
+
     let row = |place| Row {
         group: group.group.clone(),
         kind: group.known().filter(|known| known.exists()).map(|known| known.kind.name().to_owned()),
         state: group.known().map(|known: &GroupDescription| known.state.clone()),
         captured,
+        others_checksum,
         place,
     };
     if places.is_empty() {
@@ -169,6 +176,18 @@ fn group_rows(
         return vec![row(None)];
     }
     places.into_values().map(|place| row(Some(place))).collect()
+}
+
+/// Returns a checksum of committed offsets, or `None` if none of them has passed a record.
+#[must_use]
+pub fn checksum(offsets: &BTreeMap<TopicPartition, Committed>) -> Option<u32> {
+    let mut checksum = None;
+    // Many consumers commit 0 for empty partitions when they start.
+    for (partition, committed) in offsets.iter().filter(|(_, committed)| committed.offset > Offset::ZERO) {
+        let line = format!("{}:{} {}\n", partition.topic, partition.partition.0, committed.offset.0);
+        checksum = Some(crc32c::crc32c_append(checksum.unwrap_or(0), line.as_bytes()));
+    }
+    checksum
 }
 
 /// Returns the entry for a partition without a committed offset, with nothing but the id of its topic.

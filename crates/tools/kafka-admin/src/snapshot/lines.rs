@@ -79,6 +79,8 @@ struct RowLine {
     previous_record_time_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     fingerprints: Option<Marks>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    others_checksum: Option<u32>,
 }
 
 /// Writes a snapshot.
@@ -148,6 +150,7 @@ fn to_line(row: &Row, cluster_id: Option<&String>) -> RowLine {
         record_time_ms: place.and_then(|place| place.record_time).map(|time| time.0),
         previous_record_time_ms: place.and_then(|place| place.previous_record_time).map(|time| time.0),
         fingerprints: place.and_then(|place| place.marks.clone()),
+        others_checksum: row.others_checksum,
     }
 }
 
@@ -239,7 +242,14 @@ fn to_row(line: RowLine) -> Result<Row, String> {
     // If `captured` is missing, the file may lack partitions of the group.
     let is_whole = line.captured.as_deref() == Some(captured_name(Captured::Group));
     let captured = if is_whole { Captured::Group } else { Captured::Partitions };
-    Ok(Row { group: line.group, kind: line.group_type, state: line.state, captured, place })
+    Ok(Row {
+        group: line.group,
+        kind: line.group_type,
+        state: line.state,
+        captured,
+        others_checksum: line.others_checksum,
+        place,
+    })
 }
 
 fn captured_name(captured: Captured) -> &'static str {

@@ -23,6 +23,7 @@ fn snapshot() -> Snapshot {
         kind: Some("classic".to_owned()),
         state: Some("Empty".to_owned()),
         captured: Captured::Group,
+        others_checksum: None,
         place,
     };
     Snapshot {

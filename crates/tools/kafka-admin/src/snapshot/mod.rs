@@ -7,7 +7,7 @@ mod lines;
 mod store;
 
 pub use automatic::{automatic_name, automatic_time};
-pub use capture::{Capture, Scope, capture};
+pub use capture::{Capture, Scope, capture, checksum};
 pub use diff::{Difference, diff};
 pub(crate) use lines::read_from_header;
 pub use lines::{FORMAT, VERSION, read, write};
@@ -55,6 +55,8 @@ pub struct Row {
     pub state: Option<String>,
     /// How much of the group was captured.
     pub captured: Captured,
+    /// The [`checksum`] of the group's offsets in the partitions that the snapshot leaves out.
+    pub others_checksum: Option<u32>,
     /// The partition; `None` for a group without committed offsets.
     pub place: Option<Place>,
 }

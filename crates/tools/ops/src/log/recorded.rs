@@ -77,7 +77,8 @@ fn add_saved_positions(session: &Session, operation: &Operation, group: &str, mo
     }
 }
 
-fn load_snapshot(session: &Session, operation: &Operation) -> Option<Snapshot> {
+/// Returns the snapshot that an operation has saved, if it still exists.
+pub(crate) fn load_snapshot(session: &Session, operation: &Operation) -> Option<Snapshot> {
     match session.store().ok()?.load(operation.snapshot.as_deref()?) {
         Ok(snapshot) => Some(snapshot),
         // People delete old snapshots.

@@ -193,7 +193,7 @@ fn plan_for_group(
     let needed = plan.all_partitions();
     settled.retain(|planned| !needed.contains(&planned.partition));
     if id.is_none() {
-        refuse_after_doubtful_advance(session, &found, &group, (event, author(event)), &plan, options)?;
+        refuse_after_doubtful_advance(session, &found, &group, (event, &causes), &plan, options)?;
     }
 
     // Step 4: report the effects.

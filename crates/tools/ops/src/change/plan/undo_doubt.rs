@@ -10,16 +10,17 @@ use milepost_history::{Event, Move, Place};
 use milepost_kafka_admin::plan::{self, OffsetPlan, Presence};
 use milepost_kafka_admin::recorded::choice::Author;
 use milepost_kafka_admin::recorded::{partition, words};
-use milepost_kafka_admin::{GroupFacts, counted, few, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, counted, few, gather, shown_name, snapshot};
 use milepost_model::{Offset, Timestamp};
 
 use crate::change::Options;
 use crate::log::events::{self, Causes};
+use crate::log::recorded::load_snapshot;
 use crate::log::{Kind, Log, State};
 use crate::recorded::{Found, past};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
 
-/// Somebody who asks for an undo this soon after an own change means that change.
+/// Somebody who asks for an undo this soon after another tool's change means that change.
 const RECENT_MS: i64 = 3_600_000;
 /// By default, a recorder that runs notes that every minute.
 const SILENCE_MS_MAX: i64 = 150_000;
@@ -73,7 +74,7 @@ pub(super) fn refuse_after_doubtful_advance(
     session: &Session,
     found: &Found,
     group: &GroupFacts,
-    (event, author): (&Event, Author),
+    (event, causes): (&Event, &Causes),
     plan: &OffsetPlan,
     options: &Options,
 ) -> Result<(), Error> {
@@ -101,7 +102,7 @@ pub(super) fn refuse_after_doubtful_advance(
     let name = shown_name(&group.group);
     let is_running = matches!(plan.presence, Presence::Members { .. });
     // The undo of an undo skips records again, and `--event` would switch off the guard against that.
-    let older = if author == Author::Undo {
+    let older = if causes.author(event) == Author::Undo {
         "the last known change is itself an undo; `milepost group history` lists the events".to_owned()
     } else {
         format!(
@@ -149,7 +150,16 @@ pub(super) fn refuse_after_doubtful_advance(
         has_gone_on && plan.is_noop()
     } else {
         others.retain(|other, _| event.move_in(&Place::new(other.topic.clone(), other.partition)).is_none());
-        has_gone_on || may_have_moved_too(event, &others, session.clock.now())
+        let have_others_moved = match causes.operation_behind(event) {
+            // The user has chosen partitions that the operation has moved.
+            Some(_) if others.is_empty() && !options.topics.is_empty() => false,
+            Some(operation) => match load_snapshot(session, operation) {
+                Some(saved) => has_moved_elsewhere(group, event, &saved),
+                None => !others.is_empty(),
+            },
+            None => may_have_moved_too(event, &others, session.clock.now()),
+        };
+        has_gone_on || have_others_moved
     };
     if is_in_doubt || !unseen.is_empty() {
         session.note_few(&unseen);
@@ -167,6 +177,23 @@ pub(super) fn refuse_after_doubtful_advance(
         )));
     }
     Ok(())
+}
+
+/// Whether an offset that the event has left alone differs from what the snapshot before the event has saved.
+/// Without a history, reading there looks just like a reset.
+fn has_moved_elsewhere(group: &GroupFacts, event: &Event, saved: &snapshot::Snapshot) -> bool {
+    let mut present = gather::committed(group);
+    let mut others_checksum = None;
+    for row in saved.rows.iter().filter(|row| row.group == group.group) {
+        others_checksum = row.others_checksum;
+        let Some(snapshot::Place { partition, committed, .. }) = &row.place else { continue };
+        let offset = present.remove(partition).map(|present| present.offset);
+        let is_of_event = event.move_in(&Place::new(partition.topic.clone(), partition.partition)).is_some();
+        if !is_of_event && offset != committed.as_ref().map(|committed| committed.offset) {
+            return true;
+        }
+    }
+    snapshot::checksum(&present) != others_checksum
 }
 
 /// Whether a reset that nobody has recorded may have moved the `others`, which the event has left alone.
