@@ -34,7 +34,8 @@ pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADE
 pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};
 pub use reader::{
-    Evidence, History, LogPoint, PastPosition, Point, Query, Reader, RemovedOffset, SKIP_LASTS_MS, Skip,
+    Evidence, History, LogPoint, PARTS_WITHIN_MS, PastPosition, Point, Query, Reader, RemovedOffset,
+    SKIP_LASTS_MS, Skip,
 };
 pub use recorder::{Cause, Context, NoContext, PolledGroup, Recorder, Restore, Settings, Stored};
 pub use tier::Tier;

@@ -52,6 +52,23 @@ impl Polls {
         self.operations.push(Event::from_operation("g", self.now, vec![moved]));
     }
 
+    /// Polls a stopped group for 40 seconds.
+    fn stand(&mut self, offset: i64) {
+        for _ in 0..4 {
+            self.poll(&[], offset);
+        }
+    }
+
+    /// Kafka's tool has moved the stopped group from 30 to 100, and milepost has just undone that.
+    fn after_undo() -> Self {
+        let mut polls = Self::reading(70);
+        polls.poll(&[], 30);
+        polls.epoch = None;
+        polls.poll(&[], 100);
+        polls.operate(100, 30);
+        polls
+    }
+
     fn history(mut self) -> History {
         let mut reader = Reader::new(Query::default());
         while self.recorder.has_chunks() {
@@ -59,7 +76,7 @@ impl Polls {
                 reader.take(&chunk.bytes).unwrap();
             }
         }
-        reader.add_operations(self.operations, None);
+        reader.add_operations(self.operations, None, Some(self.now));
         reader.finish()
     }
 }
@@ -105,6 +122,7 @@ fn an_undone_operation_does_not_excuse_the_same_reset_by_another_tool() {
     polls.poll(&[], 30);
     polls.operate(30, 100);
     polls.operate(100, 30);
+    polls.epoch = None;
     polls.poll(&[], 100);
     assert_eq!(alarms(&polls.history()), [(30, 100, Evidence::Possible)]);
 }
@@ -174,6 +192,7 @@ fn an_operation_does_not_excuse_a_reset_right_after_it() {
 fn an_undo_between_two_polls_ends_the_skip() {
     let mut polls = Polls::reading(5_000);
     polls.poll(&[], 30);
+    polls.epoch = None;
     polls.poll(&[], 50);
     polls.operate(50, 30);
     polls.poll(&["b"], 60);
@@ -189,4 +208,107 @@ fn the_next_advance_clears_the_doubt_after_a_start_of_the_recorder() {
         polls.poll(&["a"], offset + 10);
         assert_eq!(polls.history().doubtful_stop("g").is_some(), is_in_doubt);
     }
+}
+
+#[test]
+fn a_reset_that_recurs_before_a_poll_has_seen_its_undo_is_a_skip_again() {
+    let sequels: [fn(&mut Polls); 4] = [
+        |polls| polls.stand(100),
+        |polls| {
+            polls.poll(&[], 100);
+            polls.poll(&["b"], 100);
+        },
+        |polls| {
+            polls.group.note_unchanged(polls.now.plus_ms(3_000));
+            polls.poll(&["b"], 105);
+            polls.poll(&[], 110);
+        },
+        |polls| {
+            polls.stand(100);
+            polls.epoch = Some(LeaderEpoch(0));
+            polls.poll(&[], 105);
+        },
+    ];
+    for (index, sequel) in sequels.into_iter().enumerate() {
+        let mut polls = Polls::after_undo();
+        sequel(&mut polls);
+        let mut found = alarms(&polls.history());
+        found.retain(|(_, _, evidence)| *evidence != Evidence::Unverified);
+        assert_eq!(found, [(30, 100, Evidence::Possible)], "sequel {index}");
+    }
+}
+
+#[test]
+fn a_second_undo_ends_the_recurred_skip() {
+    let mut polls = Polls::after_undo();
+    polls.stand(100);
+    polls.operate(100, 30);
+    polls.stand(30);
+    let history = polls.history();
+    assert_eq!(alarms(&history), []);
+    let moves: Vec<_> = changes(&history).into_iter().map(|(_, from, to)| (from, to)).collect();
+    assert_eq!(moves, [(30, 100), (100, 30), (30, 100), (100, 30)]);
+}
+
+#[test]
+fn an_undo_holds_if_polls_see_it_or_a_consumer_catches_up_at_once() {
+    let sequels: [fn(&mut Polls); 4] = [
+        |polls| polls.stand(30),
+        |polls| {
+            polls.poll(&["b"], 100);
+            polls.stand(100);
+        },
+        |polls| polls.now = polls.now.plus_ms(20_000),
+        // The recorder was down, and cannot know who has committed.
+        |polls| {
+            polls.recorder.note_missed_polls(polls.now.plus_ms(60_000));
+            polls.now = polls.now.plus_ms(60_000);
+        },
+    ];
+    for (index, sequel) in sequels.into_iter().enumerate() {
+        let mut polls = Polls::after_undo();
+        sequel(&mut polls);
+        assert_eq!(alarms(&polls.history()), [], "sequel {index}");
+    }
+}
+
+#[test]
+fn a_run_between_two_polls_is_an_alarm_only_if_it_is_implausible_or_lacks_the_signs_of_a_consumer() {
+    let epoch = Some(LeaderEpoch(0));
+    let cases = [
+        (true, epoch, 4_000, Evidence::Unverified),
+        (true, None, 40, Evidence::Possible),
+        (false, epoch, 180, Evidence::Unverified),
+        (false, epoch, 4_000, Evidence::Possible),
+        (false, None, 40, Evidence::Possible),
+    ];
+    for (is_job, epoch, offset, evidence) in cases {
+        let mut polls = Polls::reading(0);
+        polls.poll(&[], 30);
+        if is_job {
+            polls.group = PolledGroup::default();
+        }
+        polls.stand(30);
+        polls.epoch = epoch;
+        polls.poll(&[], offset);
+        assert_eq!(alarms(&polls.history()), [(30, offset, evidence)], "{is_job} {epoch:?}");
+    }
+}
+
+#[test]
+fn a_later_short_run_does_not_excuse_an_implausible_advance() {
+    let mut polls = Polls::reading(0);
+    polls.poll(&[], 30);
+    polls.poll(&[], 4_000);
+    polls.poll(&[], 4_005);
+    assert_eq!(alarms(&polls.history())[0], (30, 4_000, Evidence::Possible));
+}
+
+#[test]
+fn earlier_short_runs_explain_a_larger_one() {
+    let mut polls = Polls::reading(0);
+    for offset in [30, 200, 1_000] {
+        polls.poll(&[], offset);
+    }
+    assert_eq!(alarms(&polls.history()), [(30, 1_000, Evidence::Unverified)]);
 }

@@ -16,7 +16,7 @@ use crate::event::{Event, EventKind, Move, Resumed};
 use crate::position::{Place, Position, RecordId};
 
 /// Events of one kind and actor for different partitions are joined if they are this close. A request may fill several batches.
-const PARTS_WITHIN_MS: i64 = 2_000;
+pub const PARTS_WITHIN_MS: i64 = 2_000;
 
 /// A command of ours sends fewer partitions than this in a single request. After such a small event, a later request is another command.
 const LARGE_MOVES: usize = 100;

@@ -61,7 +61,10 @@ impl<'a> Row<'a> {
         is_epoch_added: bool,
     ) -> Self {
         // One committer either always sends leader epochs or never. A command of ours is never a mirror or a job.
-        let may_be_same_committer = moved.has_epoch_before() == moved.has_epoch_after() && !event.is_own();
+        // The run of a job says nothing about a suspect commit before it.
+        let may_be_same_committer = moved.has_epoch_before() == moved.has_epoch_after()
+            && !event.is_own()
+            && !event.may_be_short_run(moved);
         let earlier = earlier.filter(|row| may_be_same_committer && row.last.after == moved.before);
 
         let has_read_nothing = shows_tool(event, moved, is_epoch_added);
@@ -104,6 +107,9 @@ impl<'a> Row<'a> {
         // MirrorMaker 2 commits what the group has read on another cluster.
         if event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id)) {
             return None;
+        }
+        if event.may_be_short_run(self.last) {
+            return Some(Evidence::Unverified);
         }
         // A client that keeps committing steadily is a mirror or a consumer, not a person.
         if self.last.is_continued || self.length >= usize::from(Move::LONG_ROW) {

@@ -27,6 +27,7 @@ use crate::position::{LogEnds, Members, Place, Position, RecordId};
 use crate::series::{ENDS, STARTS, Series};
 use crate::tier::Tier;
 
+pub use events::PARTS_WITHIN_MS;
 pub use evidence::Evidence;
 pub use past::{LogPoint, PastPosition, Point};
 pub use removed::RemovedOffset;
@@ -327,6 +328,7 @@ impl Reader {
     pub fn finish(self) -> History {
         let mut history = self.history;
         let mut events = events::sorted_without_copies(self.events.into());
+        events.retain(|event| !event.is_end_of_stop());
         gaps::doubt_first_commits(&mut events, &history.gaps);
 
         // The points come from the events as they were written, because joining drops some commits.

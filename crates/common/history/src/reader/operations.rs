@@ -2,6 +2,9 @@
 //!
 //! A poll sees a change together with the progress around it. If a command moves a group from 100 to 10, polls
 //! may show a rewind from 95 to 30, or nothing. The command knows better, so its event takes that place.
+//!
+//! Polls of a stopped group see each move. If they still show 100 after that command, something has moved the
+//! group there again before the next poll, and the reader adds that reset.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -49,7 +52,13 @@ impl Event {
 impl Reader {
     /// Adds these events of [`Event::from_operation`], and the changes that other machines have noted in the
     /// history. Call it after the last chunk. Until `logged_until`, the history comes from `__consumer_offsets`.
-    pub fn add_operations(&mut self, mut operations: Vec<Event>, logged_until: Option<Timestamp>) {
+    /// `polled_until` is the last known poll of a recorder that polls.
+    pub fn add_operations(
+        &mut self,
+        mut operations: Vec<Event>,
+        logged_until: Option<Timestamp>,
+        polled_until: Option<Timestamp>,
+    ) {
         let local: BTreeSet<_> =
             operations.iter().map(|event| (Arc::clone(&event.group), event.time)).collect();
         for plan in self.history.acknowledgements.iter().filter(|noted| noted.until.is_none()) {
@@ -77,9 +86,51 @@ impl Reader {
         for (mut own, recorded) in groups.into_values() {
             let mut recorded = events::sorted_without_copies(recorded);
             self.keep_missing(&mut own, &recorded, logged_until);
+            if let Some(polled_until) = polled_until {
+                self.add_reverts(&own, &mut recorded, polled_until);
+            }
             replace_copies(&mut own, &mut recorded);
             self.events.extend(recorded.into_iter().chain(own).filter(|event| !event.moves.is_empty()));
         }
+    }
+
+    /// Adds what the polls have missed if another tool has reverted an operation at once: the move, and the reset.
+    fn add_reverts(&self, own: &[Event], recorded: &mut Vec<Event>, polled_until: Timestamp) {
+        // A consumer with `assign()` can catch up without any event.
+        if recorded.iter().any(|event| event.kind == EventKind::SelfAssigned) {
+            return;
+        }
+
+        let mut missed = Vec::new();
+        for (index, operation) in own.iter().enumerate() {
+            let Event { group, time, .. } = operation;
+            let next_poll = time.plus_ms(CLOCK_SKEW_MS.cast_signed());
+            let (earlier, later) = recorded.split_at(recorded.partition_point(|event| event.time <= *time));
+            let was_stopped =
+                earlier.last().is_some_and(|last| last.is_polled() && last.members == Members::Empty);
+            if !was_stopped || self.history.gaps_of(group).any(|gap| gap.overlaps(*time, next_poll)) {
+                continue;
+            }
+
+            let mut rewinds = Vec::new();
+            let mut reverts = Vec::new();
+            for moved in operation.moves.iter().filter(|moved| moved.is_backward()) {
+                let Some(polled) = earlier.iter().rev().find_map(|event| event.move_in(&moved.place)) else {
+                    continue;
+                };
+                let sequel = Sequel { recorded: later, own: &own[index + 1..], polled_until };
+                if polled.offset_after() == moved.offset_before() && sequel.shows_old_offset(moved, *time) {
+                    rewinds.push(Move::new(moved.place.clone(), polled.after.clone(), moved.after.clone()));
+                    reverts.push(Move::new(moved.place.clone(), moved.after.clone(), polled.after.clone()));
+                }
+            }
+            if !reverts.is_empty() {
+                missed.push(polled_reset(group, time.plus_ms(1), rewinds));
+                missed.push(polled_reset(group, time.plus_ms(2), reverts));
+            }
+        }
+        recorded.append(&mut missed);
+        recorded.sort_by_key(|event| event.time);
     }
 
     /// Keeps the moves that `__consumer_offsets` has not shown.
@@ -99,6 +150,48 @@ impl Reader {
             !moves.is_empty()
         });
     }
+}
+
+/// What has followed an operation on a stopped group.
+struct Sequel<'a> {
+    recorded: &'a [Event],
+    own: &'a [Event],
+    polled_until: Timestamp,
+}
+
+impl Sequel<'_> {
+    /// Whether a poll after `time` has found the group still stopped, and where it was before this move back.
+    fn shows_old_offset(&self, moved: &Move, time: Timestamp) -> bool {
+        let touches = |event: &&Event| !event.is_end_of_stop() && event.move_in(&moved.place).is_some();
+        let next_change = self.own.iter().find(touches).into_iter().chain(self.recorded.iter().find(touches));
+        let next_change = next_change.min_by_key(|event| event.time);
+        if let Some(change) = next_change
+            && let Some(next) = change.move_in(&moved.place)
+        {
+            // A clock that is behind, or a long time between two polls, makes the move itself show late.
+            let is_move_itself = !change.is_from_operation()
+                && next.is_backward()
+                && next.offset_before() == moved.offset_before();
+            let is_continued = change.is_from_operation() && next.offset_before() == moved.offset_after();
+            if is_move_itself || is_continued {
+                return false;
+            }
+        }
+
+        let unchanged_until =
+            next_change.map_or(self.polled_until, |event| event.time.min(self.polled_until));
+        let restart = self.recorded.iter().find(|event| event.members == Members::Active);
+        match restart.filter(|restart| next_change.is_none_or(|change| restart.time <= change.time)) {
+            Some(restart) if restart.is_end_of_stop() => restart.time > time.plus_ms(WRITE_DELAY_MS),
+            Some(_) => false,
+            None => unchanged_until > time.plus_ms(CLOCK_SKEW_MS.cast_signed()),
+        }
+    }
+}
+
+fn polled_reset(group: &Arc<str>, time: Timestamp, moves: Vec<Move>) -> Event {
+    let previous = Some(time.plus_ms(-1));
+    Event { previous, is_exact: false, actor: None, ..Event::from_operation(group, time, moves) }
 }
 
 fn shared_operation(plan: &Acknowledgement) -> Event {
@@ -136,6 +229,7 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
         let earlier_count = own.partition_point(|operation| operation.time <= event.time);
         let is_stop = event.is_stop();
         let mut moves = std::mem::take(&mut event.moves);
+        let mut previous = event.previous;
         moves.retain_mut(|moved| {
             if is_stop && !moved.is_forward() {
                 return true;
@@ -151,6 +245,10 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
             // The recorder has begun after the operation, and only finds the offset.
             let is_first_sight = first.is_none() && moved.before.is_none();
             let has_rest = subtract(&mut own[index], event, moved) && !is_first_sight;
+            if has_rest && previous.is_some() {
+                // The group has had the offset at which the rest begins only since the operation.
+                previous = previous.max(Some(own[index].time));
+            }
             if is_stop {
                 moved.before.clone_from(&moved.after);
                 moved.began = moved.offset_after();
@@ -158,6 +256,7 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
             has_rest || is_stop
         });
         event.moves = moves;
+        event.previous = previous;
     }
 }
 

@@ -16,6 +16,16 @@ impl Event {
             && self.is_polled()
             && self.moves.iter().any(|moved| moved.began.is_some())
     }
+
+    /// Whether this only marks the last poll before the consumers of a stopped group returned.
+    pub(super) fn is_end_of_stop(&self) -> bool {
+        self.is_stop() && self.previous.is_none()
+    }
+
+    /// Whether a recorder has found that a consumer's run between two polls explains this move of a reset.
+    pub(super) fn may_be_short_run(&self, moved: &Move) -> bool {
+        self.kind == EventKind::Reset && self.is_polled() && moved.is_in_doubt()
+    }
 }
 
 impl Move {

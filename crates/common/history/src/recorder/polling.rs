@@ -39,11 +39,22 @@ impl Recorder {
         time: Timestamp,
         context: &mut dyn Context,
     ) {
+        self.observe_from(Source::polled(), group, members, positions, time, context);
+    }
+
+    pub(super) fn observe_from(
+        &mut self,
+        mut source: Source,
+        group: &str,
+        members: Members,
+        positions: &BTreeMap<Place, Position>,
+        time: Timestamp,
+        context: &mut dyn Context,
+    ) {
         self.outbox.now = self.outbox.now.max(time);
         self.make_room();
         let mut known = self.positions(group);
         let at = At { record: None, time };
-        let mut source = Source::polled();
         let mut applier = self.applier(&mut source, context);
 
         // A member that has come or gone since the last poll may have committed. So new members count before the commits, and a

@@ -12,7 +12,11 @@
 //! If no poll has found the group stopped before such a leap, its consumers may just have become faster. The
 //! leap is then a jump only if they go on as slowly as before.
 //!
-//! A stop is stored as a start with earlier positions, which older releases take for progress.
+//! An advance between two polls without members is a reset. If it has a consumer's signs and a plausible size,
+//! a job may have come and gone. The moves of that reset then begin at their ends, and readers raise no alarm.
+//!
+//! A stop is stored as a start with earlier positions, which older releases take for progress. So is the last
+//! poll before the consumers return, which has no earlier time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +24,7 @@ use std::sync::Arc;
 use milepost_model::{Offset, Timestamp};
 use milepost_records::consumer_protocol::is_moving_guest;
 
+use super::source::Source;
 use super::{Context, Recorder};
 use crate::event::{Event, EventKind, Move};
 use crate::position::{Members, Place, Position};
@@ -41,8 +46,12 @@ pub struct PolledGroup {
     /// The hashes of the member ids at the last poll; `None` before the first.
     members: Option<BTreeSet<u32>>,
     polled_at: Option<Timestamp>,
+    /// The last poll, including those that only the driver has seen because nothing had changed.
+    seen_at: Option<Timestamp>,
     advanced_at: Option<Timestamp>,
     pace: Option<Pace>,
+    /// The largest advance that has passed for a run between two polls.
+    largest_short_run: f64,
     /// A leap that the group's next advance confirms as a jump, or explains.
     suspect: Option<Box<Event>>,
     /// A stop that is in doubt only because the pace was unknown, as after a start of the recorder.
@@ -67,6 +76,24 @@ impl PolledGroup {
         let Some(before) = &self.members else { return true };
         let now = hashes(member_ids);
         before.is_disjoint(&now) && *before != now
+    }
+
+    /// Notes a poll that has found the stopped group as it was.
+    pub fn note_unchanged(&mut self, time: Timestamp) {
+        self.seen_at = Some(time);
+    }
+
+    /// Whether a consumer that has come and gone between two polls explains these advances.
+    fn may_be_short_run(&self, advances: &[Move]) -> bool {
+        // Kafka's tool commits neither leader epochs nor metadata, but some other tools do.
+        let may_send_epochs = self.pace.is_none_or(|pace| pace.has_epochs);
+        let is_like_consumer = |moved: &Move| {
+            (may_send_epochs && moved.has_epoch_after()) || (has_new_metadata(moved) && !drops_epoch(moved))
+        };
+        let is_like_earlier_runs = distance(advances) <= LEAP_MIN.max(self.largest_short_run * PACE_FACTOR);
+        // A job whose runs never last for two polls has no known pace.
+        let is_plausible = self.pace.is_none() || is_like_earlier_runs || self.is_usual(advances);
+        !advances.is_empty() && advances.iter().all(is_like_consumer) && is_plausible
     }
 
     fn learn(&mut self, moves: &[Move], waiting: f64, time: Timestamp) {
@@ -110,6 +137,11 @@ fn drops_epoch(moved: &Move) -> bool {
     moved.has_epoch_before() && !moved.has_epoch_after()
 }
 
+fn has_new_metadata(moved: &Move) -> bool {
+    let (Some(before), Some(after)) = (&moved.before, &moved.after) else { return false };
+    after.metadata.is_some() && after.metadata != before.metadata
+}
+
 impl Recorder {
     /// Writes the stop of a group, or the jump that it hides. The driver calls this before
     /// [`Recorder::observe`], with the same positions. Those must be newer than a turnover of the members.
@@ -141,6 +173,9 @@ impl Recorder {
         if !has_lasting_member && let Some(index) = self.groups.find(name) {
             let series = &self.groups.at(index).series;
             let had_members = series.membership.members() == Members::Active;
+            let was_empty = series.membership.members() == Members::Empty;
+            let is_self_assigned = series.membership.is_self_assigned;
+            let has_only_advanced = advances.len() + unmoved.len() == series.slot_count();
             let has_members = !member_ids.is_empty();
             let stop = Event {
                 group: Arc::from(name),
@@ -155,14 +190,17 @@ impl Recorder {
                 moves: advances.clone(),
             };
 
+            if was_empty && has_members {
+                self.write_end_of_stop(index, polled, &stop);
+            }
             if had_members && !has_members {
                 self.write_stop(index, polled, stop, unmoved, context);
             } else if has_members {
                 self.write_stop(index, polled, stop, Vec::new(), context);
-            } else if is_crash_loop && series.membership.members() == Members::Empty {
+            } else if is_crash_loop && was_empty {
                 self.write_stop(index, polled, stop, unmoved, context);
                 self.observe(name, Members::Active, positions, time, context);
-            } else if series.membership.is_self_assigned && !advances.iter().any(drops_epoch) {
+            } else if is_self_assigned && !advances.iter().any(drops_epoch) {
                 // A consumer with `assign()` shows its stop only by a pause of its commits.
                 let has_paused = polled.advanced_at != polled.polled_at;
                 is_progress = !has_paused || !polled.is_implausible(&advances, time);
@@ -170,6 +208,10 @@ impl Recorder {
                     let stop = Event { members: Members::Never, ..stop };
                     self.write_stop(index, polled, stop, Vec::new(), context);
                 }
+            } else if was_empty && has_only_advanced && polled.may_be_short_run(&advances) {
+                polled.largest_short_run = polled.largest_short_run.max(distance(&advances));
+                // This is no stop, because the expiry of offsets that a tool has moved counts from the earlier one.
+                self.observe_from(Source::short_run(), name, Members::Empty, positions, time, context);
             }
         }
 
@@ -190,6 +232,7 @@ impl Recorder {
             polled.advanced_at = Some(time);
         }
         polled.polled_at = Some(time);
+        polled.seen_at = Some(time);
         polled.members = Some(members);
     }
 
@@ -243,6 +286,24 @@ impl Recorder {
             moved.began = moved.offset_before();
         }
         self.outbox.push_event(&stop, self.groups.at(index).quotas.consumers());
+    }
+
+    /// Writes until when a group that has started again stood still. Readers learn from that whether the polls
+    /// should have seen a move of milepost.
+    fn write_end_of_stop(&mut self, index: usize, polled: &PolledGroup, restart: &Event) {
+        // One partition is enough, because only the time counts.
+        let Some((place, position)) = self.groups.at(index).series.positions().next() else { return };
+        let began = Some(position.offset);
+        let stayed = Move { began, ..Move::new(place, Some(position.clone()), Some(position)) };
+        // Of two events with the same time, readers would drop one as a copy.
+        let time = polled.seen_at.map_or(restart.time.plus_ms(-1), |seen_at| seen_at.plus_ms(1));
+
+        self.outbox.now = self.outbox.now.max(restart.time);
+        let quota = self.groups.at(index).quotas.consumers();
+        if time < restart.time && quota.is_half_free(restart.time) {
+            let end = Event { time, previous: None, moves: vec![stayed], ..restart.clone() };
+            self.outbox.push_event(&end, quota);
+        }
     }
 
     fn write_jump(&mut self, mut jump: Event, context: &mut dyn Context) {

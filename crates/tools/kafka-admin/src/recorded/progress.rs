@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{EventKind, History, Place};
+use milepost_history::{EventKind, History, PARTS_WITHIN_MS, Place};
 use milepost_model::{Offset, Timestamp};
 
 use super::{next_position, place};
@@ -107,6 +107,12 @@ fn jumps<'a>(history: &'a History, group: &'a str) -> BTreeSet<Jump<'a>> {
             }
         }
     }
+    // An unusual advance around a stop may be a reset, so it must not count as reading.
+    for stop in history.stops_of(group) {
+        for moved in stop.moves.iter().filter(|moved| moved.is_in_doubt()) {
+            jumps.insert((&moved.place, stop.time, moved.after.as_ref().map(|after| after.offset)));
+        }
+    }
     jumps
 }
 
@@ -119,7 +125,10 @@ fn consumed_by_time(
     for (place, series) in partitions {
         for pair in series.offsets.windows(2) {
             let [(_, Some(from)), (time, Some(to))] = *pair else { continue };
-            if to > from && !jumps.contains(&(place, time, Some(to))) {
+            // An event that arrived in parts, as over two polls, has the time of its first part.
+            let mut near_jumps =
+                jumps.range((place, time.plus_ms(-PARTS_WITHIN_MS), None)..=(place, time, Some(to)));
+            if to > from && !near_jumps.any(|(_, _, offset)| *offset == Some(to)) {
                 let sum = consumed.entry(time).or_default();
                 *sum = sum.saturating_add(to.0.abs_diff(from.0));
             }

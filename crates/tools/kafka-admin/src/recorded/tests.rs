@@ -279,3 +279,44 @@ fn the_undo_of_an_expiry_ignores_an_earlier_stop() {
     let earlier = Scope::new(&history, &history.events[1], &[], |_| Author::Other).earlier();
     assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(70));
 }
+
+/// An event that a poll at this second has found. The last change before it was at the second `previous`.
+fn polled(previous: i64, second: i64, before: i64, after: i64) -> Event {
+    Event {
+        record: None,
+        is_exact: false,
+        previous: Some(Timestamp(previous * 1000)),
+        ..moved(second, before, after)
+    }
+}
+
+fn consumed(history: &History) -> u64 {
+    progress::steps(history, "g", Timestamp(0), None).iter().map(|step| step.consumed).sum()
+}
+
+#[test]
+fn nothing_counts_as_read_between_a_reset_and_an_undo_that_polls_have_seen_with_a_later_change() {
+    let mut reader = Reader::new(Query::default());
+    reader.take_event(polled(1, 10, 30, 100));
+    reader.take_event(polled(10, 65, 100, 35));
+    let undo = Event::from_operation("g", Timestamp(60_000), moved(0, 100, 30).moves);
+    reader.add_operations(vec![undo], None, None);
+    assert_eq!(consumed(&reader.finish()), 0);
+}
+
+#[test]
+fn a_reset_that_two_polls_have_seen_in_parts_is_no_reading() {
+    let mut second_part = polled(10, 11, 30, 100);
+    second_part.moves[0].place = Place::new("t", PartitionIndex(1));
+    let history = history([polled(1, 10, 30, 100), second_part]);
+    assert_eq!((history.events.len(), consumed(&history)), (1, 0));
+}
+
+#[test]
+fn an_unusual_advance_around_a_stop_is_not_shown_as_reading() {
+    for (began, expected) in [(30, 70), (100, 0)] {
+        let mut stop = Event { kind: EventKind::Start, ..polled(10, 20, 30, 100) };
+        stop.moves[0].began = Some(Offset(began));
+        assert_eq!(consumed(&history([polled(1, 10, 50, 30), stop])), expected);
+    }
+}

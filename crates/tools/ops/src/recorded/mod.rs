@@ -397,7 +397,8 @@ impl Loading<'_> {
         if !is_for_command && !self.extent.is_polled && self.found.stopped.is_none() {
             logged_until = Some(self.began);
         }
-        self.reader.add_operations(operations, logged_until);
+        let polled_until = if self.extent.is_polled { self.extent.through } else { None };
+        self.reader.add_operations(operations, logged_until, polled_until);
     }
 
     /// Turns an error of the cluster, or a missing permission for a file, into a note. It returns a stop and any other error.

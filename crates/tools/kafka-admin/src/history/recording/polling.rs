@@ -153,28 +153,37 @@ impl Polling {
         cluster: &mut Cluster,
         host: &mut dyn Host,
     ) -> Result<(), StepError> {
-        let now = host.now().monotonic;
-        let mut stopped: Vec<(u64, &str)> = self
+        let now = host.now();
+        let mut stopped: Vec<(u64, String)> = self
             .groups
             .iter()
-            .filter_map(|(name, watched)| Some((watched.lately_stopped_ms(now)?, name.as_str())))
+            .filter_map(|(name, watched)| Some((watched.lately_stopped_ms(now.monotonic)?, name.clone())))
             .collect();
         stopped.sort_unstable();
-        let names: Vec<&str> = stopped.into_iter().take(QUICK_GROUPS_MAX).map(|(_, name)| name).collect();
+        let names: Vec<&str> = stopped.iter().take(QUICK_GROUPS_MAX).map(|(_, name)| name.as_str()).collect();
         if names.is_empty() {
             return Ok(());
         }
 
         // The next poll of all groups reports the errors of single ones.
         let mut changed = BTreeSet::new();
+        let mut unmoved = BTreeSet::new();
         for (name, commits) in groups::committed(cluster, &names, Pending::Passed)? {
-            if commits.is_ok_and(|commits| fetching::differs(commits, durable.recorder.positions(&name))) {
+            let Ok(commits) = commits else { continue };
+            if fetching::differs(commits, durable.recorder.positions(&name)) {
                 changed.insert(name);
+            } else {
+                unmoved.insert(name);
             }
         }
         for (name, description) in groups::describe(cluster, &names)? {
-            if description.is_ok_and(|description| !description.members.is_empty()) {
+            let Ok(description) = description else { continue };
+            if !description.members.is_empty() {
                 changed.insert(name);
+            } else if unmoved.contains(&name)
+                && let Some(watched) = self.groups.get_mut(&name)
+            {
+                watched.polled.note_unchanged(now.wall);
             }
         }
         if !changed.is_empty() {
