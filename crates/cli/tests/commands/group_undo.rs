@@ -503,24 +503,3 @@ fn without_a_history_an_undo_notices_that_the_group_has_moved_elsewhere() {
     server.run(&["group", "undo", "g", "--topic", "t:0", "--yes"]).ok();
     assert_eq!(committed(&server, "g")[0].1, 3);
 }
-
-#[test]
-fn polls_show_no_reading_between_a_reset_and_its_undo() {
-    let server = server_with_hidden_log();
-    consume(&server, &[(0, 3)]);
-    let mut recorder = server.spawn(&["record", "--poll-interval=0.2", "--sample-interval=0.1"]);
-    recorder.line();
-    reset(&server, &[(0, 10)]);
-    recorder.line();
-    server.run(&["group", "undo", "g", "--yes"]).ok();
-    recorder.line();
-    server.run(&["group", "reset", "g", "8", "--topic", "t:0", "--yes"]).ok();
-    recorder.line();
-    server.run(&["group", "undo", "g", "--yes"]).ok();
-    recorder.line();
-    recorder.signal("TERM");
-    recorder.end().ok();
-
-    let history = server.run(&["group", "history", "g", "--format", "json"]).json();
-    assert!(history["progress"].as_array().unwrap().iter().all(|step| step["consumed"] == 0), "{history}");
-}

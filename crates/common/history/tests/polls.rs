@@ -312,3 +312,14 @@ fn earlier_short_runs_explain_a_larger_one() {
     }
     assert_eq!(alarms(&polls.history()), [(30, 1_000, Evidence::Unverified)]);
 }
+
+#[test]
+fn two_operations_between_two_polls_leave_no_event_of_another_tool() {
+    for (ids, polled) in [(&[][..], 70), (&["b"], 75)] {
+        let mut polls = Polls::after_undo();
+        polls.operate(30, 70);
+        polls.poll(ids, polled);
+        let moves: Vec<_> = changes(&polls.history()).into_iter().map(|(_, from, to)| (from, to)).collect();
+        assert_eq!(moves, [(30, 100), (100, 30), (30, 70)]);
+    }
+}

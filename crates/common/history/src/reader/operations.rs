@@ -294,7 +294,16 @@ fn find_operation(
         (None, _) => own_move.after.is_some(),
         (Some(_), None) => false,
     };
-    (has_old_offset && !is_seen).then_some(last)
+    // If several commands fall between two polls, the polled move begins where the first of them began.
+    let began_there = |earlier: &Event| {
+        let is_unseen =
+            event.previous.is_some_and(|previous| previous <= earlier.time.plus_ms(WRITE_DELAY_MS));
+        is_unseen
+            && earlier.move_in(&moved.place).is_some_and(|own| own.offset_before() == moved.offset_before())
+    };
+    let spans_several =
+        moved.offset_before() != own_move.offset_after() && own[first..last].iter().any(began_there);
+    ((has_old_offset || spans_several) && !is_seen).then_some(last)
 }
 
 /// Lets a recorded move begin where the operation has left the group. Returns whether the rest is an event.
