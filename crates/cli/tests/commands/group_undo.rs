@@ -465,3 +465,41 @@ fn the_printed_undo_of_a_finished_replay_repeats_nothing() {
     server.run(&["group", "snapshot", "restore", reset["snapshot"].as_str().unwrap(), "--yes"]).ok();
     assert_eq!(server.run(&["group", "export", "g", "--as", "csv"]).lines(), ["t,0,9"]);
 }
+
+/// A cluster like Kafka, on which nobody may read `__consumer_offsets`.
+fn server_with_hidden_log() -> Server {
+    let settings = [
+        "milepost.history.enable=false",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let flags: Vec<&str> = settings.into_iter().flat_map(|setting| ["--set", setting]).collect();
+    let server = Server::start_with(tempfile::tempdir().unwrap(), &flags);
+    fill(&server);
+    let acl = "acl create --allow nobody --topic __consumer_offsets --operation Read --yes";
+    server.run(&acl.split(' ').collect::<Vec<_>>()).ok();
+    server
+}
+
+#[test]
+fn without_a_history_an_undo_notices_that_the_group_has_moved_elsewhere() {
+    let server = server_with_hidden_log();
+    server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
+    // No leader epoch tells this group's consumers from a tool.
+    reset(&server, &[(0, 3), (1, 1)]);
+    server.run(&["group", "reset", "g", "latest", "--topic", "t:0", "--yes"]).ok();
+    server.run(&["group", "undo", "g", "--dry-run"]).ok();
+
+    for offset in [3, 0] {
+        reset(&server, &[(1, offset)]);
+        let refused = server.run(&["group", "undo", "g", "--yes"]);
+        assert_says(
+            &refused,
+            1,
+            &["cannot tell whether another tool has moved", "offsets of t:1", "--event"],
+        );
+        assert_eq!(committed(&server, "g")[0].1, 10);
+    }
+    server.run(&["group", "undo", "g", "--topic", "t:0", "--yes"]).ok();
+    assert_eq!(committed(&server, "g")[0].1, 3);
+}
