@@ -147,7 +147,7 @@ def late_live_renewal(kafka):
         service.read_on(step)
         screen.type("yes\n")
         with stepping(step):
-            screen.until("undo:")
+            screen.until("2 partitions written")
     service.check.judge(service.run)
 
 
