@@ -9,6 +9,9 @@ use milepost_model::{Offset, PartitionIndex, Timestamp};
 use crate::delivery::Delivery;
 use crate::position::{Members, Place, Position, RecordId};
 
+/// The most offsets that a consumer of unknown pace is believed to read in a run between two polls.
+pub(crate) const SHORT_RUN_OFFSETS_MAX: i64 = 100_000;
+
 /// The client id with which the commands commit, unless the user sets another.
 pub const OWN_CLIENT_ID: &str = "milepost";
 /// The client id with which the web page reads.

@@ -239,6 +239,19 @@ fn a_reset_that_recurs_before_a_poll_has_seen_its_undo_is_a_skip_again() {
 }
 
 #[test]
+fn a_job_that_catches_up_between_two_polls_after_an_undo_is_no_alarm() {
+    let mut polls = Polls::reading(70);
+    polls.poll(&[], 30);
+    polls.epoch = None;
+    polls.poll(&[], 100);
+    polls.epoch = Some(LeaderEpoch(0));
+    polls.poll(&[], 105);
+    polls.operate(105, 30);
+    polls.stand(105);
+    assert_eq!(alarms(&polls.history()), [(30, 105, Evidence::Unverified)]);
+}
+
+#[test]
 fn a_second_undo_ends_the_recurred_skip() {
     let mut polls = Polls::after_undo();
     polls.stand(100);
@@ -277,6 +290,7 @@ fn a_run_between_two_polls_is_an_alarm_only_if_it_is_implausible_or_lacks_the_si
     let epoch = Some(LeaderEpoch(0));
     let cases = [
         (true, epoch, 4_000, Evidence::Unverified),
+        (true, epoch, 200_000, Evidence::Possible),
         (true, None, 40, Evidence::Possible),
         (false, epoch, 180, Evidence::Unverified),
         (false, epoch, 4_000, Evidence::Possible),

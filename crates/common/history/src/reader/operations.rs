@@ -14,7 +14,7 @@ use milepost_model::Timestamp;
 use super::{Reader, events};
 use crate::acknowledgement::Acknowledgement;
 use crate::confirmed::CONFIRMED_WITHIN_MS;
-use crate::event::{Actor, Event, EventKind, Move, OWN_CLIENT_ID};
+use crate::event::{Actor, Event, EventKind, Move, OWN_CLIENT_ID, SHORT_RUN_OFFSETS_MAX};
 use crate::position::{Members, Place, Position};
 
 /// A command takes its time, saves a snapshot, and commits about this soon.
@@ -121,7 +121,7 @@ impl Reader {
                 let sequel = Sequel { recorded: later, own: &own[index + 1..], polled_until };
                 if polled.offset_after() == moved.offset_before() && sequel.shows_old_offset(moved, *time) {
                     rewinds.push(Move::new(moved.place.clone(), polled.after.clone(), moved.after.clone()));
-                    reverts.push(Move::new(moved.place.clone(), moved.after.clone(), polled.after.clone()));
+                    reverts.push(revert(moved, polled));
                 }
             }
             if !reverts.is_empty() {
@@ -162,31 +162,51 @@ struct Sequel<'a> {
 impl Sequel<'_> {
     /// Whether a poll after `time` has found the group still stopped, and where it was before this move back.
     fn shows_old_offset(&self, moved: &Move, time: Timestamp) -> bool {
-        let touches = |event: &&Event| !event.is_end_of_stop() && event.move_in(&moved.place).is_some();
-        let next_change = self.own.iter().find(touches).into_iter().chain(self.recorded.iter().find(touches));
-        let next_change = next_change.min_by_key(|event| event.time);
-        if let Some(change) = next_change
-            && let Some(next) = change.move_in(&moved.place)
-        {
-            // A clock that is behind, or a long time between two polls, makes the move itself show late.
-            let is_move_itself = !change.is_from_operation()
-                && next.is_backward()
-                && next.offset_before() == moved.offset_before();
-            let is_continued = change.is_from_operation() && next.offset_before() == moved.offset_after();
-            if is_move_itself || is_continued {
-                return false;
-            }
+        let next_change = self.next_change(&moved.place);
+        if next_change.is_some_and(|change| shows_move(change, moved)) {
+            return false;
         }
 
-        let unchanged_until =
-            next_change.map_or(self.polled_until, |event| event.time.min(self.polled_until));
         let restart = self.recorded.iter().find(|event| event.members == Members::Active);
-        match restart.filter(|restart| next_change.is_none_or(|change| restart.time <= change.time)) {
-            Some(restart) if restart.is_end_of_stop() => restart.time > time.plus_ms(WRITE_DELAY_MS),
-            Some(_) => false,
-            None => unchanged_until > time.plus_ms(CLOCK_SKEW_MS.cast_signed()),
+        if let Some(restart) = restart
+            && next_change.is_none_or(|change| restart.time <= change.time)
+        {
+            return restart.is_end_of_stop() && restart.time > time.plus_ms(WRITE_DELAY_MS);
         }
+
+        let mut unchanged_until = self.polled_until;
+        if let Some(change) = next_change {
+            unchanged_until = unchanged_until.min(change.time);
+        }
+        unchanged_until > time.plus_ms(CLOCK_SKEW_MS.cast_signed())
     }
+
+    fn next_change(&self, place: &Place) -> Option<&Event> {
+        let touches = |event: &&Event| !event.is_end_of_stop() && event.move_in(place).is_some();
+        let next_of_each = [self.own.iter().find(touches), self.recorded.iter().find(touches)];
+        next_of_each.into_iter().flatten().min_by_key(|event| event.time)
+    }
+}
+
+/// Whether the next change in a partition proves that a move back has held.
+fn shows_move(change: &Event, moved: &Move) -> bool {
+    let Some(next) = change.move_in(&moved.place) else { return false };
+    if change.is_from_operation() {
+        return next.offset_before() == moved.offset_after();
+    }
+    // A clock that is behind, or a long time between two polls, makes the move itself show late.
+    next.is_backward() && next.offset_before() == moved.offset_before()
+}
+
+/// Returns the move that has taken a group from the target of a rewind back to the polled position.
+fn revert(rewind: &Move, polled: &Move) -> Move {
+    let mut revert = Move::new(rewind.place.clone(), rewind.after.clone(), polled.after.clone());
+    // A job that reads the records again between two polls ends at that position too, with its leader epoch.
+    let is_short = revert.offsets().is_some_and(|(from, to)| to.0 - from.0 <= SHORT_RUN_OFFSETS_MAX);
+    if revert.has_epoch_after() && is_short {
+        revert.began = revert.offset_after();
+    }
+    revert
 }
 
 fn polled_reset(group: &Arc<str>, time: Timestamp, moves: Vec<Move>) -> Event {

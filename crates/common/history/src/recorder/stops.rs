@@ -26,7 +26,7 @@ use milepost_records::consumer_protocol::is_moving_guest;
 
 use super::source::Source;
 use super::{Context, Recorder};
-use crate::event::{Event, EventKind, Move};
+use crate::event::{Event, EventKind, Move, SHORT_RUN_OFFSETS_MAX};
 use crate::position::{Members, Place, Position};
 
 /// An advance is unusual from this multiple of what the group's pace explains.
@@ -92,7 +92,8 @@ impl PolledGroup {
         };
         let is_like_earlier_runs = distance(advances) <= LEAP_MIN.max(self.largest_short_run * PACE_FACTOR);
         // A job whose runs never last for two polls has no known pace.
-        let is_plausible = self.pace.is_none() || is_like_earlier_runs || self.is_usual(advances);
+        let may_be_first_run = self.pace.is_none() && distance(advances) <= SHORT_RUN_OFFSETS_MAX as f64;
+        let is_plausible = may_be_first_run || is_like_earlier_runs || self.is_usual(advances);
         !advances.is_empty() && advances.iter().all(is_like_consumer) && is_plausible
     }
 
@@ -291,8 +292,14 @@ impl Recorder {
     /// Writes until when a group that has started again stood still. Readers learn from that whether the polls
     /// should have seen a move of milepost.
     fn write_end_of_stop(&mut self, index: usize, polled: &PolledGroup, restart: &Event) {
-        // One partition is enough, because only the time counts.
-        let Some((place, position)) = self.groups.at(index).series.positions().next() else { return };
+        // One partition is enough, because only the time counts. Where the offset is outside the log, release 0.1.4
+        // would take this event for the group's first commit.
+        let is_within_log = |(place, position): &(Place, Position)| {
+            position.offset >= self.logs.start(&place.topic, place.partition).unwrap_or(Offset::ZERO)
+        };
+        let Some((place, position)) = self.groups.at(index).series.positions().find(is_within_log) else {
+            return;
+        };
         let began = Some(position.offset);
         let stayed = Move { began, ..Move::new(place, Some(position.clone()), Some(position)) };
         // Of two events with the same time, readers would drop one as a copy.
