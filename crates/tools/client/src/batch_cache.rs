@@ -28,6 +28,18 @@ struct CachedLog {
     file: SpooledTempFile,
     file_bytes: u64,
     by_base_offset: BTreeMap<Offset, Stored>,
+    room: Room,
+}
+
+/// Where a log may be kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Room {
+    Unread,
+    /// A command that reads a log once gains nothing from a file.
+    FirstRead,
+    File,
+    /// The file could not be written, and another attempt would only fill the disk again.
+    MemoryOnly,
 }
 
 /// Where a batch is in the file.
@@ -39,11 +51,20 @@ struct Stored {
 
 impl Default for CachedLog {
     fn default() -> Self {
-        Self { file: SpooledTempFile::new(MEMORY_BYTES_MAX), file_bytes: 0, by_base_offset: BTreeMap::new() }
+        Self::empty(Room::Unread)
     }
 }
 
 impl CachedLog {
+    fn empty(room: Room) -> Self {
+        Self {
+            file: SpooledTempFile::new(MEMORY_BYTES_MAX),
+            file_bytes: 0,
+            by_base_offset: BTreeMap::new(),
+            room,
+        }
+    }
+
     /// A batch that cannot be read counts as missing, so the caller fetches it.
     fn get(&mut self, offset: Offset) -> Option<Vec<u8>> {
         let stored = self.by_base_offset.get(&offset)?;
@@ -53,10 +74,12 @@ impl CachedLog {
         Some(bytes)
     }
 
+    /// Adds a batch if there is room for it.
     fn append(&mut self, offset: Offset, bytes: &[u8]) -> io::Result<()> {
         let end = self.file_bytes + bytes.len() as u64;
-        if end > FILE_BYTES_MAX {
-            return Err(io::ErrorKind::FileTooLarge.into());
+        let bytes_max = if self.room == Room::File { FILE_BYTES_MAX } else { MEMORY_BYTES_MAX as u64 };
+        if end > bytes_max {
+            return Ok(());
         }
         self.file.seek(SeekFrom::Start(self.file_bytes))?;
         self.file.write_all(bytes)?;
@@ -79,11 +102,16 @@ impl BatchCache {
     #[must_use]
     pub fn resume_at(&self, log: &TopicPartition, offsets: &Range<Offset>) -> Option<Offset> {
         self.with(log, |cached| {
+            cached.room = match cached.room {
+                Room::Unread => Room::FirstRead,
+                Room::FirstRead | Room::File => Room::File,
+                Room::MemoryOnly => Room::MemoryOnly,
+            };
             let last = *cached.by_base_offset.last_key_value()?.0;
             if offsets.contains(&last) && !cached.is_mostly_before(offsets.start) {
                 return Some(last);
             }
-            *cached = CachedLog::default();
+            *cached = CachedLog::empty(cached.room);
             None
         })
     }
@@ -102,12 +130,12 @@ impl BatchCache {
                 match cached.get(batch.base_offset()) {
                     Some(known) if known == batch.bytes() => continue,
                     // The log was truncated, or its topic was created again.
-                    Some(_) => *cached = CachedLog::default(),
+                    Some(_) => *cached = CachedLog::empty(cached.room),
                     None => {}
                 }
-                // Without room, as on a read-only file system, the copy begins again. That costs only traffic.
+                // A full or read-only file system costs only traffic.
                 if cached.append(batch.base_offset(), batch.bytes()).is_err() {
-                    *cached = CachedLog::default();
+                    *cached = CachedLog::empty(Room::MemoryOnly);
                 }
             }
         });
@@ -139,8 +167,12 @@ mod tests {
     #[test]
     fn a_large_log_stays_whole_until_retention_has_deleted_most_of_it() {
         let cache = BatchCache::default();
-        for offset in 0..20 {
-            add(&cache, offset, &vec![7; MEMORY_BYTES_MAX / 8]);
+        // The first read keeps only what fits into memory.
+        for resumed_at in [None, Some(Offset(6))] {
+            assert_eq!(cache.resume_at(&log(), &(Offset(0)..Offset(20))), resumed_at);
+            for offset in 0..20 {
+                add(&cache, offset, &vec![7; MEMORY_BYTES_MAX / 8]);
+            }
         }
         assert_eq!(cache.resume_at(&log(), &(Offset(5)..Offset(9_000))), Some(Offset(19)));
         for offset in (0..20).map(Offset) {
