@@ -20,7 +20,7 @@ const TO_CLOSE_MAX: usize = 64;
 /// Smaller files get only half of these places, so that many of them leave room for a large one.
 const LARGE_FILE_BYTES: u64 = 1 << 20;
 /// If more files wait, they are closed without steps, so that the caller's thread need not free the next ones.
-const TO_SHORTEN_MAX: usize = TO_CLOSE_MAX / 2;
+const TO_SHORTEN_MAX: usize = TO_CLOSE_MAX / 4;
 
 /// The open tasks. There is at most one of each kind, and no more files to retire than the journal has.
 #[derive(Default)]
