@@ -9,7 +9,7 @@ use rdkafka::Message;
 use rdkafka::util::millis_to_epoch;
 use rusqlite::Connection;
 
-use crate::support::{Kafka, NEVER, OFTEN, eventually, options};
+use crate::support::{Kafka, NEVER, OFTEN, eventually, options, warns_of_truncation};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Ending {
@@ -258,4 +258,32 @@ fn the_epoch_of_the_copy_shows_a_truncation_without_the_second_table() {
         }
         assert!(matches!(consumer.recv(), Err(Error::WentBack { offset: 5, .. })));
     }
+}
+
+/// A consumer that has stored ten records, and has warned that the log has lost five of them.
+fn at_truncation(kafka: &Kafka) -> SqlConsumer {
+    let mut database = Database::new();
+    let consumer = start(kafka, options());
+    database.run_to(&consumer, 10);
+    database.write(next(&consumer), Ending::Commit);
+    eventually(|| kafka.committed() == Some(10));
+    kafka.truncate(5, 0, None);
+    eventually(|| warns_of_truncation(&consumer.status()));
+    consumer
+}
+
+#[test]
+fn a_running_consumer_says_where_a_truncated_log_continues() {
+    let kafka = Kafka::with_records(10);
+    let consumer = at_truncation(&kafka);
+    kafka.produce(10, None);
+    assert!(matches!(consumer.recv(), Err(Error::WentBack { offset: 5, expected: 10, .. })));
+}
+
+#[test]
+fn a_truncated_partition_is_not_given_up_without_an_error() {
+    let kafka = Kafka::with_records(10);
+    let consumer = at_truncation(&kafka);
+    consumer.stop();
+    assert!(matches!(consumer.recv(), Err(Error::Truncated { .. })));
 }

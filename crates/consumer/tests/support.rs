@@ -126,3 +126,7 @@ pub(crate) fn list(offset: Offset) -> TopicPartitionList {
     list.add_partition_offset("orders", 0, offset).expect("a valid offset");
     list
 }
+
+pub(crate) fn warns_of_truncation(status: &milepost_consumer::Status) -> bool {
+    status.last_problem.as_ref().is_some_and(|problem| problem.text.contains("was truncated"))
+}

@@ -1,13 +1,13 @@
 //! Logs that lose their end, and get other records at the same offsets.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use milepost_consumer::{Error, Record};
 use milepost_testing::Fault;
 use rdkafka::Message;
 use rdkafka::util::millis_to_epoch;
 
-use crate::support::{Kafka, OFTEN, eventually, options, receive};
+use crate::support::{Kafka, OFTEN, eventually, options, receive, warns_of_truncation};
 
 /// Reads ten records, finishes all but one, and stops.
 fn finish_all_but(kafka: &Kafka, unfinished: i64) {
@@ -49,6 +49,59 @@ fn finished_records_outlast_a_new_leader_but_no_truncation_whatever_the_timestam
         let records = receive(&consumer, expected.len());
         assert_eq!(Vec::from_iter(records.iter().map(|record| record.offset())), expected);
     }
+}
+
+#[test]
+fn a_running_consumer_warns_of_a_truncation_and_its_first_new_record_says_where_the_log_continues() {
+    // The log stays shorter than it was, grows past the position, or has a new record that looks like a repeat of the last one.
+    for (cut, new_count) in [(5, 1), (5, 10), (9, 1)] {
+        let time_ms = Some(millis_to_epoch(SystemTime::now()));
+        let kafka = Kafka::with_records(0);
+        kafka.produce(10, time_ms);
+        let consumer = kafka.consumer(options().window(8).drain_timeout(OFTEN));
+        receive(&consumer, 2).into_iter().for_each(Record::finish);
+        let in_work = receive(&consumer, 8);
+        eventually(|| kafka.committed() == Some(2));
+
+        kafka.truncate(cut, 0, None);
+        eventually(|| warns_of_truncation(&consumer.status()));
+        kafka.produce(new_count, time_ms);
+        let result = consumer.recv();
+        assert!(
+            matches!(result, Err(Error::WentBack { offset, expected: 10, .. }) if offset == cut),
+            "{result:?}"
+        );
+        in_work.into_iter().for_each(Record::finish);
+        drop(consumer);
+        assert_eq!(kafka.committed(), Some(2));
+    }
+}
+
+#[test]
+fn a_truncated_partition_without_a_new_record_counts_as_stuck() {
+    let kafka = Kafka::with_records(10);
+    let consumer = kafka.consumer(options().stuck_after(Duration::from_secs(1)));
+    receive(&consumer, 10).into_iter().for_each(Record::finish);
+    eventually(|| kafka.committed() == Some(10) && consumer.status().stuck_partitions.is_empty());
+    kafka.truncate(5, 0, None);
+    eventually(|| !consumer.status().stuck_partitions.is_empty());
+    assert!(warns_of_truncation(&consumer.status()));
+}
+
+#[test]
+fn work_that_ends_after_a_truncation_is_not_committed() {
+    let kafka = Kafka::with_records(10);
+    let consumer = kafka.consumer(options());
+    let in_work = receive(&consumer, 10);
+    kafka.truncate(5, 0, None);
+    eventually(|| warns_of_truncation(&consumer.status()));
+    in_work.into_iter().for_each(Record::finish);
+    consumer.stop();
+    assert!(consumer.recv().unwrap().is_none());
+
+    kafka.produce(10, None);
+    let next = kafka.consumer(options().drain_timeout(OFTEN));
+    assert!(receive(&next, 15).iter().map(|record| record.offset()).eq(0..15));
 }
 
 #[test]

@@ -179,7 +179,7 @@ impl<C: ClientContext + 'static> Committer<C> {
         let begun = Instant::now();
         let client_positions = self.client.position()?;
         let entries = self.shared.with(|dispatch| {
-            dispatch.find_truncations(&partition_offsets(&client_positions));
+            dispatch.find_truncations(&partition_offsets(&client_positions), begun);
             let entries = dispatch.uncommitted();
             if !entries.is_empty() {
                 dispatch.totals.counts.commits_begun += 1;

@@ -96,7 +96,7 @@ pub enum Error {
     /// `stop_within` has left something undone.
     #[error("the stop is incomplete: {0}")]
     Undone(Undone),
-    /// The log has lost records that the consumer had fetched, and other records may have their offsets.
+    /// The log was truncated, but no record has come from below the position, which would cause [`Error::WentBack`].
     #[error(
         "the log of {partition} was truncated; if a restart stops too, move the position back to before the truncation"
     )]

@@ -157,7 +157,7 @@ impl<C: ClientContext + 'static> Reader<C> {
             // After a truncation, the next record would give the client a position again. So a fresh check must come before it.
             if check_due <= Instant::now() {
                 let positions = partition_offsets(&self.client.position()?);
-                self.shared.with(|dispatch| dispatch.find_truncations(&positions));
+                self.shared.with(|dispatch| dispatch.find_truncations(&positions, Instant::now()));
                 check_due = Instant::now() + CHECK_INTERVAL;
             }
             count += self.read_partition(room, &mut common_bytes)?;
@@ -171,6 +171,11 @@ impl<C: ClientContext + 'static> Reader<C> {
     fn read_partition(&mut self, room: &Room, common_bytes: &mut usize) -> Result<usize, Error> {
         let partition = &room.partition;
         let Some(source) = self.sources.get_mut(partition) else { return Ok(0) };
+        // The member's own client has moved to the first new record. That is no repeat, and the stand-in may still have old ones.
+        if room.is_truncated {
+            source.stand_in = None;
+            source.delivered_to = None;
+        }
 
         let mut messages = Vec::new();
         let mut count = 0;

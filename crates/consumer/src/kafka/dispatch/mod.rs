@@ -34,6 +34,7 @@ use super::error::Error;
 use super::options::{DEFAULT_MAX_BYTES, Options, Order};
 use super::settings::{Deadlines, PositionStore};
 use super::status::Status;
+use crate::window::Window;
 use crate::{Partition, Refused, Tracker};
 
 /// Where an assignment begins.
@@ -61,6 +62,8 @@ pub(super) struct Room {
     pub(super) records: usize,
     /// What is left of the bytes that are reserved for this partition.
     pub(super) reserved_bytes: usize,
+    /// Whether the next record is only to tell where a truncated log continues.
+    pub(super) is_truncated: bool,
 }
 
 pub(crate) struct Dispatch {
@@ -192,18 +195,35 @@ impl Dispatch {
         let taken_bytes: usize = self.lanes.values().map(|lane| lane.held_bytes.max(reserve_bytes)).sum();
         let common_bytes = limit_bytes.saturating_sub(taken_bytes);
 
-        let reading = self.lanes.iter().filter(|(_, lane)| lane.phase == Phase::Reading);
-        let rooms = reading.map(|(partition, lane)| Room {
-            partition: partition.clone(),
-            records: self.tracker.room(partition),
-            reserved_bytes: reserve_bytes.saturating_sub(lane.held_bytes),
-        });
-        (rooms.collect(), common_bytes)
+        let mut rooms = Vec::new();
+        for (partition, lane) in &self.lanes {
+            if lane.is_truncated {
+                // The next record only tells where the log continues, so even a full window has room for it.
+                rooms.push(Room {
+                    partition: partition.clone(),
+                    records: 1,
+                    reserved_bytes: 1,
+                    is_truncated: true,
+                });
+            } else if lane.phase == Phase::Reading {
+                rooms.push(Room {
+                    partition: partition.clone(),
+                    records: self.tracker.room(partition),
+                    reserved_bytes: reserve_bytes.saturating_sub(lane.held_bytes),
+                    is_truncated: false,
+                });
+            }
+        }
+        (rooms, common_bytes)
     }
 
     /// Registers a fetched record with the tracker, and queues a job for it. Stops the consumer if the tracker refuses the record.
     pub(super) fn deliver(&mut self, partition: &Partition, message: OwnedMessage, now: Instant) {
         let Some(lane) = self.lanes.get_mut(partition) else { return };
+        if lane.is_truncated {
+            self.stop_at_new_record(partition, message.offset());
+            return;
+        }
         // A failed batch may have restarted the partition since the poll. The seek then fetches the record again.
         if lane.phase != Phase::Reading {
             return;
@@ -214,7 +234,8 @@ impl Dispatch {
             if known.offset == message.offset() {
                 lane.last_delivered = Some(identity);
                 if known != Fingerprint::new(&message) {
-                    self.stop_at_truncation(partition);
+                    self.freeze(partition);
+                    self.stop(Err(Error::Truncated { partition: partition.clone() }));
                 }
                 return;
             }
@@ -232,9 +253,7 @@ impl Dispatch {
             // A rebalance pauses the client, which may repeat the record that it was returning at that moment.
             Err(Refused::Overlap { .. }) if lane.last_delivered == Some(identity) => return,
             Err(refused) => {
-                lane.is_truncated = true;
-                // The position of this partition can no longer be trusted, so none of its waiting records is handed out.
-                self.drain(partition);
+                self.freeze(partition);
                 let error = match refused {
                     Refused::Overlap { offset, expected } => {
                         Error::WentBack { partition: partition.clone(), offset, expected }
@@ -281,24 +300,41 @@ impl Dispatch {
         }
     }
 
-    /// Stops the consumer if the client has lost a position, which is its only sign of a truncation.
+    /// Freezes each partition whose position the client has lost, which is its only sign of a truncation.
     ///
     /// librdkafka then seeks to the first new record by itself. That also drops the surviving records that it has fetched ahead, and
-    /// their offsets would look like a gap.
-    pub(super) fn find_truncations(&mut self, client_positions: &[(Partition, Option<i64>)]) {
+    /// their offsets would look like a gap. Only that new record reveals where the log continues, so the consumer stops when it comes.
+    pub(super) fn find_truncations(&mut self, client_positions: &[(Partition, Option<i64>)], now: Instant) {
         for (partition, position) in client_positions {
-            if position.is_none() && self.lanes.get(partition).is_some_and(|lane| lane.has_client_position) {
-                self.stop_at_truncation(partition);
+            let Some(lane) = self.lanes.get(partition) else { continue };
+            if position.is_none() && lane.has_client_position && !lane.is_truncated {
+                self.freeze(partition);
+                let text = format!(
+                    "the log of {partition} was truncated; the consumer reads no further there, and stops at the first new record"
+                );
+                self.totals.alarm(text, now);
             }
         }
     }
 
-    fn stop_at_truncation(&mut self, partition: &Partition) {
+    /// Hands out and commits nothing more of a partition whose log has gone back, because its position can no longer be trusted.
+    fn freeze(&mut self, partition: &Partition) {
         if let Some(lane) = self.lanes.get_mut(partition) {
             lane.is_truncated = true;
         }
         self.drain(partition);
-        self.stop(Err(Error::Truncated { partition: partition.clone() }));
+    }
+
+    /// Stops the consumer at the first record that the client has returned after a truncation.
+    fn stop_at_new_record(&mut self, partition: &Partition, offset: i64) {
+        let error = match self.tracker.window(partition).and_then(Window::expected) {
+            Some(expected) if offset < expected => {
+                Error::WentBack { partition: partition.clone(), offset, expected }
+            }
+            // The log has lost only records that the client had fetched ahead.
+            _ => Error::Truncated { partition: partition.clone() },
+        };
+        self.stop(Err(error));
     }
 
     /// Makes a job ready, or lets it wait if another job of its key is ahead of it.

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use super::Dispatch;
 use super::lane::{Committed, Lane, Lease, Phase, Standstill};
 use crate::kafka::done::Done;
+use crate::kafka::error::Error;
 use crate::kafka::settings::PositionStore;
 use crate::kafka::status::{Status, Undone};
 use crate::{Counts, Partition, PartitionStatus, Unfinished};
@@ -128,7 +129,9 @@ impl Dispatch {
     ///
     /// The progress may be that of a deleted topic, and would skip records of a new one with its name.
     pub(crate) fn offset_deleted(&mut self, lease: &Lease, now: Instant) {
-        if self.lane(lease).is_none() {
+        let Some(lane) = self.lane(lease) else { return };
+        // The client has noticed the other log first, and the next record stops the consumer.
+        if lane.is_truncated {
             return;
         }
         let partition = &lease.partition;
@@ -196,6 +199,10 @@ impl Dispatch {
             {
                 undone.uncommitted.push(partition.clone());
             }
+            // No new record has stopped the consumer yet. A row has no leader epoch, so the next owner might not notice the truncation.
+            if lane.is_truncated && self.store != PositionStore::Group {
+                self.stop(Err(Error::Truncated { partition: partition.clone() }));
+            }
             self.revoke(partition);
         }
         undone
@@ -223,7 +230,8 @@ impl Dispatch {
                 oldest.is_some_and(|record| !backlog.contains(&(partition, Some(record.offset))));
             let has_work = position.is_none() || is_held_back || lane.standstill.has_failed;
             // The clock of a standstill starts again after progress, and while the partition is idle or the caller has paused.
-            if progress != lane.standstill.position || !has_work || self.totals.is_paused {
+            let is_idle = !has_work && !lane.is_truncated;
+            if progress != lane.standstill.position || is_idle || self.totals.is_paused {
                 lane.standstill = Standstill::new(progress, now);
                 continue;
             }
@@ -241,7 +249,9 @@ impl Dispatch {
 
 /// Says why the position of a lane does not move. `oldest` is its oldest unfinished record.
 fn explain_standstill(lane: &Lane, oldest: Option<Unfinished>) -> String {
-    if lane.standstill.has_failed {
+    if lane.is_truncated {
+        "its log was truncated, and has no new record yet".to_owned()
+    } else if lane.standstill.has_failed {
         "its transactions fail or are rolled back".to_owned()
     } else if let Some(record) = oldest {
         format!(
