@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, TopicPartition
@@ -325,6 +326,41 @@ def deduplicating(test: Test, on_known: Callable[[Message], None]) -> None:
             commit(consumer, order.partition(), order.offset() + 1)
 
 
+def by_hand(test: Test) -> None:
+    """Joins no group, and only commits to it."""
+    settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False, **test.settings}
+    with closing(Consumer(settings)) as consumer:
+        partitions = consumer.list_topics("orders").topics["orders"].partitions
+        consumer.assign([TopicPartition("orders", partition) for partition in partitions])
+        for order in orders(test, consumer):
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
+def by_hand_beside_member(test: Test) -> None:
+    """A member of the group fetches once and leaves. Another client, which assigns by hand, does the work."""
+    with subscribed(test, {"client.id": "member"}) as member:
+        next(orders(test, member))
+    by_hand(test)
+
+
+def leaving(test: Test, count: int, error: str | None = None) -> None:
+    """Bills some orders and closes its client. If it has an error, it ends with that once the log is cut."""
+    with subscribed(test, {"max.partition.fetch.bytes": 1, "queued.min.messages": 1, "fetch.queue.backoff.ms": 10}) as consumer:
+        for order in islice(orders(test, consumer), count):
+            test.bill(order)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+    with closing(Consumer({**test.settings, "group.id": "observer", "client.id": "observer"})) as observer:
+        has_been_cut = False
+        while not test.should_stop():
+            with suppress(KafkaException):
+                has_been_cut = observer.get_watermark_offsets(TopicPartition("orders", 0), 1)[1] < 60
+            if has_been_cut and error:
+                raise SystemExit(error)
+            time.sleep(0.1)
+
+
 def refuse(order: Message) -> None:
     raise SystemExit(f"the log was truncated at offset {order.offset()}")
 
@@ -435,6 +471,20 @@ def automatic(test: Test) -> None:
                     test.work(order.partition, order.offset)
 
 
+def stopping_without_epochs(test: Test) -> None:
+    """With kafka-python, in a version of the protocol that has no leader epochs. It raises an error at an offset out of range."""
+    from kafka.consumer.group import KafkaConsumer
+    from kafka.structs import TopicPartition as Partition
+
+    own = {"group_id": "billing", "auto_offset_reset": "none", "auto_commit_interval_ms": 100, "api_version": (2, 0)}
+    with closing(Consumer({**test.settings, "group.id": "billing"})) as first:
+        commit(first, 0, 0)
+    with closing(KafkaConsumer("orders", bootstrap_servers=test.settings["bootstrap.servers"], **own)) as consumer:
+        while not test.should_stop():
+            for order in consumer.poll(100).get(Partition("orders", 0), []):
+                test.work(order.partition, order.offset)
+
+
 CONSUMERS: dict[str, Callable[[Test], None]] = {
     "faulty-1": one_too_low,
     "repaired-1": synchronous,
@@ -471,6 +521,12 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "whole-polls": lambda test: in_batches(test.using({**COOPERATIVE, "max.poll.interval.ms": 20_000}), count=20),
     "skipping-known": lambda test: deduplicating(test, lambda _: None),
     "refusing-known": lambda test: deduplicating(test, refuse),
+    "by-hand": by_hand,
+    "by-hand-beside-member": by_hand_beside_member,
+    "leaving": lambda test: leaving(test, 30),
+    "leaving-early": lambda test: leaving(test, 2),
+    "leaving-with-error": lambda test: leaving(test, 30, "the log file is too long, and was truncated"),
+    "stopping-without-epochs": stopping_without_epochs,
     "counting": counting,
     "remembering": remembering,
     "seeking-back-one": lambda test: seeking_back(test, 5, only_failed),

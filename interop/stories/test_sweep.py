@@ -179,6 +179,37 @@ def test_a_consumer_that_takes_new_records_for_known_ones_fails_with_its_trail(a
     assert re.search(r"last reports: 0-29 \S+ s\), log cut at 15 \S+ s\), 30-44", ran.stdout)
 
 
+@pytest.mark.parametrize(
+    "name, scenario, flags, why",
+    [
+        ("by-hand", "new-leader", [], "no consumer joined a group"),
+        ("by-hand", "truncated-log", [], "no consumer joined a group"),
+        ("by-hand-beside-member", "new-leader", [], "the consumer got no new record"),
+        ("leaving", "truncated-log", ["--allow=unfinished"], "the consumer got no new record"),
+        ("leaving-with-error", "truncated-log", [], "the consumer stopped before any answer"),
+    ],
+)
+def test_an_election_that_the_consumer_never_met_is_not_judged(
+    name: str, scenario: str, flags: list[str], why: str, command: Sweep
+) -> None:
+    ran = command(f"--scenario={scenario}", *flags, "--", *BILLING, name)
+    assert ran.returncode == 0 and f"{scenario} showed nothing, so it is not judged: {why}" in ran.stdout
+
+
+def test_a_log_is_not_cut_beyond_the_position_of_the_consumer(command: Sweep, pytestconfig: pytest.Config) -> None:
+    cli = pytestconfig.getoption("--cli")
+    script = f"{cli} topic create orders; for batch in $(seq 12); do seq 5 | {cli} produce orders; done; "
+    script += shlex.join([*BILLING, "leaving-early"])
+    ran = command("--scenario=truncated-log", "--allow=unfinished", "--", "sh", "-ec", script)
+    assert ran.returncode == 0 and "not judged: the consumer paused before it had fetched" in ran.stdout
+
+
+def test_a_client_without_epochs_gets_its_note_even_if_it_stops(command: Sweep) -> None:
+    ran = command("--scenario=truncated-log", "--", *BILLING, "stopping-without-epochs")
+    assert ran.returncode == 0 and "showed nothing" not in ran.stdout
+    assert re.search("truncated-log: the client checked no leader epoch.*It said: .*OutOfRange", ran.stdout)
+
+
 def test_a_consumer_may_stop_with_an_error_about_the_truncation(alone: Sweep, command: Sweep) -> None:
     flag = "--scenario=truncated-log"
     for ran in (alone("refusing-known", flag), command(flag, "--", *BILLING, "refusing-known")):

@@ -37,6 +37,7 @@ def test_a_recipe_passes(title: str, sweep: Sweep) -> None:
     assert title == "Kafka Streams" or 13 in rows(ran, "not found")
     assert ("note unreported_topic" in ran.stdout) == (title == "Kafka Streams")
     assert "new-leader, truncated-log\n" in ran.stdout and not re.search("(new-leader|truncated-log) showed nothing", ran.stdout)
+    assert ("truncated-log: the client checked no leader epoch" in ran.stdout) == (title in ("KafkaJS", "FastStream", "sarama"))
 
 
 def test_faust_gets_no_assignment_that_its_leader_has_not_made(sweep: Sweep) -> None:

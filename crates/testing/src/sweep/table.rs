@@ -266,7 +266,7 @@ fn note_lines(runs: &[Run]) -> Vec<String> {
         if !scenarios_with_row.contains(&run.scenario)
             && let Some(why) = &run.obstacle
         {
-            lines.push(format!("{} showed nothing: {why}", run.scenario));
+            lines.push(format!("{} showed nothing, so it is not judged: {why}", run.scenario));
         }
         if let Some(note) = &run.note {
             lines.push(format!("{}: {note}", run.scenario));

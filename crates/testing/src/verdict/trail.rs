@@ -77,6 +77,18 @@ impl Trail {
         self.0.push_back(Entry { event, count: 1, at_ms });
     }
 
+    /// Whether an answer since the last cut has told anything about the log. A refusal for an old leader epoch does not.
+    pub(super) fn has_answer_after_cut(&self) -> bool {
+        for entry in self.0.iter().rev() {
+            match entry.event {
+                Event::Cut(_) => return false,
+                Event::Refused(_, error) if error != ErrorCode::OffsetOutOfRange => {}
+                _ => return true,
+            }
+        }
+        false
+    }
+
     /// Whether the newest event is about records that end just before this offset.
     pub(super) fn ends_before(&self, offset: i64) -> bool {
         self.0

@@ -196,6 +196,17 @@ impl Ledger {
         reported_end.is_some_and(|end| end > lost.start)
     }
 
+    /// Whether a group has got a record at or after this offset.
+    pub(crate) fn has_fetched(&self, group: &str, topic_partition: TopicPartition, offset: i64) -> bool {
+        let reads = self.reads_for(group, topic_partition);
+        reads.iter().filter_map(|reads| reads.delivered.end()).any(|end| end > offset)
+    }
+
+    /// Whether a group has got an answer since the truncation of a log from which it could learn of that.
+    pub(crate) fn has_seen_cut(&self, group: &str, topic_partition: TopicPartition) -> bool {
+        self.reads_for(group, topic_partition).iter().any(|reads| reads.trail.has_answer_after_cut())
+    }
+
     /// Whether a group has fetched from a valid offset of a log since its truncation.
     pub(crate) fn has_found_log_again(&self, group: &str, topic_partition: TopicPartition) -> bool {
         self.reads_for(group, topic_partition)

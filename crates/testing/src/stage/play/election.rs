@@ -20,7 +20,8 @@ use crate::command::TruncateLog;
 use crate::faults::horizon::Horizon;
 use crate::faults::truncate::copy_records;
 use crate::stage::Stage;
-use crate::{Error, Kind, Scenario};
+use crate::verdict::judge::Time;
+use crate::{Error, Kind, Scenario, Verdict};
 
 /// How long the test and its consumer must rest before an election that nothing else has triggered.
 const REST_MS: u64 = 1000;
@@ -33,7 +34,16 @@ const WRITING_MAX: Duration = Duration::from_secs(120);
 const TOO_FEW_RECORDS: &str = "too few records were left for the new leader; write ten to one partition";
 const NO_REPORT: &str =
     "the consumer reported nothing of the first half; let it process a batch that is not full";
+const NOT_FETCHED: &str =
+    "the consumer paused before it had fetched the first half; let it poll without long pauses";
+const NOTHING_NEW: &str = "the consumer got no new record from the new leader; let only members of the group read, until the verdict is finished";
+const STOPPED_UNAWARE: &str = "the consumer stopped before any answer had shown it the truncation";
 const NO_EPOCH_CHECK: &str = "the client checked no leader epoch. If a log grows past its position before it fetches, it skips the new records";
+
+/// The number of different records that a group has got.
+fn delivered_to(group: &str, verdict: &Verdict) -> u64 {
+    verdict.groups.iter().find(|summary| summary.group == group).map_or(0, |summary| summary.delivered)
+}
 
 /// A log that the scenario has cut.
 pub(super) struct Truncation {
@@ -41,6 +51,7 @@ pub(super) struct Truncation {
     topic_partition: TopicPartition,
     /// The batches that the new leader has yet to get.
     new_records: Vec<Vec<u8>>,
+    has_stopped_consumer: bool,
 }
 
 impl Stage {
@@ -69,6 +80,8 @@ impl Stage {
         if !self.test.scenario_state.horizon.as_ref().is_some_and(Horizon::has_hidden_records) {
             return Err(Error::failed(TOO_FEW_RECORDS));
         }
+        let verdict = self.judge(&self.sweep_question(), Time::Running)?;
+        self.test.scenario_state.delivered_at_election = Some(delivered_to(group, &verdict));
         self.crash(Duration::ZERO)?;
         Ok(true)
     }
@@ -96,12 +109,15 @@ impl Stage {
             return Err(Error::failed(TOO_FEW_RECORDS));
         }
 
-        self.truncate(&TruncateLog {
-            topic: topic_name.clone(),
-            partition,
-            offset: visible.end - lost_count,
-        })?;
-        self.test.scenario_state.truncation = Some(Truncation { topic_name, topic_partition, new_records });
+        // A client whose position is not beyond the cut would simply read on.
+        let offset = visible.end - lost_count;
+        if !self.test.watch.ledger().has_fetched(group, topic_partition, offset) {
+            return Err(Error::failed(NOT_FETCHED));
+        }
+
+        self.truncate(&TruncateLog { topic: topic_name.clone(), partition, offset })?;
+        self.test.scenario_state.truncation =
+            Some(Truncation { topic_name, topic_partition, new_records, has_stopped_consumer: false });
         self.test.scenario_state.begin(group, Step::Truncated);
         Ok(())
     }
@@ -112,7 +128,8 @@ impl Stage {
     pub(super) fn continue_log_if_due(&mut self, group: &str) -> Result<bool, Error> {
         let scenario_state = &mut self.test.scenario_state;
         let is_overdue = scenario_state.elapsed() >= NOTICE_TIMEOUT;
-        let Some(Truncation { topic_name, topic_partition, new_records }) = &mut scenario_state.truncation
+        let Some(Truncation { topic_name, topic_partition, new_records, .. }) =
+            &mut scenario_state.truncation
         else {
             return Ok(true);
         };
@@ -143,8 +160,39 @@ impl Stage {
             play.question.allow.extend([Kind::Unfinished, Kind::Uncommitted]);
         }
         self.end_scenario(None);
-        self.test.scenario_state.note = Some(format!(
+
+        let scenario_state = &mut self.test.scenario_state;
+        let Some(trigger) = &scenario_state.trigger else { return };
+        let Some(truncation) = &mut scenario_state.truncation else { return };
+        truncation.has_stopped_consumer = true;
+
+        let ledger = self.test.watch.ledger();
+        let mut note = format!(
             "the consumer stopped; check that a restart does not skip the new records. It said: {error}"
-        ));
+        );
+        if !ledger.has_seen_cut(&trigger.group, truncation.topic_partition) {
+            scenario_state.obstacle = Some(STOPPED_UNAWARE.to_owned());
+        } else if !ledger.has_checked_epoch(&trigger.group, truncation.topic_partition) {
+            note = format!("{NO_EPOCH_CHECK}. Here {note}");
+        }
+        scenario_state.note = Some(note);
+    }
+
+    /// Why a verdict that has passed says nothing about the election. The consumer may have had its records before, through a client
+    /// from which the horizon hid nothing, or the test may allow it to leave them unread.
+    pub(super) fn missed_election(&mut self, verdict: &Verdict) -> Option<&'static str> {
+        if !verdict.passed {
+            return None;
+        }
+        let scenario_state = &self.test.scenario_state;
+        let group = &scenario_state.trigger.as_ref()?.group;
+        let has_met_election = match &scenario_state.truncation {
+            Some(truncation) => {
+                truncation.has_stopped_consumer
+                    || self.test.watch.ledger().has_reported_new_record(group, truncation.topic_partition)
+            }
+            None => delivered_to(group, verdict) > scenario_state.delivered_at_election?,
+        };
+        if has_met_election { None } else { Some(NOTHING_NEW) }
     }
 }

@@ -101,6 +101,8 @@ pub(super) struct ScenarioState {
     /// When a producer last wrote while an election was due.
     written_at: Option<Instant>,
     truncation: Option<Truncation>,
+    /// How many different records the group had got when the scenario `new-leader` restarted the server.
+    delivered_at_election: Option<u64>,
     /// What the user should know even if the run passes.
     note: Option<String>,
     /// Whether the scenario has interrupted the consumer during a record.

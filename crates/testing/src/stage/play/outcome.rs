@@ -105,7 +105,7 @@ impl Stage {
         self.release_reports(Instant::now() + RUN_MAX);
         let verdict = self.judge(&question, Time::Up)?;
         let facts = self.facts(&verdict)?;
-        let obstacle = self.find_obstacle(scenario, facts, was_playing);
+        let obstacle = self.find_obstacle(scenario, facts, &verdict, was_playing);
         let latest = Outcome {
             verdict,
             facts,
@@ -124,7 +124,13 @@ impl Stage {
     }
 
     /// Why the scenario has not shown what it should. Of several reasons, the first one here applies.
-    fn find_obstacle(&mut self, scenario: Scenario, facts: Facts, was_playing: bool) -> Option<String> {
+    fn find_obstacle(
+        &mut self,
+        scenario: Scenario,
+        facts: Facts,
+        verdict: &Verdict,
+        was_playing: bool,
+    ) -> Option<String> {
         if let Some(why) = &self.test.scenario_state.obstacle {
             return Some(why.clone());
         }
@@ -139,7 +145,7 @@ impl Stage {
                 "the test ended before the scenario; let it wait until the verdict is finished".to_owned(),
             );
         }
-        None
+        self.missed_election(verdict).map(str::to_owned)
     }
 
     /// Why the consumer had no occasion for its mistake: nothing has triggered the scenario, or its fault came at a useless moment.
