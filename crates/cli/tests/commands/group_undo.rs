@@ -503,3 +503,21 @@ fn without_a_history_an_undo_notices_that_the_group_has_moved_elsewhere() {
     server.run(&["group", "undo", "g", "--topic", "t:0", "--yes"]).ok();
     assert_eq!(committed(&server, "g")[0].1, 3);
 }
+
+#[test]
+fn without_a_history_a_reset_by_address_is_undone_and_its_restore_is_not() {
+    let server = server_with_hidden_log();
+    let address = format!("kafka://{}/g", server.bootstrap);
+    reset(&server, &[(0, 3)]);
+    let skip = ["group", "reset", &address, "latest", "--topic", "t:0", "--yes", "--format", "json"];
+    server.run(&skip).ok();
+    server.run(&["group", "undo", "g", "--yes"]).ok();
+    assert_eq!(committed(&server, "g")[0].1, 3);
+
+    let skipped = server.run(&skip).json();
+    server.run(&["group", "snapshot", "restore", skipped["snapshot"].as_str().unwrap(), "--yes"]).ok();
+    reset(&server, &[(0, 5)]);
+    let refused = server.run(&["group", "undo", "g", "--yes"]);
+    assert!(refused.code == 1 && !refused.stderr.contains("to undo only"), "{refused:?}");
+    assert_eq!(committed(&server, "g")[0].1, 5);
+}

@@ -174,7 +174,8 @@ impl Move {
 
     /// Whether the position after the move has a leader epoch.
     #[inline]
-    pub(crate) fn has_epoch_after(&self) -> bool {
+    #[must_use]
+    pub fn has_epoch_after(&self) -> bool {
         self.after.as_ref().is_some_and(|after| after.leader_epoch.is_some())
     }
 

@@ -337,3 +337,43 @@ fn two_operations_between_two_polls_leave_no_event_of_another_tool() {
         assert_eq!(moves, [(30, 100), (100, 30), (30, 70)]);
     }
 }
+
+#[test]
+fn reading_in_other_partitions_beside_an_own_move_is_no_jump() {
+    for (other_end, expected) in
+        [(123, vec![EventKind::Reset]), (9_000, vec![EventKind::Reset, EventKind::Jump])]
+    {
+        let advance = |index, from, to| {
+            let at = |offset| {
+                Some(Position { leader_epoch: Some(LeaderEpoch(0)), ..Position::at(Offset(offset)) })
+            };
+            Move { began: Some(Offset(to)), ..Move::new(place(index), at(from), at(to)) }
+        };
+        let own = Event::from_operation(
+            "g",
+            Timestamp(13_000),
+            vec![Move { began: None, ..advance(0, 702, 5_000) }],
+        );
+        let mut reader = Reader::new(Query::default());
+        reader.take_event(Event {
+            kind: EventKind::Jump,
+            time: Timestamp(20_000),
+            previous: Some(Timestamp(10_000)),
+            members: Members::Active,
+            is_exact: false,
+            actor: None,
+            moves: vec![advance(0, 643, 5_000), advance(1, 10, other_end)],
+            ..own.clone()
+        });
+        reader.add_operations(vec![own], None, None);
+        assert_eq!(Vec::from_iter(reader.finish().events.iter().map(|event| event.kind)), expected);
+    }
+}
+
+#[test]
+fn a_job_that_reaches_the_skipped_offset_again_right_after_an_undo_is_no_alarm() {
+    let mut polls = Polls::after_undo();
+    polls.epoch = Some(LeaderEpoch(0));
+    polls.stand(100);
+    assert_eq!(alarms(&polls.history()), [(30, 100, Evidence::Unverified)]);
+}

@@ -201,11 +201,7 @@ fn shows_move(change: &Event, moved: &Move) -> bool {
 /// Returns the move that has taken a group from the target of a rewind back to the polled position.
 fn revert(rewind: &Move, polled: &Move) -> Move {
     let mut revert = Move::new(rewind.place.clone(), rewind.after.clone(), polled.after.clone());
-    // A job that reads the records again between two polls ends at that position too, with its leader epoch.
-    let is_short = revert.offsets().is_some_and(|(from, to)| to.0 - from.0 <= SHORT_RUN_OFFSETS_MAX);
-    if revert.has_epoch_after() && is_short {
-        revert.began = revert.offset_after();
-    }
+    doubt_if_like_job(&mut revert);
     revert
 }
 
@@ -250,6 +246,7 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
         let is_stop = event.is_stop();
         let mut moves = std::mem::take(&mut event.moves);
         let mut previous = event.previous;
+        let mut explained = 0;
         moves.retain_mut(|moved| {
             if is_stop && !moved.is_forward() {
                 return true;
@@ -265,6 +262,7 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
             // The recorder has begun after the operation, and only finds the offset.
             let is_first_sight = first.is_none() && moved.before.is_none();
             let has_rest = subtract(&mut own[index], event, moved) && !is_first_sight;
+            explained += own[index].move_in(&moved.place).map_or(0, advance);
             if has_rest && previous.is_some() {
                 // The group has had the offset at which the rest begins only since the operation.
                 previous = previous.max(Some(own[index].time));
@@ -275,9 +273,23 @@ fn replace_copies(own: &mut [Event], recorded: &mut [Event]) {
             }
             has_rest || is_stop
         });
+        if event.kind == EventKind::Jump && is_explained(&moves, explained) {
+            moves.clear();
+        }
         event.moves = moves;
         event.previous = previous;
     }
+}
+
+fn advance(moved: &Move) -> i64 {
+    moved.offsets().map_or(0, |(before, after)| (after.0 - before.0).max(0))
+}
+
+/// Whether the `rest` of a jump is ordinary reading beside our own moves, which have passed `explained` offsets.
+/// The recorder has judged only the sum of all partitions.
+fn is_explained(rest: &[Move], explained: i64) -> bool {
+    let shows_tool = rest.iter().any(|moved| moved.has_epoch_before() && !moved.has_epoch_after());
+    !shows_tool && rest.iter().map(advance).sum::<i64>() < explained
 }
 
 /// Finds the operation from the index `first` on that a recorded move includes.
@@ -351,6 +363,17 @@ fn subtract(operation: &mut Event, event: &Event, moved: &mut Move) -> bool {
         EventKind::Start | EventKind::Rewind => polled < target,
         // Our own move explains a jump if it is the larger part.
         EventKind::Jump => own.offset_before().is_none_or(|old| polled.0 - target.0 > target.0 - old.0),
+        EventKind::Reset if event.is_polled() => {
+            doubt_if_like_job(moved);
+            true
+        }
         _ => true,
+    }
+}
+
+/// Marks an advance after our own move as uncertain if a job may have read it between two polls.
+fn doubt_if_like_job(moved: &mut Move) {
+    if moved.is_forward() && moved.has_epoch_after() && advance(moved) <= SHORT_RUN_OFFSETS_MAX {
+        moved.began = moved.offset_after();
     }
 }

@@ -23,7 +23,8 @@ impl Event {
     }
 
     /// Whether a recorder has found that a consumer's run between two polls explains this move of a reset.
-    pub(super) fn may_be_short_run(&self, moved: &Move) -> bool {
+    #[must_use]
+    pub fn may_be_short_run(&self, moved: &Move) -> bool {
         self.kind == EventKind::Reset && self.is_polled() && moved.is_in_doubt()
     }
 }

@@ -12,6 +12,9 @@ use crate::reason::Reason;
 use crate::topic_filter::TopicFilter;
 use crate::words::shown_name;
 
+/// Somebody who asks for an undo this soon after offsets have vanished means those, whatever the group has read elsewhere.
+const RELATED_WITHIN_MS: i64 = 3_600_000;
+
 /// What has caused an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Author {
@@ -52,12 +55,13 @@ pub fn choose<'a>(
     Ok(event)
 }
 
-/// Whether nothing tells this event from an ordinary commit of a consumer without membership.
+/// Whether nothing tells this event from an ordinary commit of a consumer that the history has not seen as a member.
 #[must_use]
 pub fn may_be_progress(history: &History, event: &Event) -> bool {
     let is_by_tool = event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id));
+    let is_short_run = event.moves.iter().all(|moved| event.may_be_short_run(moved));
     event.kind == EventKind::Reset
-        && event.members == Members::Never
+        && (event.members == Members::Never || is_short_run)
         && !is_by_tool
         && !event.moves.iter().any(Move::is_backward)
         && !skipping_events(history).contains(&event.id())
@@ -94,7 +98,12 @@ fn last_change<'a>(
         }
 
         // Some tools commit just as consumers do, so an unrelated older event must not replace theirs.
-        if has_skipped || progress.is_empty() || progress.iter().any(|later| continues(later, event)) {
+        let Some(newest) = progress.first() else { return Some(event) };
+        let is_open_removal =
+            event.kind.is_removal() && event.moves.iter().any(|moved| moved.resumed.is_none());
+        let is_related = progress.iter().any(|later| continues(later, event))
+            || (is_open_removal && newest.time < event.time.plus_ms(RELATED_WITHIN_MS));
+        if has_skipped || is_related {
             return Some(event);
         }
         break;

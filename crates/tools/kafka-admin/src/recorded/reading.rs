@@ -112,7 +112,7 @@ impl ReadOffsets {
     }
 }
 
-/// Whether a reset has the signs of an ordinary commit of a consumer that uses `assign()`.
+/// Whether a reset has the signs of an ordinary commit: of a consumer that uses `assign()`, or of a job that ran between two polls.
 pub(super) fn looks_like_progress(event: &Event) -> bool {
     let is_by_tool = event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id));
     if event.kind != EventKind::Reset || event.members == Members::Active || is_by_tool {
@@ -120,6 +120,9 @@ pub(super) fn looks_like_progress(event: &Event) -> bool {
     }
 
     let is_read = |moved: &Move| {
+        if event.may_be_short_run(moved) {
+            return true;
+        }
         // A consumer takes the leader epoch from its records, while Kafka's tool commits none.
         let has_epoch = moved.after.as_ref().is_some_and(|after| after.leader_epoch.is_some());
         let had_epoch = moved.before.as_ref().is_some_and(|before| before.leader_epoch.is_some());

@@ -320,3 +320,28 @@ fn an_unusual_advance_around_a_stop_is_not_shown_as_reading() {
         assert_eq!(consumed(&history([polled(1, 10, 50, 30), stop])), expected);
     }
 }
+
+#[test]
+fn the_run_of_a_job_after_a_reset_is_not_the_event_to_undo() {
+    let mut run = polled(10, 20, 500, 510);
+    run.moves[0].began = Some(Offset(510));
+    let history = history([polled(1, 10, 10, 500), run]);
+    let author =
+        |event: &Event| if event.time == Timestamp(10_000) { Author::Command } else { Author::Other };
+    assert_eq!(choose(&history, "g", None, &[], author).unwrap().time, Timestamp(10_000));
+}
+
+#[test]
+fn reading_in_another_topic_does_not_hide_a_recent_expiry() {
+    for (second, expected) in [(100, EventKind::Expiry), (10_000, EventKind::Reset)] {
+        let mut reading = Event { members: Members::Never, ..moved(second, 5, 9) };
+        let advance = &mut reading.moves[0];
+        advance.place = Place::new("other", PartitionIndex(0));
+        for position in advance.before.iter_mut().chain(&mut advance.after) {
+            position.leader_epoch = Some(milepost_model::LeaderEpoch(0));
+        }
+        advance.is_continued = true;
+        let history = history([event(10, EventKind::Expiry, Some(36), None), reading]);
+        assert_eq!(choose(&history, "g", None, &[], |_| Author::Other).unwrap().kind, expected);
+    }
+}

@@ -95,8 +95,8 @@ impl Causes {
     /// Returns what has caused an event, by the log or by the client that our server has seen.
     pub(crate) fn author(&self, event: &Event) -> Author {
         let has_own_client = event.actor.as_ref().is_some_and(|actor| actor.client_id == OWN_CLIENT_ID);
-        match self.operation_behind(event).map(|operation| operation.kind) {
-            Some(Kind::Undo | Kind::Undelete) => Author::Undo,
+        match self.operation_behind(event) {
+            Some(operation) if operation.is_undo() || operation.kind == Kind::Undelete => Author::Undo,
             Some(_) => Author::Command,
             None if event.is_own() || (has_own_client && event.kind.is_removal()) => Author::Command,
             None => Author::Other,

@@ -28,7 +28,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{Event, EventId, EventKind, Evidence, History};
+use milepost_history::{Event, EventId, EventKind, Evidence, History, Members};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Presence, Unchanged};
 use milepost_kafka_admin::recorded::choice::{self, Author};
@@ -40,7 +40,7 @@ use milepost_kafka_admin::{TopicFilter, counted, gather, shown_name};
 use milepost_systems::kafka::logs::partition_of;
 
 use super::undo_doubt::{
-    refuse_after_doubtful_advance, refuse_after_unfinished_change, report_unproven_reading,
+    refuse_after_doubtful_advance, refuse_after_unfinished_change, report_unproven_reading, warn_of_own_skip,
 };
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
@@ -214,6 +214,7 @@ fn plan_for_group(
     note_undo_of_undo(session, &shown_name(name), cause);
     if id.is_none() && author(event) == Author::Other {
         warn_of_uncertain_event(session, history, event, open_skip);
+        warn_of_own_skip(session, history, event, &causes);
     }
     if id.is_some() && event.kind == EventKind::Deletion {
         warn_of_ended_replay(session, &plan);
@@ -274,10 +275,12 @@ fn warn_of_uncertain_event(session: &Session, history: &History, event: &Event, 
         let message = format!("{group}: the records that the event {skip} has skipped stay unread");
         session.warn(Remark::manual(Code::UncertainEvent, message, "undo that event instead"));
     } else if choice::may_be_progress(history, event) {
-        let message = format!(
-            "{group}: the event {} may be an ordinary commit of a consumer without membership",
-            event.id()
-        );
+        let who = if event.members == Members::Never {
+            "a consumer without membership"
+        } else {
+            "a job that ran between two polls"
+        };
+        let message = format!("{group}: the event {} may be an ordinary commit of {who}", event.id());
         let remedy = "find the reset in `milepost group history`, and name it with --event";
         session.warn(Remark::manual(Code::UncertainEvent, message, remedy));
     }

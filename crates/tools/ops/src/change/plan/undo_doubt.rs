@@ -6,13 +6,15 @@ use std::ops::Range;
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{Event, Move, Place};
+use milepost_history::{Event, History, Move, Place};
 use milepost_kafka_admin::plan::{self, OffsetPlan, Presence};
 use milepost_kafka_admin::recorded::choice::Author;
 use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{GroupFacts, counted, few, gather, shown_name, snapshot};
 use milepost_model::{Offset, Timestamp};
+use milepost_systems::kafka::{commit_in_saved_lane, logs};
 
+use crate::addresses::is_kafka;
 use crate::change::Options;
 use crate::log::events::{self, Causes};
 use crate::log::recorded::load_snapshot;
@@ -20,7 +22,7 @@ use crate::log::{Kind, Log, State};
 use crate::recorded::{Found, past};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
 
-/// Somebody who asks for an undo this soon after another tool's change means that change.
+/// Somebody who asks for an undo this soon after a change means that change.
 const RECENT_MS: i64 = 3_600_000;
 /// By default, a recorder that runs notes that every minute.
 const SILENCE_MS_MAX: i64 = 150_000;
@@ -69,6 +71,27 @@ pub(super) fn refuse_after_unfinished_change(
     )))
 }
 
+/// Warns if polls have only guessed that `event` is a reset, and the user may mean an own skip shortly before it.
+pub(super) fn warn_of_own_skip(session: &Session, history: &History, event: &Event, causes: &Causes) {
+    // Kafka's tool commits no leader epochs, so an advance with them may be reading.
+    let is_like_reading = |moved: &Move| moved.is_forward() && moved.has_epoch_after();
+    if !event.is_polled() || !event.moves.iter().all(is_like_reading) {
+        return;
+    }
+    let mut earlier = history.events_of(&event.group).rev().filter(|earlier| earlier.time < event.time);
+    let Some(own) = earlier.find(|earlier| causes.author(earlier) != Author::Other) else { return };
+    let is_recent = session.clock.now() < own.time.plus_ms(RECENT_MS);
+    if is_recent && causes.author(own) == Author::Command && own.moves.iter().any(Move::is_forward) {
+        let message = format!(
+            "{}: the records that {} has skipped stay unread",
+            shown_name(&event.group),
+            words::headline(own)
+        );
+        let remedy = format!("to undo that instead, add --event {}", own.id());
+        session.warn(Remark::manual(Code::UncertainEvent, message, remedy));
+    }
+}
+
 /// Fails if the group has advanced since `event` in a way that may be a reset, and the plan leaves it there.
 pub(super) fn refuse_after_doubtful_advance(
     session: &Session,
@@ -97,7 +120,10 @@ pub(super) fn refuse_after_doubtful_advance(
         moved.offsets().is_some_and(|(_, after)| read_until.is_none_or(|read| after > read.offset))
     };
     let hides_skip = |moved: &Move| moved.is_in_doubt() && stays_beyond(moved) && passes_unread(moved);
-    let mut later_stops = found.history.stops_of(&group.group).filter(|stop| stop.time > event.time);
+    let is_short_run = |reset: &&Event| reset.moves.iter().all(|moved| reset.may_be_short_run(moved));
+    let short_runs = found.history.events_of(&group.group).filter(is_short_run);
+    let stops = found.history.stops_of(&group.group).chain(short_runs);
+    let mut later_stops = stops.filter(|stop| stop.time > event.time);
 
     let name = shown_name(&group.group);
     let is_running = matches!(plan.presence, Presence::Members { .. });
@@ -182,14 +208,28 @@ pub(super) fn refuse_after_doubtful_advance(
 /// Whether an offset that the event has left alone differs from what the snapshot before the event has saved.
 /// Without a history, reading there looks just like a reset.
 fn has_moved_elsewhere(group: &GroupFacts, event: &Event, saved: &snapshot::Snapshot) -> bool {
-    let mut present = gather::committed(group);
+    let mut offsets: Vec<(TopicPartition, Option<Offset>)> = Vec::new();
     let mut others_checksum = None;
     for row in saved.rows.iter().filter(|row| row.group == group.group) {
         others_checksum = row.others_checksum;
         let Some(snapshot::Place { partition, committed, .. }) = &row.place else { continue };
-        let offset = present.remove(partition).map(|present| present.offset);
-        let is_of_event = event.move_in(&Place::new(partition.topic.clone(), partition.partition)).is_some();
-        if !is_of_event && offset != committed.as_ref().map(|committed| committed.offset) {
+        offsets.push((partition.clone(), committed.as_ref().map(|committed| committed.offset)));
+    }
+    // A change by address has saved a reader, which has no checksum.
+    let readers = saved
+        .readers
+        .iter()
+        .filter(|reader| is_kafka(&reader.address) && reader.address.name() == group.group);
+    for lane in readers.flat_map(|reader| &reader.lanes) {
+        let Some(partition) = logs::partition_of(&lane.name) else { continue };
+        offsets.push((partition, commit_in_saved_lane(lane).map(|committed| committed.offset)));
+    }
+
+    let mut present = gather::committed(group);
+    for (partition, saved_offset) in offsets {
+        let offset = present.remove(&partition).map(|present| present.offset);
+        let is_of_event = event.move_in(&Place::new(partition.topic, partition.partition)).is_some();
+        if !is_of_event && offset != saved_offset {
             return true;
         }
     }
