@@ -33,6 +33,7 @@ jobs:
           - frameworks
           - sweep-on-kafka
           - packages
+          - kubernetes
           - bench
           - features
           - release
@@ -46,6 +47,12 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
+      - name: Install Helm and the API server of Kubernetes
+        if: matrix.suite == 'kubernetes'
+        run: |
+          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/kubernetes" --override-channels --channel conda-forge \
+            etcd kubernetes-client kubernetes-helm kubernetes-server
+          echo "$RUNNER_TEMP/kubernetes/bin" >> "$GITHUB_PATH"
       # Some stories mount file systems and create networks, so they need root.
       - run: sudo --preserve-env env "PATH=$PATH" cargo xtask test ${{ matrix.suite }} --length long
 

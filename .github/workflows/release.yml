@@ -38,7 +38,7 @@ jobs:
       - name: Keep one copy of the files that every platform writes, because all go into one folder
         if: matrix.runner != 'ubuntu-24.04'
         working-directory: target/packages
-        run: rm SHA256SUMS install.sh milepost.rb milepost-flake.tar "milepost-${GITHUB_REF_NAME#v}.tgz"
+        run: rm SHA256SUMS install.sh milepost.rb milepost-flake.tar "milepost-${GITHUB_REF_NAME#v}.tgz" milepost-*-chart.tar.gz
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}

@@ -123,7 +123,7 @@ def test_the_installer_checks_what_it_downloads(packages, tmp_path):
 
     damaged = tmp_path / "damaged"
     damaged.mkdir()
-    archive = one(packages, "*.tar.gz")
+    archive = one(packages, "milepost-*-*-*.tar.gz")
     (damaged / archive.name).write_bytes(archive.read_bytes() + b"!")
     (damaged / "SHA256SUMS").write_bytes((packages / "SHA256SUMS").read_bytes())
     installer = (packages / "install.sh").read_text().replace(str(packages), str(damaged))

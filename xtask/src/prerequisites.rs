@@ -107,6 +107,16 @@ const CONTAINERS: &[Prerequisite] = &[
     ),
     Prerequisite::package("docker-compose", "docker-compose --version", "docker-compose"),
 ];
+/// Debian has no API server. The names in the message are those of conda-forge's packages.
+const KUBERNETES: &[Prerequisite] = &[
+    Prerequisite::given("Helm (helm; kubernetes-helm in conda-forge)", "helm version"),
+    Prerequisite::given("kubectl (kubernetes-client in conda-forge)", "kubectl version --client"),
+    Prerequisite::given(
+        "kube-apiserver and kube-controller-manager (kubernetes-server in conda-forge)",
+        "kube-apiserver --version && kube-controller-manager --version",
+    ),
+    Prerequisite::given("etcd (etcd in conda-forge)", "etcd --version"),
+];
 const VALGRIND: Prerequisite = Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind");
 
 /// What a suite can ask for in `interop/suites.toml`. `interop::Kit` builds the clients and the S3 server.
@@ -120,6 +130,7 @@ pub(crate) enum Need {
     Go,
     GoClients,
     JsClients,
+    Kubernetes,
     Nats,
     Node,
     OldJavaClient,
@@ -141,6 +152,7 @@ impl Need {
             Self::Containers => CONTAINERS,
             Self::Go | Self::GoClients | Self::S3 => &[GO],
             Self::JsClients | Self::Node => &[NODE],
+            Self::Kubernetes => KUBERNETES,
             // The stories build the current server with Go.
             Self::Nats => &[GO, OLD_NATS],
             Self::OldJavaClient => &[JAVA],

@@ -36,6 +36,11 @@ fn every_file_that_names_the_version_has_that_of_the_workspace() {
         }
     }
     assert!(found.len() >= 4 && found.iter().all(|(_, version)| version == VERSION), "{found:#?}");
+    let chart = read("packages/chart/Chart.yaml");
+    assert!(
+        chart.contains(&format!("\nversion: {VERSION}\nappVersion: {VERSION}\n")),
+        "packages/chart/Chart.yaml"
+    );
     let changelog = read("CHANGELOG.md");
     assert_eq!(changelog.lines().find_map(|line| line.strip_prefix("## ")), Some(VERSION), "CHANGELOG.md");
     assert!(

@@ -5,6 +5,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: milepost
+  labels:
+    app.kubernetes.io/name: milepost
+    app.kubernetes.io/component: bootstrap
 spec:
   selector:
     app.kubernetes.io/name: milepost
@@ -12,17 +15,23 @@ spec:
     - name: kafka
       port: 9092
 ---
-# Gives each pod a name.
+# Gives each pod a name. A ServiceMonitor finds the metrics here.
 apiVersion: v1
 kind: Service
 metadata:
   name: milepost-servers
+  labels:
+    app.kubernetes.io/name: milepost
+    app.kubernetes.io/component: servers
 spec:
   clusterIP: None
   # The servers must find each other before they are ready, and while they stop.
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: milepost
+  ports:
+    - name: metrics
+      port: 9644
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -59,7 +68,7 @@ spec:
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
-        runAsUser: 1000
+        # On OpenShift, which chooses the group itself, remove fsGroup.
         fsGroup: 1000
         seccompProfile:
           type: RuntimeDefault
@@ -123,7 +132,10 @@ spec:
           resources:
             requests:
               cpu: 250m
-              memory: 512Mi
+              memory: 2Gi
+            # The server derives its ceiling from the limit, or else from the whole node: see docs/limits/sizing.md.
+            limits:
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -15,6 +15,8 @@ apiVersion: v1
 kind: Service
 metadata:
   name: milepost-store
+  labels:
+    app.kubernetes.io/name: milepost-store
 spec:
   selector:
     app.kubernetes.io/name: milepost-store
@@ -37,6 +39,13 @@ spec:
       labels:
         app.kubernetes.io/name: milepost-store
     spec:
+      securityContext:
+        runAsNonRoot: true
+        # The image would run as root. On OpenShift, which chooses both itself, remove runAsUser and fsGroup.
+        runAsUser: 1000
+        fsGroup: 1000
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: store
           image: docker.io/versity/versitygw:v1.8.0
@@ -49,10 +58,26 @@ spec:
               value: $(AWS_ACCESS_KEY_ID)
             - name: ROOT_SECRET_KEY
               value: $(AWS_SECRET_ACCESS_KEY)
-          # Each folder is a bucket.
+          resources:
+            requests:
+              cpu: 100m
+              memory: 128Mi
+            limits:
+              memory: 1Gi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
           volumeMounts:
+            # versitygw writes its lock files beside the buckets.
+            - name: locks
+              mountPath: /buckets
+            # Each folder is a bucket.
             - name: bucket
               mountPath: /buckets/milepost
+      volumes:
+        - name: locks
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: bucket

@@ -31,7 +31,7 @@ pub(super) fn write(release: &Release<'_>) -> Result<PathBuf, TaskError> {
 }
 
 /// Adds a file, or a folder with its content in the order of the names.
-fn add_texts(tree: &mut Tree<impl Write>, path: &str, source: &Path) -> Result<(), TaskError> {
+pub(super) fn add_texts(tree: &mut Tree<impl Write>, path: &str, source: &Path) -> Result<(), TaskError> {
     if !source.is_dir() {
         return tree.file(path, 0o644, source);
     }

@@ -72,7 +72,8 @@ pub(super) fn write(release: &Release<'_>) -> Result<PathBuf, TaskError> {
         "created": created,
         // It exposes no port: with Podman, Testcontainers for Node would wait until all exposed ports are published.
         "config": {
-            "User": "appuser",
+            // Kubernetes refuses a user's name under `runAsNonRoot`, because it cannot tell whether that is root.
+            "User": USER.0.to_string(),
             "WorkingDir": "/home/appuser",
             "Env": [
                 "PATH=/usr/sbin:/usr/bin:/sbin:/bin",

@@ -4,6 +4,7 @@
 //! with `--finish` on all files together.
 
 mod archive;
+mod chart;
 mod debian;
 mod finish;
 mod help;
@@ -48,6 +49,8 @@ enum Kind {
     Deb,
     /// The container image; needs apt-get and dpkg-deb
     Image,
+    /// The Helm chart
+    Chart,
 }
 
 impl Kind {
@@ -111,7 +114,10 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let folder = fs::canonicalize(&folder).map_err(TaskError::file(&folder))?;
     let url = options.url.clone().unwrap_or_else(|| format!("file://{}", folder.display()));
     let mut steps = Steps::default();
-    if !options.finish {
+    if options.only == [Kind::Chart] {
+        // The chart does not contain the program, whose build takes minutes.
+        steps.run("Helm chart", || chart::write(&workspace, &folder))?;
+    } else if !options.finish {
         let work = tempfile::tempdir().map_err(TaskError::file("a temporary folder"))?;
         let platform = Platform::for_this_machine()?;
         let kinds = Kind::chosen(&options.only, platform.is_linux())?;
@@ -154,6 +160,9 @@ fn make(release: &Release<'_>, kinds: &[Kind], steps: &mut Steps) -> Result<(), 
             Kind::Jar => made.push(steps.run("jar for JUnit", || jar::write(release))?),
             Kind::Deb => made.push(steps.run("Debian package", || debian::write(release))?),
             Kind::Image => made.push(steps.run("container image", || image::write(release))?),
+            Kind::Chart => {
+                made.push(steps.run("Helm chart", || chart::write(release.workspace, &release.folder))?)
+            }
         }
     }
     for package in &made {
@@ -217,13 +226,13 @@ fn copy(from: &Path, to: PathBuf) -> Result<PathBuf, TaskError> {
 
 #[cfg(test)]
 mod tests {
-    use super::Kind::{self, Archive, Deb, Jar, Npm, Wheel};
+    use super::Kind::{self, Archive, Chart, Deb, Jar, Npm, Wheel};
 
     #[test]
     fn only_the_chosen_kinds_are_made() {
         assert_eq!(Kind::chosen(&[Deb, Wheel, Wheel], true).unwrap(), [Wheel, Deb]);
-        assert_eq!(Kind::chosen(&[], true).unwrap().len(), 6);
-        assert_eq!(Kind::chosen(&[], false).unwrap(), [Archive, Wheel, Npm, Jar]);
+        assert_eq!(Kind::chosen(&[], true).unwrap().len(), 7);
+        assert_eq!(Kind::chosen(&[], false).unwrap(), [Archive, Wheel, Npm, Jar, Chart]);
         assert!(Kind::chosen(&[Deb], false).unwrap_err().to_string().contains("need Linux"));
     }
 }
