@@ -210,7 +210,8 @@ def stopped_streams(kafka, class_path, folder):
     assert {row["topic"] for row in rewind["groups"][0]["partitions"] if row["change"] == "replays"} == {service.name}
 
     by_address = f"kafka://{service.server.bootstrap}/NAME"
-    assert "only --topic rewinds a repartition topic" in service.cli.run(*words(service, f"group reset {by_address} earliest --dry-run")).err
+    refusal = service.cli.run(*words(service, f"group reset {by_address} earliest --dry-run"))
+    assert "only --topic rewinds a repartition topic" in refusal.err
 
     line = "group reset NAME earliest --topic NAME --yes --format json"
     rewound = json.loads(service.cli.run(*words(service, line)).ok())
