@@ -40,6 +40,8 @@ fn rare_timings_are_judged_rightly() {
         ("slowdown", 65_589_142),
         ("crash_loop", 612_728_314),
         ("quick_foreign_reset", 612_728_350),
+        ("staggered_expiry", 841_024_390),
+        ("listener_expiry", 841_024_418),
     ];
     for (story, seed) in cases {
         for report in Search::with_stories(&[story]).play(seed).unwrap() {

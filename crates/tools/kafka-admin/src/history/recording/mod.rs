@@ -198,32 +198,42 @@ impl Recording {
 /// The result of an attempt to read `__consumer_offsets`.
 struct Probe {
     cluster_id: String,
-    /// The error, if the user may not read the topic or the cluster hides it.
-    refusal: Option<ClientError>,
+    access: Access,
+}
+
+enum Access {
+    Readable,
+    /// The user may not read the topic, or the cluster hides it.
+    Refused(ClientError),
+    /// The cluster shows no such topic, and has no offsets. It may be new, or hide the topic.
+    NoTopic,
+    /// An unavailable partition shows nothing about the user's rights. The first fetch will.
+    Unknown,
 }
 
 /// Finds out whether the user may read `__consumer_offsets`.
 fn probe(cluster: &mut Cluster) -> Result<Probe, ClientError> {
     let metadata = cluster.metadata(Some(&[TOPIC]))?;
     let ends = offsets_log::ends(cluster, &metadata, None);
-    let refusal = match ends.and_then(|ends| offsets_log::check_right(cluster, &ends)) {
-        Ok(()) => None,
-        Err(error) if offsets_log::is_hidden(&error) => Some(error),
-        // An unavailable partition shows nothing about the user's rights. The first fetch will.
-        Err(error) if error.is_transient() => None,
+    let checked = ends.and_then(|ends| offsets_log::check_right(cluster, &ends).map(|()| ends));
+    let access = match checked {
+        Ok(ends) if ends.is_empty() => Access::NoTopic,
+        Ok(_) => Access::Readable,
+        Err(error) if offsets_log::is_hidden(&error) => Access::Refused(error),
+        Err(error) if error.is_transient() => Access::Unknown,
         Err(error) => return Err(error),
     };
-    Ok(Probe { cluster_id: offsets_log::cluster_id(&metadata).to_owned(), refusal })
+    Ok(Probe { cluster_id: offsets_log::cluster_id(&metadata).to_owned(), access })
 }
 
 impl Session {
     /// Decides between following and polling, and restores a recorder from the history.
     fn open(cluster: &mut Cluster, options: &Options, host: &mut dyn Host) -> Result<Self, HistoryError> {
-        let Probe { cluster_id, refusal } = probe(cluster)?;
-        let reason_to_poll = match refusal {
-            Some(error) => Some(error.to_string()),
-            None if options.always_polls => Some("--poll is given".to_owned()),
-            None => None,
+        let Probe { cluster_id, access } = probe(cluster)?;
+        let mut reason_to_poll = match &access {
+            Access::Refused(error) => Some(error.to_string()),
+            _ if options.always_polls => Some("--poll is given".to_owned()),
+            _ => None,
         };
 
         let (mut writer, mut logs) = options.location.open_to_write(cluster, options.limits)?;
@@ -231,13 +241,21 @@ impl Session {
             host.on_note(&note);
         }
 
-        let settings = Settings {
+        let seed = host.seed();
+        let settings = |is_polling| Settings {
             sample_interval_ms: u64::try_from(options.interval.as_millis()).unwrap_or(u64::MAX).max(1),
             writes_heartbeats: true,
-            is_polling: reason_to_poll.is_some(),
-            ..Settings::new(&cluster_id, host.seed())
+            is_polling,
+            ..Settings::new(&cluster_id, seed)
         };
-        let recorder = kept::restore(&mut *logs, settings)?;
+        let mut recorder = kept::restore(&mut *logs, settings(reason_to_poll.is_some()))?;
+        // The cluster has had offsets, so it hides the topic. Only a poll can show that its last offsets are gone.
+        if reason_to_poll.is_none() && matches!(access, Access::NoTopic) && recorder.groups().next().is_some()
+        {
+            reason_to_poll = Some(format!("the cluster hides {TOPIC}"));
+            recorder = kept::restore(&mut *logs, settings(true))?;
+        }
+
         let now = host.now();
         for damage in recorder.damage() {
             host.on_note(&words::damage(*damage));
@@ -269,7 +287,8 @@ impl Session {
         let outcome = match &mut self.input {
             Input::Following(following) => following.step(&mut self.durable, cluster, host),
             Input::Polling(polling) => {
-                let may_follow = |cluster: &mut Cluster| Ok(probe(cluster)?.refusal.is_none());
+                let may_follow =
+                    |cluster: &mut Cluster| Ok(matches!(probe(cluster)?.access, Access::Readable));
                 polling.step(&mut self.durable, cluster, host, &mut notes, &may_follow)
             }
         };
