@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
-use milepost_client::groups::{GroupDescription, GroupKind};
+use milepost_client::groups::{Committed, GroupDescription, GroupKind};
 use milepost_model::{Offset, Timestamp};
 
 use crate::commit_metadata::{self, Elsewhere};
@@ -251,6 +251,13 @@ impl Totals {
 }
 
 impl GroupFacts {
+    pub(crate) fn stored_offsets(&self) -> BTreeMap<TopicPartition, Committed> {
+        self.partitions
+            .iter()
+            .filter_map(|facts| Some((facts.partition.clone(), facts.position.stored()?)))
+            .collect()
+    }
+
     /// Where its real position is, if its committed offsets are only a copy.
     #[must_use]
     pub fn elsewhere(&self) -> Option<Elsewhere> {

@@ -48,11 +48,7 @@ pub fn group_to_write(cluster: &mut Cluster, name: &str) -> Result<Result<GroupF
 /// Returns the known committed offsets of a group, or the start offsets of a share group.
 #[must_use]
 pub fn committed(group: &GroupFacts) -> BTreeMap<TopicPartition, Committed> {
-    group
-        .partitions
-        .iter()
-        .filter_map(|facts| Some((facts.partition.clone(), facts.position.stored()?)))
-        .collect()
+    group.stored_offsets()
 }
 
 /// Returns the partitions whose committed offset is unknown, with the reason. If none of the group's offsets is known, that includes

@@ -9,7 +9,6 @@ use milepost_model::Offset;
 use super::{Captured, Header, Place, Row, Snapshot};
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts, Position};
-use crate::gather;
 use crate::reason::Reason;
 
 /// No topic can have this name. To users who may describe all topics, brokers answer that it does not exist or is invalid.
@@ -155,7 +154,7 @@ fn group_rows(
         }
     }
 
-    let mut others = gather::committed(group);
+    let mut others = group.stored_offsets();
     others.retain(|partition, _| !scope.takes(partition));
     let others_checksum = checksum(&others);
 
