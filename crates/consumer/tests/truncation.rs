@@ -89,7 +89,7 @@ fn a_truncated_partition_without_a_new_record_counts_as_stuck() {
 }
 
 #[test]
-fn work_that_ends_after_a_truncation_is_not_committed() {
+fn a_stop_after_a_truncation_is_an_error_and_commits_no_later_work() {
     let kafka = Kafka::with_records(10);
     let consumer = kafka.consumer(options());
     let in_work = receive(&consumer, 10);
@@ -97,7 +97,9 @@ fn work_that_ends_after_a_truncation_is_not_committed() {
     eventually(|| warns_of_truncation(&consumer.status()));
     in_work.into_iter().for_each(Record::finish);
     consumer.stop();
-    assert!(consumer.recv().unwrap().is_none());
+    let error = consumer.recv().unwrap_err();
+    assert!(matches!(error, Error::Truncated { .. }), "{error:?}");
+    assert!(error.to_string().contains("a restart may skip its new records; first move the position back"));
 
     kafka.produce(10, None);
     let next = kafka.consumer(options().drain_timeout(OFTEN));

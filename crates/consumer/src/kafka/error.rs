@@ -98,7 +98,8 @@ pub enum Error {
     Undone(Undone),
     /// The log was truncated, but no record has come from below the position, which would cause [`Error::WentBack`].
     #[error(
-        "the log of {partition} was truncated; if a restart stops too, move the position back to before the truncation"
+        "the log of {partition} was truncated, and a restart may skip its new records; first move the position back to a time \
+         before the truncation, unless it is earlier already"
     )]
     #[non_exhaustive]
     Truncated {

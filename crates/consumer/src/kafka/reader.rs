@@ -171,8 +171,9 @@ impl<C: ClientContext + 'static> Reader<C> {
     fn read_partition(&mut self, room: &Room, common_bytes: &mut usize) -> Result<usize, Error> {
         let partition = &room.partition;
         let Some(source) = self.sources.get_mut(partition) else { return Ok(0) };
-        // The member's own client has moved to the first new record. That is no repeat, and the stand-in may still have old ones.
-        if room.is_truncated {
+        // After a truncation, the member's own client returns the first new record. That is no repeat, and the stand-in may have old ones.
+        let has_used_stand_in = source.stand_in.is_some() || source.delivered_to.is_some();
+        if has_used_stand_in && self.shared.with(|dispatch| dispatch.is_truncated(partition)) {
             source.stand_in = None;
             source.delivered_to = None;
         }
@@ -241,5 +242,78 @@ fn check_fetch_error(shared: &Shared, partition: &Partition, error: KafkaError) 
             );
             Ok(())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_testing::Server;
+    use rdkafka::ClientConfig;
+    use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
+
+    use super::*;
+    use crate::kafka::context::Quiet;
+    use crate::kafka::dispatch::Dispatch;
+    use crate::kafka::settings::PositionStore;
+    use crate::{Options, Start};
+
+    const TIMEOUT: Duration = Duration::from_secs(30);
+
+    fn eventually(mut holds: impl FnMut() -> bool) {
+        let begun = Instant::now();
+        while !holds() {
+            assert!(begun.elapsed() < TIMEOUT, "the expected state did not come");
+            thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    fn produce_ten(config: &ClientConfig) {
+        let producer: BaseProducer = config.create().unwrap();
+        for _ in 0..10 {
+            producer.send(BaseRecord::to("orders").partition(0).key("a").payload("an order")).unwrap();
+        }
+        producer.flush(TIMEOUT).unwrap();
+    }
+
+    #[test]
+    fn the_round_that_finds_a_truncation_takes_no_new_record_for_a_repeat() {
+        let server = Server::start().unwrap();
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", server.bootstrap_servers());
+        produce_ten(&config);
+
+        let orders = Partition::new("orders", 0);
+        let mut dispatch =
+            Dispatch::new("billing".into(), Options::new(Start::Earliest), PositionStore::Group);
+        dispatch.assign(&orders, Instant::now());
+        let (lease, _) = dispatch.to_locate().remove(0);
+        let shared = Arc::new(Shared::new(dispatch));
+        let mut client_config = config.clone();
+        client_config.set("group.id", "billing").set("enable.auto.commit", "false");
+        let client: Arc<Client<Quiet>> =
+            Arc::new(client_config.create_with_context(Context::new(Arc::new(Quiet))).unwrap());
+        let mut reader = Reader::new(Arc::clone(&client), Arc::clone(&shared));
+        reader.add(orders.clone()).unwrap();
+        reader.begin(Located::at(lease, 0));
+        client.assign(&partition_list([(&orders, Offset::Offset(0))].into_iter()).unwrap()).unwrap();
+        eventually(|| {
+            reader.read().unwrap();
+            shared.with(|dispatch| dispatch.expected(&orders)) == Some(10)
+        });
+
+        // This is the state after a hand-over, in which the stand-in has delivered the last records.
+        reader.sources.get_mut(&orders).unwrap().delivered_to = Some(10);
+        server.truncate_log("orders", 0, 5).unwrap();
+        produce_ten(&config);
+        // The new records must wait in the queue before the next round begins.
+        eventually(|| partition_offsets(&client.position().unwrap()) == [(orders.clone(), None)]);
+        thread::sleep(Duration::from_secs(2));
+
+        eventually(|| {
+            reader.read().unwrap();
+            shared.with(|dispatch| dispatch.outcome.is_some())
+        });
+        let outcome = shared.with(|dispatch| dispatch.outcome.clone());
+        assert!(matches!(outcome, Some(Err(Error::WentBack { offset: 5, expected: 10, .. }))), "{outcome:?}");
     }
 }

@@ -62,8 +62,6 @@ pub(super) struct Room {
     pub(super) records: usize,
     /// What is left of the bytes that are reserved for this partition.
     pub(super) reserved_bytes: usize,
-    /// Whether the next record is only to tell where a truncated log continues.
-    pub(super) is_truncated: bool,
 }
 
 pub(crate) struct Dispatch {
@@ -199,18 +197,12 @@ impl Dispatch {
         for (partition, lane) in &self.lanes {
             if lane.is_truncated {
                 // The next record only tells where the log continues, so even a full window has room for it.
-                rooms.push(Room {
-                    partition: partition.clone(),
-                    records: 1,
-                    reserved_bytes: 1,
-                    is_truncated: true,
-                });
+                rooms.push(Room { partition: partition.clone(), records: 1, reserved_bytes: 1 });
             } else if lane.phase == Phase::Reading {
                 rooms.push(Room {
                     partition: partition.clone(),
                     records: self.tracker.room(partition),
                     reserved_bytes: reserve_bytes.saturating_sub(lane.held_bytes),
-                    is_truncated: false,
                 });
             }
         }
@@ -315,6 +307,10 @@ impl Dispatch {
                 self.totals.alarm(text, now);
             }
         }
+    }
+
+    pub(super) fn is_truncated(&self, partition: &Partition) -> bool {
+        self.lanes.get(partition).is_some_and(|lane| lane.is_truncated)
     }
 
     /// Hands out and commits nothing more of a partition whose log has gone back, because its position can no longer be trusted.

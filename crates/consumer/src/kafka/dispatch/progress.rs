@@ -199,8 +199,9 @@ impl Dispatch {
             {
                 undone.uncommitted.push(partition.clone());
             }
-            // No new record has stopped the consumer yet. A row has no leader epoch, so the next owner might not notice the truncation.
-            if lane.is_truncated && self.store != PositionStore::Group {
+            // No new record has stopped the consumer yet. The next owner might not notice the truncation, because a row has no leader
+            // epoch, and a commit may lack one.
+            if lane.is_truncated {
                 self.stop(Err(Error::Truncated { partition: partition.clone() }));
             }
             self.revoke(partition);
