@@ -485,6 +485,28 @@ def stopping_without_epochs(test: Test) -> None:
                 test.work(order.partition, order.offset)
 
 
+def seeking_after_truncation(test: Test, to_end: bool) -> None:
+    """With kafka-python, which raises an error that says where a truncated log continues. A jump to the end loses the new records."""
+    from kafka.consumer.group import KafkaConsumer
+    from kafka.errors import LogTruncationError
+    from kafka.structs import TopicPartition as Partition
+
+    own = {"group_id": "billing", "auto_offset_reset": "none", "auto_commit_interval_ms": 100}
+    partition = Partition("orders", 0)
+    with closing(Consumer({**test.settings, "group.id": "billing"})) as first:
+        commit(first, 0, 0)
+    with closing(KafkaConsumer("orders", bootstrap_servers=test.settings["bootstrap.servers"], **own)) as consumer:
+        while not test.should_stop():
+            try:
+                for order in consumer.poll(100).get(partition, []):
+                    test.work(order.partition, order.offset)
+            except LogTruncationError as error:
+                if to_end:
+                    consumer.seek_to_end(partition)
+                else:
+                    consumer.seek(partition, error.divergent_offsets[partition].offset)
+
+
 CONSUMERS: dict[str, Callable[[Test], None]] = {
     "faulty-1": one_too_low,
     "repaired-1": synchronous,
@@ -527,6 +549,8 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "leaving-early": lambda test: leaving(test, 2),
     "leaving-with-error": lambda test: leaving(test, 30, "the log file is too long, and was truncated"),
     "stopping-without-epochs": stopping_without_epochs,
+    "seeking-to-cut": lambda test: seeking_after_truncation(test, to_end=False),
+    "seeking-to-end": lambda test: seeking_after_truncation(test, to_end=True),
     "counting": counting,
     "remembering": remembering,
     "seeking-back-one": lambda test: seeking_back(test, 5, only_failed),

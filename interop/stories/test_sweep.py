@@ -210,6 +210,17 @@ def test_a_client_without_epochs_gets_its_note_even_if_it_stops(command: Sweep) 
     assert re.search("truncated-log: the client checked no leader epoch.*It said: .*OutOfRange", ran.stdout)
 
 
+def test_a_jump_to_the_end_of_a_truncated_log_fails(alone: Sweep) -> None:
+    ran = alone("seeking-to-end", "--scenario=truncated-log")
+    assert ran.returncode == 5 and "never_delivered" in ran.stdout and "(offsets 15-44)" in ran.stdout
+
+
+@pytest.mark.parametrize("number", range(1, 4))
+def test_kafka_python_keeps_its_epoch_while_records_are_hidden(number: int, alone: Sweep) -> None:
+    ran = alone("seeking-to-cut", "--scenario=truncated-log")
+    assert ran.returncode == 0 and not re.search("checked no leader epoch|showed nothing", ran.stdout), f"sweep {number}"
+
+
 def test_a_consumer_may_stop_with_an_error_about_the_truncation(alone: Sweep, command: Sweep) -> None:
     flag = "--scenario=truncated-log"
     for ran in (alone("refusing-known", flag), command(flag, "--", *BILLING, "refusing-known")):

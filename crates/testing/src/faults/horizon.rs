@@ -7,11 +7,12 @@ use std::ops::Range;
 
 use milepost_model::{TopicId, TopicPartition};
 use milepost_wire::RequestHeader;
-use milepost_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
+use milepost_wire::messages::fetch::{FetchResponse, PartitionData};
 
 use super::frames;
 use crate::Error;
 use crate::inspect::{Answer, batches, delivered_records, has_gaps};
+use crate::watch::FetchPosition;
 
 /// How much more of a log becomes visible.
 #[derive(Clone, Copy)]
@@ -88,36 +89,43 @@ impl Horizon {
 
     /// Removes the hidden records from the answer to a fetch, and lowers the ends of the logs in it to match.
     ///
-    /// `select` gets each partition with records, by the name or id of its topic and its index. It returns the partition if its later
-    /// records are to be hidden from this client.
+    /// `select` gets each partition with records, by the name or id of its topic and its index. It returns the partition and the
+    /// client's position there, if the later records are to be hidden from this client.
     pub(crate) fn change_answer(
         &mut self,
         header: &RequestHeader<'_>,
-        request: &FetchRequest<'_>,
         answer: &mut Answer,
-        mut select: impl FnMut((&str, TopicId, i32)) -> Result<Option<TopicPartition>, Error>,
+        mut select: impl FnMut((&str, TopicId, i32)) -> Result<Option<(TopicPartition, FetchPosition)>, Error>,
     ) -> Result<(), Error> {
         // The response only borrows its records, so the shortened ones are collected first and put in afterwards.
         let mut shortened = Vec::new();
         let mut response: FetchResponse<'_> = answer.decode()?;
         for (topic_place, topic) in response.responses.iter_mut().enumerate() {
             for (partition_place, data) in topic.partitions.iter_mut().enumerate() {
-                let Some(first_batch) = batches(data).next() else { continue };
-                let Some(topic_partition) = select((topic.topic, topic.topic_id, data.partition_index))?
+                if batches(data).next().is_none() {
+                    continue;
+                }
+                let Some((topic_partition, position)) =
+                    select((topic.topic, topic.topic_id, data.partition_index))?
                 else {
                     continue;
                 };
-                // A request in a session leaves out a partition that waits at the end of its log.
-                let asked_from =
-                    fetch_offset(request, topic.topic, topic.topic_id, topic_partition.partition.0);
-                let from = asked_from.unwrap_or(first_batch.base_offset().0);
-                shortened.push((topic_place, partition_place, self.shorten(topic_partition, from, data)?));
+                let records = self.shorten(topic_partition, position.offset, data)?;
+                shortened.push((topic_place, partition_place, records, position));
             }
         }
 
-        for (topic_place, partition_place, records) in &shortened {
-            response.responses[*topic_place].partitions[*partition_place].records = Some(records);
+        // The last partition comes first, so that a removal moves none of those that follow.
+        for (topic_place, partition_place, records, position) in shortened.iter().rev() {
+            let partitions = &mut response.responses[*topic_place].partitions;
+            // In a session, Kafka leaves out a partition without news. An empty entry makes kafka-python forget its leader epoch.
+            if records.is_empty() && position.is_in_session {
+                partitions.remove(*partition_place);
+            } else {
+                partitions[*partition_place].records = Some(records);
+            }
         }
+        response.responses.retain(|topic| !topic.partitions.is_empty());
         answer.frame = frames::encode(header, &response)?;
         Ok(())
     }
@@ -149,17 +157,6 @@ impl Horizon {
         data.last_stable_offset = data.last_stable_offset.min(data.high_watermark);
         Ok(records)
     }
-}
-
-/// The offset from which a request fetches a partition, if the request names that partition.
-fn fetch_offset(request: &FetchRequest<'_>, topic_name: &str, topic_id: TopicId, index: i32) -> Option<i64> {
-    request
-        .topics
-        .iter()
-        .filter(|topic| topic.topic == topic_name && topic.topic_id == topic_id)
-        .flat_map(|topic| &topic.partitions)
-        .find(|partition| partition.partition == index)
-        .map(|partition| partition.fetch_offset)
 }
 
 /// Encodes the records before the offset `end`. A batch that crosses the end is cut there.

@@ -58,6 +58,14 @@ struct Delivery {
     records: Ranges,
 }
 
+/// Where a request fetches a partition.
+#[derive(Clone, Copy)]
+pub(crate) struct FetchPosition {
+    pub(crate) offset: i64,
+    /// Whether the request continues a session that has the partition already.
+    pub(crate) is_in_session: bool,
+}
+
 #[derive(Default)]
 pub(super) struct Fetches {
     /// The fetch sessions, by their ids.
@@ -148,6 +156,28 @@ impl Fetches {
             self.store_session(response.session_id, positions);
         }
         Ok(())
+    }
+
+    /// Where a request whose answer is not noted yet fetches a partition, which is given by the name or id of its topic and its index.
+    pub(super) fn position(
+        &self,
+        request: &FetchRequest<'_>,
+        (topic_name, topic_id, index): (&str, TopicId, i32),
+    ) -> Option<FetchPosition> {
+        let earlier = match self.sessions.get(&request.session_id) {
+            Some(session) if request.session_epoch > 0 => {
+                session.positions.get(&RequestedPartition::new(topic_name, topic_id, index)).copied()
+            }
+            _ => None,
+        };
+        let named = request
+            .topics
+            .iter()
+            .filter(|topic| topic.topic == topic_name && topic.topic_id == topic_id)
+            .flat_map(|topic| &topic.partitions)
+            .find(|partition| partition.partition == index)
+            .map(|partition| partition.fetch_offset);
+        Some(FetchPosition { offset: named.or(earlier)?, is_in_session: earlier.is_some() })
     }
 
     /// Takes the request's session out of the store, and returns its positions with the changes of the request.

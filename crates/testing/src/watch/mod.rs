@@ -9,8 +9,9 @@ mod topics;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use milepost_model::{PartitionIndex, TopicPartition};
+use milepost_model::{PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::RequestBody;
+use milepost_wire::messages::fetch::FetchRequest;
 
 use crate::broker::Broker;
 use crate::command::Processed;
@@ -20,6 +21,7 @@ use crate::verdict::ledger::Ledger;
 use crate::verdict::members::Arrival;
 use crate::{Error, Question, Verdict};
 use commits::Commits;
+pub(crate) use fetches::FetchPosition;
 use fetches::Fetches;
 use topics::{LiveLogs, Topics};
 
@@ -152,6 +154,14 @@ impl Watch {
                 _ => watch.note_group_answer(broker, arrival, request, answer),
             }
         });
+    }
+
+    pub(crate) fn fetch_position(
+        &self,
+        request: &FetchRequest<'_>,
+        named: (&str, TopicId, i32),
+    ) -> Option<FetchPosition> {
+        self.fetches.position(request, named)
     }
 
     pub(crate) fn note_closed(&mut self, connection: u64) {

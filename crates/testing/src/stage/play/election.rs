@@ -122,9 +122,11 @@ impl Stage {
         Ok(())
     }
 
-    /// Writes the new records once the consumer has found its way back into the log. Returns whether the scenario is over.
+    /// Writes the new records once the consumer has checked its leader epoch, or else has found its way back into the log. Returns
+    /// whether the scenario is over.
     ///
-    /// A client without leader epochs can notice a truncation only while the log is short, whatever the consumer's own code does.
+    /// The check tells a client where the log continues, so a jump to the end must lose records. A client without leader epochs can
+    /// notice a truncation only while the log is short, whatever the consumer's own code does.
     pub(super) fn continue_log_if_due(&mut self, group: &str) -> Result<bool, Error> {
         let scenario_state = &mut self.test.scenario_state;
         let is_overdue = scenario_state.elapsed() >= NOTICE_TIMEOUT;
@@ -134,13 +136,13 @@ impl Stage {
             return Ok(true);
         };
         let ledger = self.test.watch.ledger();
-        if !is_overdue && !ledger.has_found_log_again(group, *topic_partition) {
-            return Ok(false);
-        }
-
         if !ledger.has_checked_epoch(group, *topic_partition) {
+            if !is_overdue && !ledger.has_found_log_again(group, *topic_partition) {
+                return Ok(false);
+            }
             scenario_state.note = Some(NO_EPOCH_CHECK.to_owned());
         }
+
         for batch in new_records.drain(..) {
             self.broker.produce(topic_name, topic_partition.partition.0, &batch)?;
         }

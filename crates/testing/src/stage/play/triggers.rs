@@ -264,6 +264,10 @@ impl Stage {
         if self.plays(Scenario::NewLeader) && matches!(request, RequestBody::OffsetForLeaderEpoch(_)) {
             return Some(Route::Delay(EPOCH_DELAY));
         }
+        // A client that has checked its leader epoch must find the new records with its very next request.
+        if self.test.scenario_state.step == Step::Truncated {
+            self.advance_scenario(Instant::now());
+        }
 
         let ledger = self.test.watch.ledger();
         let scenario_state = &mut self.test.scenario_state;
@@ -323,7 +327,8 @@ impl Stage {
 
         // The closure selects the partitions that this client reads for the group of the scenario. Other readers see all records.
         let client_id = header.client_id.unwrap_or_default();
-        let result = horizon.change_answer(header, request, answer, |named| {
+        let result = horizon.change_answer(header, answer, |named| {
+            let Some(position) = watch.fetch_position(request, named) else { return Ok(None) };
             let Some(topic_partition) = watch.resolve_partition(&mut self.broker, named)? else {
                 return Ok(None);
             };
@@ -346,7 +351,7 @@ impl Stage {
                 }
                 _ => {}
             }
-            Ok(Some(topic_partition))
+            Ok(Some((topic_partition, position)))
         });
         scenario_state.horizon = Some(horizon);
         result
