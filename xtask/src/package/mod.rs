@@ -161,7 +161,7 @@ fn make(release: &Release<'_>, kinds: &[Kind], steps: &mut Steps) -> Result<(), 
             Kind::Deb => made.push(steps.run("Debian package", || debian::write(release))?),
             Kind::Image => made.push(steps.run("container image", || image::write(release))?),
             Kind::Chart => {
-                made.push(steps.run("Helm chart", || chart::write(release.workspace, &release.folder))?)
+                made.push(steps.run("Helm chart", || chart::write(release.workspace, &release.folder))?);
             }
         }
     }
