@@ -114,7 +114,8 @@ fn released_messages(release: &str) -> Vec<Value> {
 /// Starts `milepost ui` for the cluster `shop`, behind a proxy that names the user.
 fn spawn_ui(server: &Server, webhook: &Webhook, flags: &[&str]) -> Running {
     let file = server.folder.path().join("notify.toml");
-    let delays = "begin_after_seconds = 0\nend_after_seconds = 0";
+    // A poll during the deletion of a group still lists it, so only the next poll tells why its finding has ended.
+    let delays = "begin_after_seconds = 0\nend_after_seconds = 1";
     fs::write(&file, format!("{delays}\n[webhooks.team]\nurl = \"{}\"\n", webhook.url)).unwrap();
 
     let command = format!(
