@@ -94,6 +94,8 @@ def test_the_doctor_finds_what_is_wrong_and_nothing_else(cli, shell, name, tmp_p
     found = cli.run("doctor", name, "--format", "json").json()
     assert [one["status"]["lag"] for one in found.pop("readers")] == [0]
     assert found == {
+        "assumed_offsets_retention_ms": None,
+        "checks_off": [],
         "ignored": 0,
         "unknown_losses": 0,
         "version": 1,
