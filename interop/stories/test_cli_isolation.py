@@ -3,6 +3,7 @@
 from confluent_kafka import Producer
 
 from harness.asked import BESIDE
+from harness.patience import wait_until
 
 
 def transaction(producer, topic, *values):
@@ -50,6 +51,8 @@ def test_what_was_committed_is_read_and_nothing_else(cli, server, name):
         "kept-2": None, "aborted-1": "aborted", "aborted-2": "aborted", "open": "open", "kept-3": "open", "plain": "open"
     }
     other.commit_transaction(60)
+    # A broker answers the commit before it writes the marker.
+    wait_until(lambda: peeked(cli, name)["open"] != "open", "the transaction stays open")
     marks = peeked(cli, name)
     assert (marks["aborted-2"], marks["open"], marks["plain"]) == ("aborted", None, None)
     cli.run("group", "delete", name, "--yes").ok()
