@@ -122,6 +122,9 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
         group.move("reset", "15", "--all-topics").ok()
         judge_replay()
         pause = group.pause()
+        if program == "platformatic":
+            # It delivers the answer to a fetch from before the pause, which waits for records for 100 ms.
+            time.sleep(1)
         group.write(5)
         time.sleep(1)
         assert set(group.check.skipped()) == group.numbers(range(22, 27))
