@@ -95,6 +95,11 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
             except Refused as error:
                 print(error)
 
+    def let_old_fetches_end():
+        # Platformatic delivers the answer to a fetch from before a rebalance. Such a fetch waits for records for 100 ms.
+        if program == "platformatic":
+            time.sleep(2)
+
     def judge_replay():
         planned = group.numbers(range(15, 21))
         if program != "krafka":
@@ -117,14 +122,14 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
         group.loops.append(group.pool.submit(poll, member))
     try:
         wait_until(lambda: [len(one["assigned"]) for one in group.members()] == [1, 1], pause_seconds=0.5)
+        let_old_fetches_end()
         group.write(20)
         group.judge()
         group.move("reset", "15", "--all-topics").ok()
+        let_old_fetches_end()
         judge_replay()
         pause = group.pause()
-        if program == "platformatic":
-            # It delivers the answer to a fetch from before the pause, which waits for records for 100 ms.
-            time.sleep(1)
+        let_old_fetches_end()
         group.write(5)
         time.sleep(1)
         assert set(group.check.skipped()) == group.numbers(range(22, 27))
