@@ -41,6 +41,11 @@ impl Reporter for Terminal {
         let bar = Progress::new(what, units);
         Box::new(move |units| bar.advance(units))
     }
+
+    fn log_progress(&self) -> milepost_ops::LogProgress {
+        let line = Progress::for_log();
+        Box::new(move |progress| line.show_log(progress))
+    }
 }
 
 /// A session without flags, which no signal stops.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use milepost_doctor::{Finding, Fix, Severity, repeats};
 use milepost_kafka_admin::{Cause, counted, shown_name};
-use milepost_ops::doctor::{Examination, Ignored, Judge, Query, examine};
+use milepost_ops::doctor::{Examination, Ignored, Judge, LogTime, Query, examine};
 use milepost_systems::rules;
 
 use crate::cluster_flags::{
@@ -31,7 +31,7 @@ const HELP: &str = "\
 Exit codes:
   0    no findings, or only ones below --fail-on
   1    a group that you named does not exist
-  4    as 0, but a broker did not answer
+  4    as 0, but a broker did not answer, or a check was cut short
   10   the most severe finding is a notice
   11   the most severe finding is a warning
   12   the most severe finding is critical";
@@ -45,12 +45,12 @@ pub(crate) struct Doctor {
     groups: Vec<String>,
     #[command(flatten)]
     filter: FilterFlags,
-    /// Time to read __consumer_offsets; 0 skips it
+    /// Longest time to read __consumer_offsets; 0 skips it
     ///
-    /// This log shows when and how often the groups commit. Doctor uses only the partitions of it that it can
-    /// read to the end within this time.
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds_or_none)]
-    history: Duration,
+    /// This log shows when and how often the groups commit. By default, doctor reads it to the end, or until
+    /// Ctrl-C. It uses only the partitions that it has finished.
+    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds_or_none)]
+    history: Option<Duration>,
     /// Watch the groups for this long, and report what is stuck
     #[arg(long = "for", value_name = "SECONDS", value_parser = parse_seconds)]
     between: Option<Duration>,
@@ -106,7 +106,12 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     doctor.report.check_columns(COLUMNS)?;
     let query = Query {
         selection: doctor.filter.with_names(&doctor.groups),
-        history: doctor.history,
+        history: match doctor.history {
+            None => LogTime::ToEnd,
+            Some(Duration::ZERO) => LogTime::Off,
+            Some(limit) => LogTime::AtMost(limit),
+        },
+        outlasts_signal: true,
         between: doctor.between,
         ignored: doctor.ignore.clone(),
         judge: Judge::Check,
@@ -156,19 +161,20 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         return Err(Failure::Failed(reason.message));
     }
 
-    let was_unreachable = unseen.iter().any(|reason| reason.cause == Cause::Unreachable);
+    let is_unfinished =
+        unseen.iter().any(|reason| matches!(reason.cause, Cause::Unreachable | Cause::Incomplete));
     if let Some(worst) = examination.worst() {
         if worst >= doctor.fail_on.severity() {
             return Err(Failure::Found(worst));
         }
-        if was_unreachable {
+        if is_unfinished {
             return Err(Failure::Unreachable("not everything could be checked".to_owned()));
         }
         return Ok(());
     }
 
     let no_findings = if examination.ignored > 0 { "no other findings" } else { "no findings" };
-    if was_unreachable {
+    if is_unfinished {
         return Err(Failure::Unreachable(format!("{no_findings}, but not everything could be checked")));
     }
     if doctor.report.is_for_people() {

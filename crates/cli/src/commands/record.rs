@@ -121,6 +121,7 @@ impl RecordingFlags {
             poll_interval: self.poll_interval,
             always_polls: self.poll,
             yields_to_server: false,
+            reads_for_checks: false,
         }
     }
 }

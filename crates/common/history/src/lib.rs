@@ -17,6 +17,7 @@ mod planted_bug;
 mod position;
 mod reader;
 mod recorder;
+pub mod saved;
 mod series;
 pub mod settled;
 mod slots;

@@ -4,6 +4,8 @@ use std::num::NonZeroI64;
 
 use milepost_model::Timestamp;
 
+use crate::saved::Saved;
+
 /// A time is stored with its sign bit flipped, so that only `i64::MIN` would become zero, which stands for
 /// `None`. That earliest possible time is therefore stored as a millisecond later.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,6 +46,16 @@ impl OptionalTime {
 impl From<Option<Timestamp>> for OptionalTime {
     fn from(time: Option<Timestamp>) -> Self {
         time.map_or(Self::NONE, Self::some)
+    }
+}
+
+impl Saved for OptionalTime {
+    fn save(&self, out: &mut Vec<u8>) {
+        self.get().save(out);
+    }
+
+    fn load(input: &mut &[u8]) -> Option<Self> {
+        Option::<Timestamp>::load(input).map(Self::from)
     }
 }
 

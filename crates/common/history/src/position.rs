@@ -14,6 +14,8 @@ pub struct Place {
     pub partition: PartitionIndex,
 }
 
+crate::save_fields!(Place { topic, partition });
+
 impl Place {
     /// The partition of this topic.
     #[must_use]
@@ -40,6 +42,8 @@ pub struct Position {
     /// The id of the topic, if a commit had it.
     pub topic_id: Option<TopicId>,
 }
+
+crate::save_fields!(Position { offset, leader_epoch, metadata, topic_id });
 
 impl Position {
     /// An offset of which nothing else is known.
@@ -86,3 +90,5 @@ pub struct RecordId {
     /// The offset in it.
     pub offset: Offset,
 }
+
+crate::save_fields!(RecordId { source, offset });

@@ -33,6 +33,8 @@ pub(crate) struct Series {
     pub(crate) chains: [Chain; 2],
 }
 
+crate::save_fields!(Series { lists, time, record, membership, chains });
+
 /// The offsets of a group in one topic.
 #[derive(Clone, Debug)]
 pub(crate) struct List {
@@ -44,6 +46,8 @@ pub(crate) struct List {
     pub(crate) since: Timestamp,
     pub(crate) slots: Slots,
 }
+
+crate::save_fields!(List { name, topic_id, time, since, slots });
 
 /// What the records say about the members of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,6 +69,16 @@ pub(crate) struct Membership {
     pub(crate) has_own_expiry: bool,
 }
 
+crate::save_fields!(Membership {
+    classic,
+    has_classic_members_beside_guest,
+    is_consumer_group,
+    consumers,
+    is_self_assigned,
+    has_commit_since_empty,
+    has_own_expiry
+});
+
 /// A whole sample and the differences that follow it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Chain {
@@ -77,6 +91,8 @@ pub(crate) struct Chain {
     /// The time of the first change that no sample has.
     pub(crate) unsampled_since: OptionalTime,
 }
+
+crate::save_fields!(Chain { begun, length, writer, unsampled_since });
 
 impl Membership {
     /// Stands for a guest among the consumers, and sorts first.

@@ -7,6 +7,8 @@ use milepost_batch::{BatchError, BatchView, ControlType};
 use milepost_model::{Offset, PartitionIndex, ProducerId, Timestamp, TransactionEnd};
 use milepost_records::offsets::Record;
 
+use crate::saved::Saved;
+
 /// The maximum number of kept records of open transactions. Further ones are counted and dropped.
 const HELD_MAX: usize = 1_000_000;
 
@@ -33,6 +35,22 @@ pub struct Open<T> {
 impl<T> Default for Open<T> {
     fn default() -> Self {
         Self { by_producer: BTreeMap::new(), room: HELD_MAX, left_out: 0 }
+    }
+}
+
+impl<T: Saved> Saved for Open<T> {
+    fn save(&self, out: &mut Vec<u8>) {
+        self.by_producer.save(out);
+        self.room.save(out);
+        self.left_out.save(out);
+    }
+
+    fn load(input: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            by_producer: Saved::load(input)?,
+            room: Saved::load(input)?,
+            left_out: Saved::load(input)?,
+        })
     }
 }
 

@@ -32,6 +32,8 @@ pub(crate) struct Slots {
     gap_number: u16,
 }
 
+crate::save_fields!(Slots { slots, extras, written_from, gap_number });
+
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     offset: Offset,
@@ -44,6 +46,8 @@ struct Slot {
     flags: u8,
 }
 
+crate::save_fields!(Slot { offset, written, epoch, streak, flags });
+
 #[derive(Clone, Debug, Default)]
 struct Extras {
     /// The partition of each slot. Empty while each slot is at the index of its partition.
@@ -54,6 +58,8 @@ struct Extras {
     details: Vec<Detail>,
 }
 
+crate::save_fields!(Extras { partitions, sampled, details });
+
 /// Metadata, or an epoch that does not fit a slot.
 #[derive(Clone, Debug)]
 struct Detail {
@@ -61,6 +67,8 @@ struct Detail {
     leader_epoch: Option<LeaderEpoch>,
     metadata: Option<Arc<str>>,
 }
+
+crate::save_fields!(Detail { partition, leader_epoch, metadata });
 
 /// Returns the value for [`Slot::epoch`]. It is [`HAS_DETAIL`] if there is metadata, or if the epoch does not
 /// fit.

@@ -14,6 +14,7 @@ mod address;
 mod at_once;
 mod backoff;
 mod batch_cache;
+pub mod bulk_fetch;
 mod clock;
 mod cluster;
 mod committed_offset;

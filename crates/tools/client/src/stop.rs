@@ -1,4 +1,4 @@
-//! A flag that ends all waiting. A signal handler or another thread sets it once.
+//! A flag that ends all waiting. A signal handler or another thread sets it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +17,11 @@ impl Stop {
     /// Ends all waiting, now and in the future.
     pub fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets work go on after a stop that was meant for only one of its steps.
+    pub fn clear(&self) {
+        self.0.store(false, Ordering::Relaxed);
     }
 
     /// Whether the flag is set.

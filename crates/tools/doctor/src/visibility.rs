@@ -4,10 +4,11 @@ use crate::finding::Severity;
 use crate::info::RuleInfo;
 
 /// The rules of this module.
-pub const ALL: [RuleInfo; 7] = [
+pub const ALL: [RuleInfo; 8] = [
     POLL_FAILED,
     POLL_INCOMPLETE,
     CHECK_FAILED,
+    CHECK_INCOMPLETE,
     CHECK_REFUSED,
     LOSS_UNKNOWN,
     RECORDER_BEHIND,
@@ -51,6 +52,17 @@ pub const CHECK_FAILED: RuleInfo = RuleInfo {
     finds: "polls succeed, but the check of the history and the settings has failed",
     why: "skips and other findings may go unnoticed",
     fix: "run `milepost doctor` with the same profile, and solve its error",
+};
+
+/// A limit cuts the checks short.
+pub const CHECK_INCOMPLETE: RuleInfo = RuleInfo {
+    id: "check-incomplete",
+    severity: Severity::Warning,
+    exceptions: &[],
+    needs: None,
+    finds: "for 15 minutes, a limit of time, memory or size has cut each check short",
+    why: "skips, expiries and other findings may go unnoticed",
+    fix: "if `__consumer_offsets` is still being read, wait, or raise the fetch quota of milepost; otherwise watch fewer groups in one process",
 };
 
 /// The check lacks a right.

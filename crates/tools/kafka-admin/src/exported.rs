@@ -84,7 +84,6 @@ impl<'a> Collecting<'a> {
     /// If the cluster does not answer at all.
     pub fn finish(mut self, cluster: &mut Cluster) -> Result<Exported, ClientError> {
         self.flush();
-        self.expiries.end_poll();
 
         let metadata = cluster.metadata(None)?;
         let brokers = metadata

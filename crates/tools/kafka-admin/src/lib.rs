@@ -23,6 +23,7 @@ pub mod history;
 mod known_times;
 mod lag;
 pub mod ledger;
+pub mod log_reader;
 mod name_map;
 pub mod offsets_topic;
 pub mod outside;

@@ -36,8 +36,11 @@ pub(crate) struct Series {
     longest_pause_ms: i64,
 }
 
+milepost_history::save_fields!(Series { commits, last, longest_pause_ms });
+
 impl Series {
     /// Adds the commit of a partition.
+    #[inline]
     pub(crate) fn add(&mut self, time: Timestamp) {
         let pause_ms = time.0.saturating_sub(self.last.0);
         if self.commits == 0 || pause_ms > PAUSE_MS_MAX {

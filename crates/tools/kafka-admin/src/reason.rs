@@ -13,6 +13,8 @@ pub enum Cause {
     Refused(&'static str),
     /// A broker could not be reached or did not answer.
     Unreachable,
+    /// A limit of time, memory or size has cut the work short.
+    Incomplete,
     /// Any other reason.
     Other,
 }
@@ -33,6 +35,12 @@ impl Reason {
         Self { message: message.into(), cause: Cause::Other }
     }
 
+    /// The reason for work that a limit of time, memory or size has cut short.
+    #[must_use]
+    pub fn incomplete(message: impl Into<String>) -> Self {
+        Self { message: message.into(), cause: Cause::Incomplete }
+    }
+
     /// The reason for a group that does not exist.
     #[must_use]
     pub fn no_such_group(group: &str) -> Self {
@@ -48,7 +56,7 @@ impl Reason {
     pub fn with_subject(self, what: &str) -> Self {
         match self.cause {
             Cause::Unreachable => Self { message: format!("{what}: {}", self.message), cause: self.cause },
-            Cause::Refused(_) | Cause::Other => self,
+            Cause::Refused(_) | Cause::Incomplete | Cause::Other => self,
         }
     }
 
@@ -57,7 +65,7 @@ impl Reason {
     pub fn code(&self) -> Option<&'static str> {
         match self.cause {
             Cause::Refused(code) => Some(code),
-            Cause::Unreachable | Cause::Other => None,
+            Cause::Unreachable | Cause::Incomplete | Cause::Other => None,
         }
     }
 

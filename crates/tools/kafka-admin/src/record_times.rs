@@ -146,6 +146,22 @@ impl RecordTimes {
         self.add(cluster, groups, Estimates::WhileMoving, now)
     }
 
+    /// Like [`RecordTimes::add_estimates_to`], but its lookups do not count against the limit.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn add_without_limit(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &mut [GroupFacts],
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        let lookups_left = std::mem::replace(&mut self.lookups_left, usize::MAX);
+        let result = self.add_estimates_to(cluster, groups, now);
+        self.lookups_left = lookups_left;
+        result
+    }
+
     /// Whether a group has an estimate that [`RecordTimes::add_to`] would replace.
     #[must_use]
     pub fn has_estimates(group: &GroupFacts) -> bool {

@@ -1,4 +1,4 @@
-//! The last commits and members of some groups, from the log of committed offsets. They show how a group
+//! The last commits and members of groups, from the log of committed offsets. They show how a group
 //! usually moves.
 //!
 //! A *move* is a commit that has changed an offset. A *membership* is the set of a group's members from some
@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use milepost_client::TopicPartition;
+use milepost_history::save_fields;
 use milepost_model::{Offset, Timestamp};
 
 /// For each partition, a trace has this many of the latest moves, and as many earlier ones that are at least
@@ -16,8 +17,8 @@ const DENSE_MOVES: usize = 12;
 const SPARSE_MS: i64 = 120_000;
 /// The most changes of members that a trace has.
 const MEMBERSHIPS_MAX: usize = 32;
-/// The most partitions of all traces, about 100 MB.
-const PARTITIONS_MAX: usize = 100_000;
+/// How many moves and memberships a trace has with [`Depth::Latest`].
+const LATEST_MAX: usize = 4;
 /// The most members of one group. A larger one has no memberships in its trace.
 const MEMBERS_MAX: usize = 1_000;
 
@@ -32,89 +33,107 @@ pub struct Move {
     pub follows_last: bool,
 }
 
+save_fields!(Move { time, offset, follows_last });
+
+/// The ids of members.
+pub type Members = BTreeSet<Arc<str>>;
+
 /// What the log has of one group, the oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
     /// The moves of each partition.
     pub moves: BTreeMap<TopicPartition, Vec<Move>>,
     /// Times, each with the ids of the members from then on.
-    pub memberships: VecDeque<(Timestamp, BTreeSet<Arc<str>>)>,
+    pub memberships: Vec<(Timestamp, Members)>,
 }
 
-/// The traces of the groups that were asked for.
-#[derive(Debug, Default)]
-pub(crate) struct Traces {
-    groups: BTreeMap<String, Trace>,
-    partitions: usize,
+/// How much a trace keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Depth {
+    Full,
+    /// The cluster has so many offsets that only their latest moves fit into memory.
+    Latest,
 }
 
-impl Traces {
-    /// Creates empty traces for these groups. Notes about any other group are ignored.
-    pub(crate) fn new(groups: impl IntoIterator<Item = String>) -> Self {
-        Self { groups: groups.into_iter().map(|group| (group, Trace::default())).collect(), partitions: 0 }
+/// The moves of one offset.
+#[derive(Clone, Debug)]
+pub(crate) struct Moves {
+    moves: Vec<Move>,
+}
+
+save_fields!(Moves { moves });
+
+impl Moves {
+    pub(crate) fn first(time: Timestamp, offset: Offset) -> Self {
+        Self { moves: vec![Move { time, offset, follows_last: false }] }
     }
 
-    pub(crate) fn add(&mut self, group: &str) {
-        self.groups.entry(group.to_owned()).or_default();
-    }
-
-    pub(crate) fn get(&self, group: &str) -> Option<&Trace> {
-        self.groups.get(group)
-    }
-
-    /// Adds a move to the trace of a group. Once the traces have [`PARTITIONS_MAX`] partitions, further
-    /// partitions are ignored.
-    pub(crate) fn note_move(
-        &mut self,
-        group: &str,
-        partition: &TopicPartition,
-        time: Timestamp,
-        offset: Offset,
-    ) {
-        let Some(trace) = self.groups.get_mut(group) else { return };
-        if !trace.moves.contains_key(partition) {
-            if self.partitions == PARTITIONS_MAX {
-                return;
-            }
-            self.partitions += 1;
+    #[inline]
+    pub(crate) fn add(&mut self, time: Timestamp, offset: Offset, depth: Depth) {
+        let moves = &mut self.moves;
+        if depth == Depth::Latest && moves.len() >= LATEST_MAX {
+            moves.remove(0);
+            moves[0].follows_last = false;
         }
-
-        let moves = trace.moves.entry(partition.clone()).or_default();
         // The clocks of clients and brokers may differ, but the times in a trace must not go back.
         let time = moves.last().map_or(time, |last| time.max(last.time));
-        moves.push(Move { time, offset, follows_last: !moves.is_empty() });
+        moves.push(Move { time, offset, follows_last: true });
         thin(moves);
     }
 
-    /// Forgets the moves of a partition whose offset was deleted or has expired.
-    pub(crate) fn note_removal(&mut self, group: &str, partition: &TopicPartition) {
-        let Some(trace) = self.groups.get_mut(group) else { return };
-        if trace.moves.remove(partition).is_some() {
-            self.partitions -= 1;
-        }
+    pub(crate) fn to_vec(&self) -> Vec<Move> {
+        self.moves.clone()
+    }
+}
+
+/// The memberships of one group.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Memberships {
+    changes: VecDeque<(Timestamp, Members)>,
+}
+
+save_fields!(Memberships { changes });
+
+impl Memberships {
+    /// Takes all members of a classic group.
+    pub(crate) fn replace<'a>(&mut self, time: Timestamp, ids: impl Iterator<Item = &'a str>, depth: Depth) {
+        // The members that stay share the memory of their ids.
+        let known = |id: &str| self.present()?.get(id).cloned();
+        let members = ids.map(|id| known(id).unwrap_or_else(|| id.into())).collect();
+        self.push(time, members, depth);
     }
 
-    /// Notes a change of a group's members. `change` receives the current members, and edits them.
-    pub(crate) fn note_members(
-        &mut self,
-        group: &str,
-        time: Timestamp,
-        change: impl FnOnce(&mut BTreeSet<Arc<str>>),
-    ) {
-        let Some(Trace { memberships, .. }) = self.groups.get_mut(group) else { return };
-        let last = memberships.back();
-        // The times in a trace must not go back, even if a clock does.
-        let time = last.map_or(time, |(last_time, _)| time.max(*last_time));
-        let mut members = last.map(|(_, members)| members.clone()).unwrap_or_default();
-        change(&mut members);
+    pub(crate) fn add(&mut self, time: Timestamp, id: &str, depth: Depth) {
+        let mut members = self.present().cloned().unwrap_or_default();
+        members.insert(id.into());
+        self.push(time, members, depth);
+    }
 
-        if members.len() > MEMBERS_MAX || last.is_some_and(|(_, before)| *before == members) {
+    pub(crate) fn remove(&mut self, time: Timestamp, id: &str, depth: Depth) {
+        let mut members = self.present().cloned().unwrap_or_default();
+        members.remove(id);
+        self.push(time, members, depth);
+    }
+
+    pub(crate) fn to_vec(&self) -> Vec<(Timestamp, Members)> {
+        self.changes.iter().cloned().collect()
+    }
+
+    fn present(&self) -> Option<&Members> {
+        self.changes.back().map(|(_, members)| members)
+    }
+
+    fn push(&mut self, time: Timestamp, members: Members, depth: Depth) {
+        if members.len() > MEMBERS_MAX || self.present() == Some(&members) {
             return;
         }
-        if memberships.len() == MEMBERSHIPS_MAX {
-            memberships.pop_front();
+        // The times in a trace must not go back, even if a clock does.
+        let time = self.changes.back().map_or(time, |(last_time, _)| time.max(*last_time));
+        let changes_max = if depth == Depth::Full { MEMBERSHIPS_MAX } else { LATEST_MAX };
+        if self.changes.len() >= changes_max {
+            self.changes.pop_front();
         }
-        memberships.push_back((time, members));
+        self.changes.push_back((time, members));
     }
 }
 
@@ -146,25 +165,20 @@ fn thin(moves: &mut Vec<Move>) {
 
 #[cfg(test)]
 mod tests {
-    use milepost_model::PartitionIndex;
-
     use super::*;
 
     #[test]
     fn a_trace_has_each_of_the_last_moves_and_some_earlier_ones() {
-        let partition = TopicPartition::new("t", PartitionIndex(0));
-        let mut traces = Traces::new(["g".to_owned()]);
-        for second in (0..3600).step_by(5) {
-            traces.note_move("g", &partition, Timestamp(second * 1000), Offset(second));
-            traces.note_move("other", &partition, Timestamp(second * 1000), Offset(second));
+        let mut trace = Moves::first(Timestamp(0), Offset(0));
+        for second in (5..3600).step_by(5) {
+            trace.add(Timestamp(second * 1000), Offset(second), Depth::Full);
         }
 
-        let moves = &traces.get("g").unwrap().moves[&partition];
+        let moves = trace.to_vec();
         assert!(moves.len() <= 2 * DENSE_MOVES && moves[0].offset <= Offset(3600 - 20 * 60), "{moves:?}");
         for pair in moves.windows(2) {
             assert_eq!(pair[1].follows_last, pair[1].offset.0 - pair[0].offset.0 == 5, "{pair:?}");
         }
         assert!(moves.iter().rev().take(DENSE_MOVES - 1).all(|last| last.follows_last));
-        assert!(traces.get("other").is_none());
     }
 }

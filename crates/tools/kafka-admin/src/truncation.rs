@@ -8,9 +8,6 @@ use milepost_client::{ClientError, Cluster, TopicPartition, epochs};
 use milepost_doctor::{GroupFacts, Log, PartitionFacts, Position};
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 
-/// The most epochs of one log that are asked for, the newest first.
-const EPOCHS_MAX: usize = 32;
-
 /// Where epochs end, by topic.
 type EpochEnds = BTreeMap<Arc<str>, BTreeMap<(PartitionIndex, LeaderEpoch), Offset>>;
 
@@ -32,7 +29,7 @@ pub fn find(cluster: &mut Cluster, groups: &mut [GroupFacts]) -> Result<(), Clie
     let mut first_error = None;
 
     // A request can name only one epoch for each log, so there are several rounds.
-    let rounds = pending.values().map(BTreeSet::len).max().unwrap_or(0).min(EPOCHS_MAX);
+    let rounds = pending.values().map(BTreeSet::len).max().unwrap_or(0);
     for _ in 0..rounds {
         let asked =
             pending.iter_mut().filter_map(|(log, epochs)| Some((log.clone(), epochs.pop_last()?))).collect();

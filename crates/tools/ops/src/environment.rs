@@ -51,6 +51,10 @@ impl Environment {
         Some(self.own_folder("XDG_DATA_HOME", ".local/share")?.join(name))
     }
 
+    pub(crate) fn cache_folder(&self) -> Option<PathBuf> {
+        self.own_folder("XDG_CACHE_HOME", ".cache")
+    }
+
     /// Returns a folder of milepost, according to the XDG base directory specification: below the folder in
     /// `variable`, or else below its default in the home folder.
     fn own_folder(&self, variable: &str, below_home: &str) -> Option<PathBuf> {

@@ -78,7 +78,7 @@ impl From<Reason> for Error {
     fn from(reason: Reason) -> Self {
         match reason.cause {
             Cause::Unreachable => Self::Unreachable(reason.message),
-            Cause::Refused(_) | Cause::Other => Self::Failed(reason.message),
+            Cause::Refused(_) | Cause::Incomplete | Cause::Other => Self::Failed(reason.message),
         }
     }
 }
@@ -89,9 +89,12 @@ impl From<Problem> for Error {
         match problem.cause {
             Cause::Invalid => Self::Usage(problem.message),
             Cause::Unreachable => Self::Unreachable(problem.message),
-            Cause::Denied | Cause::NotFound | Cause::ReadOnly | Cause::Incomplete | Cause::Other => {
-                Self::Failed(problem.message)
-            }
+            Cause::Denied
+            | Cause::NotFound
+            | Cause::ReadOnly
+            | Cause::Incomplete
+            | Cause::CutShort
+            | Cause::Other => Self::Failed(problem.message),
         }
     }
 }

@@ -1,19 +1,17 @@
 //! Reads the batches of `__consumer_offsets` from a cluster, in order within each partition.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milepost_batch::BatchView;
-use milepost_client::offsets::{self, Moment};
+use milepost_client::ClientError;
 use milepost_client::start::{self, Start};
-use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
-use milepost_kafka_admin::history::offsets_log::TOPIC;
+use milepost_kafka_admin::offsets_topic::{OffsetsTopic, TOPIC};
 use milepost_model::{Offset, PartitionIndex};
 
-use crate::{Error, Session};
+use crate::{Error, Session, ledger};
 
-/// How long to wait for records before checking whether the output is still open.
-const WAIT: Duration = Duration::from_millis(500);
+/// The pause at the end of the log, before the next look for new records.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(200);
 
 /// Receives the batches.
 pub trait Sink {
@@ -41,76 +39,67 @@ pub trait Sink {
 pub enum Until {
     /// At the current end of the log.
     End,
-    /// At the current end of the log, or at this time.
-    EndOr(Deadline),
     /// When a signal stops the command.
     Stopped,
 }
 
-/// Where reading ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reached {
-    /// At the end of the log as it was at the start, or at a signal.
-    End,
-    /// Before the end, because the time was over.
-    Deadline,
+/// Which partitions to read.
+#[derive(Clone, Copy, Debug)]
+pub enum Part<'a> {
+    /// All of them.
+    All,
+    /// This one.
+    Partition(PartitionIndex),
+    /// The one with the records of this group.
+    Group(&'a str),
 }
 
-/// Reads a cluster's log, or one partition of it.
+/// Gives the sink the batches of a cluster's log.
 pub fn read_cluster<E: From<ClientError> + From<Error>>(
     session: &Session,
-    only: Option<PartitionIndex>,
+    part: Part<'_>,
     from: Start,
     until: Until,
     sink: &mut dyn Sink<Error = E>,
 ) -> Result<(), E> {
     let cluster = &mut session.connect()?;
+    let only = match part {
+        Part::All => None,
+        Part::Partition(partition) => Some(partition),
+        Part::Group(group) => Some(OffsetsTopic::find(cluster)?.partition_of(group)),
+    };
     let partitions = start::partitions(cluster, &[TOPIC.to_owned()], only)?;
-    let positions = start::positions(cluster, &partitions, from)?;
-    let asked = partitions.iter().map(|partition| (partition.clone(), Moment::Latest)).collect();
-    let ends: BTreeMap<TopicPartition, Offset> = offsets::list(cluster, &asked)?
-        .into_iter()
-        .filter_map(|(partition, end)| Some((partition, end?)))
-        .collect();
-    read_partitions(session, cluster, &positions, &ends, until, sink).map(drop)
-}
-
-/// Gives the sink the batches of these partitions, from `positions` on and until `ends`. With
-/// [`Until::Stopped`], it reads on past the ends.
-pub(crate) fn read_partitions<E: From<ClientError>>(
-    session: &Session,
-    cluster: &mut Cluster,
-    positions: &BTreeMap<TopicPartition, Offset>,
-    ends: &BTreeMap<TopicPartition, Offset>,
-    until: Until,
-    sink: &mut dyn Sink<Error = E>,
-) -> Result<Reached, E> {
+    let mut positions = start::positions(cluster, &partitions, from)?;
     let is_following = matches!(until, Until::Stopped);
-    let mut reader = Reader::new(cluster.options(), Isolation::ReadUncommitted);
-    reader.assign(positions.clone());
-    while is_following || !reader.has_reached(ends) {
-        if let Until::EndOr(deadline) = until
-            && deadline.left().is_none()
-        {
-            return Ok(Reached::Deadline);
-        }
-        let polled = match reader.poll(cluster, WAIT) {
-            Ok(polled) => polled,
+
+    let log = ledger::shared(session, cluster).reader;
+    let mut pass = log.plain_pass(cluster, positions.iter(), None);
+    loop {
+        let polled = match pass.fetch(cluster) {
             // A signal is the normal end of a read that follows the log.
-            Err(ClientError::Stopped) if is_following => return Ok(Reached::End),
-            Err(error) => return Err(error.into()),
+            Err(ClientError::Stopped) if is_following => return Ok(()),
+            polled => polled?,
         };
-        for moved in &polled.moved {
+        let Some(polled) = polled else {
+            if !is_following || !session.clock.pause(FOLLOW_PAUSE, &session.stop) {
+                return Ok(());
+            }
+            pass = log.plain_pass(cluster, positions.iter(), None);
+            continue;
+        };
+
+        for moved in polled.moved {
             session.note(&format!("{}: records from {} on no longer exist", moved.partition, moved.from));
+            positions.insert(moved.partition, moved.to);
         }
         for fetched in &polled.fetched {
             let partition = fetched.partition();
-            let from = positions.get(partition).copied().unwrap_or(Offset::ZERO);
+            let from = positions.insert(partition.clone(), fetched.next_offset()).unwrap_or(Offset::ZERO);
             for batch in fetched.batches() {
                 sink.batch(Some(partition.partition), from, &batch)?;
             }
         }
         sink.pause()?;
+        pass.check()?;
     }
-    Ok(Reached::End)
 }

@@ -2,6 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use milepost_kafka_admin::log_reader;
+
 use crate::Remark;
 
 /// The most notes that [`Notes`] keeps.
@@ -9,6 +11,9 @@ const NOTES_MAX: usize = 100;
 
 /// Advances a long step by so many units. Dropping it ends the step.
 pub type Progress = Box<dyn Fn(usize)>;
+
+/// Shows how far a reading of `__consumer_offsets` has come. Dropping it ends the reading's display.
+pub type LogProgress = Box<dyn Fn(log_reader::Progress)>;
 
 /// Tells a person what happens. It cannot fail, so a closed output never ends a change.
 pub trait Reporter: Send + Sync {
@@ -32,6 +37,11 @@ pub trait Reporter: Send + Sync {
 
     /// Begins a long step.
     fn progress(&self, _what: &'static str, _units: usize) -> Progress {
+        Box::new(|_| {})
+    }
+
+    /// Begins a reading of `__consumer_offsets`.
+    fn log_progress(&self) -> LogProgress {
         Box::new(|_| {})
     }
 }

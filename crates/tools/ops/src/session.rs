@@ -18,6 +18,7 @@ use crate::credentials::kerberos::Kerberos;
 use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
+use crate::log_readers::LogReaders;
 use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
 use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, LAG_LIMITS, Properties};
@@ -72,6 +73,10 @@ pub struct Session {
     pub schema_registry: Option<String>,
     /// The registries in use, with their schemas.
     pub registries: Registries,
+    /// What the process has read of `__consumer_offsets`.
+    pub log_readers: LogReaders,
+    /// Whether the operation does without the facts in `__consumer_offsets`, if they take long to read.
+    pub is_urgent: bool,
     /// Who connects.
     pub identity: Identity,
     /// The means to log in with Kerberos, if the program was built with them.
@@ -103,6 +108,8 @@ impl Session {
             may_renew_without_log: false,
             schema_registry: None,
             registries: Registries::default(),
+            log_readers: LogReaders::default(),
+            is_urgent: false,
             identity: Identity::default(),
             kerberos: None,
             environment,

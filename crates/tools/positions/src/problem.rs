@@ -18,6 +18,8 @@ pub enum Cause {
     ReadOnly,
     /// The reader has moved, but lacks something else that the plan promised.
     Incomplete,
+    /// A limit of time, memory or size has cut a reading short, which may hide a finding.
+    CutShort,
     /// Any other reason.
     Other,
 }
@@ -50,6 +52,11 @@ impl Problem {
     /// See [`Cause::NotFound`].
     pub fn not_found(message: impl Into<String>) -> Self {
         Self { cause: Cause::NotFound, message: message.into() }
+    }
+
+    /// See [`Cause::CutShort`].
+    pub fn cut_short(message: impl Into<String>) -> Self {
+        Self { cause: Cause::CutShort, message: message.into() }
     }
 
     /// See [`Cause::Other`].

@@ -196,10 +196,17 @@ impl Collector {
         if cache.place.renewal.take_are_findings_outdated() {
             cache.checks.outdate();
         }
+        self.outdate_incomplete_check(index);
         if self.clock.instant() >= *lock(&cache.news_due) {
             *lock(&cache.news_due) = self.check_news(index);
         }
         cache.checks.watch(|| self.source.check(index));
+    }
+
+    fn outdate_incomplete_check(&self, index: usize) {
+        if self.source.take_is_check_outdated(index) {
+            self.places[index].checks.outdate();
+        }
     }
 
     /// Checks the groups that have new events in the history, and returns when to look for further events. On
@@ -246,6 +253,7 @@ impl Collector {
     pub(crate) fn boards(&self) -> Vec<Board> {
         self.refresh_polls();
         for (index, cache) in self.places.iter().enumerate() {
+            self.outdate_incomplete_check(index);
             let source = Arc::clone(&self.source);
             cache.checks.refresh(move || source.check(index));
         }

@@ -145,6 +145,9 @@ fn visibility_findings(place: &WatchedCluster, poll: &Seen<Statuses>, checks: &S
             obstacles.check_failure = last_check.unreachable.as_deref();
             obstacles.check_refusal = last_check.refusal.as_deref();
             obstacles.checks_off = last_check.off.as_deref();
+            if last_check.is_overdue {
+                obstacles.check_overdue = last_check.incomplete.as_deref();
+            }
         }
         // A check that has failed as a whole is newer than the last one with a result.
         if let Some(problem) = &checks.problem {

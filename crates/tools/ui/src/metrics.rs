@@ -53,6 +53,8 @@ impl Metrics {
 /// Returns the series for all findings of one cluster, including those that are acknowledged or silenced.
 pub(crate) fn finding_series(board: &Board) -> FindingSeries {
     let mut series = FindingSeries::default();
+    series.are_checks_incomplete =
+        board.checks.value.as_ref().is_none_or(|checks| checks.incomplete.is_some());
     for finding in board.findings.all().flat_map(|(_, findings)| findings) {
         let reader = finding.subject.as_deref().unwrap_or_default();
         series.add(board.place.system, reader, finding.rule, finding.severity.into(), finding.is_open());

@@ -96,6 +96,10 @@ pub struct Checks {
     pub unreachable: Option<String>,
     /// The first thing that a server has refused to tell.
     pub refusal: Option<String>,
+    /// The limit of time, memory or size that has cut the check short.
+    pub incomplete: Option<String>,
+    /// Whether that has lasted long enough to be a finding.
+    pub is_overdue: bool,
     /// The line about the checks that are off.
     pub off: Option<String>,
     /// Whether the findings that need the history may be missing.

@@ -65,6 +65,11 @@ pub trait Backend: Send + Sync {
     /// If nothing could be read.
     fn check(&self, source: usize) -> Result<Checks, Problem>;
 
+    /// Returns true once after the facts have arrived that the last check of a place did not wait for.
+    fn take_is_check_outdated(&self, _source: usize) -> bool {
+        false
+    }
+
     /// Checks the groups of a place whose skips have changed in its history since the last call.
     /// Returns `None` if the place has no such history.
     ///

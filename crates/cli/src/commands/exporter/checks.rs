@@ -1,4 +1,4 @@
-//! Runs the checks of a watcher and its reads of expiries beside the polls, on threads of their own.
+//! Runs the checks of a watcher beside the polls, on a thread of their own.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -8,10 +8,12 @@ use milepost_ops::Error;
 use milepost_ops::doctor::Checker;
 use milepost_ops::watcher::{Pace, Schedule};
 
-use crate::failure::{Failure, say};
+use crate::failure::Failure;
 
 /// Checks take at most this part of the time, so that a large cluster is not kept busy.
 const REST: u32 = 20;
+/// How often the thread looks whether a check is due.
+const TICK: Duration = Duration::from_millis(50);
 
 /// What the metrics show of the last check.
 #[derive(Clone, Default)]
@@ -23,6 +25,10 @@ pub(super) struct LastCheck {
     pub(super) refusal: Option<String>,
     /// The line about the checks that are off.
     pub(super) off: Option<String>,
+    /// Whether there was a check, and no limit has cut it short.
+    pub(super) is_complete: bool,
+    /// The limit that has cut the checks short for too long.
+    pub(super) overdue: Option<String>,
 }
 
 /// The thread of the checks, and their last result.
@@ -35,18 +41,11 @@ impl Checks {
     pub(super) fn start(checker: &Arc<Checker>, interval: Duration) -> Result<Self, Failure> {
         let newest: Arc<Mutex<Arc<LastCheck>>> = Arc::default();
         let shared = Arc::clone(&newest);
-        repeat_on_thread(checker, Pace { interval, rest: REST }, move |checker, schedule| {
-            let result = check(checker);
-            let mut newest = shared.lock().unwrap_or_else(PoisonError::into_inner);
-            match result {
-                Ok(checked) => *newest = Arc::new(checked),
-                // The old findings stay.
-                Err(error) => {
-                    Arc::make_mut(&mut newest).failure = Some(error.to_string());
-                    schedule.end_in_failure();
-                }
-            }
-        })?;
+        let checker = Arc::clone(checker);
+        std::thread::Builder::new()
+            .name("check".to_owned())
+            .spawn(move || repeat(&checker, interval, &shared))
+            .map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
         Ok(Self { newest, last: Arc::default() })
     }
 
@@ -64,39 +63,36 @@ fn check(checker: &Checker) -> Result<LastCheck, Error> {
         failure,
         refusal: checked.refusal,
         off: checked.checks_off,
+        is_complete: checked.incomplete.is_none(),
+        overdue: if checked.is_overdue { checked.incomplete } else { None },
     })
 }
 
-/// Starts the thread that reads the expiries which no check has found. It reports each problem once.
-pub(super) fn start_reading_expiries(checker: &Arc<Checker>, interval: Duration) -> Result<(), Failure> {
-    let mut last_reported = String::new();
-    repeat_on_thread(checker, Pace::every(interval), move |checker, _| {
-        let problem = match checker.read_missing_expiries() {
-            Ok(()) | Err(Error::Stopped) => return,
-            Err(error) => error.to_string(),
-        };
-        if problem != last_reported {
-            say(&format!(
-                "the expiry of some offsets may be missing: {problem}; --expiry-interval 0 stops looking for it"
-            ));
-            last_reported = problem;
+/// Checks until the session stops.
+fn repeat(checker: &Checker, interval: Duration, newest: &Mutex<Arc<LastCheck>>) {
+    let session = checker.watcher.session();
+    let mut schedule = Schedule::new(Pace { interval, rest: REST }, &session.clock);
+    while !session.stop.is_set() {
+        if checker.take_is_outdated() {
+            schedule.outdate();
         }
-    })
-}
+        if !schedule.begin_if_due() {
+            session.clock.pause(TICK, &session.stop);
+            continue;
+        }
 
-fn repeat_on_thread(
-    checker: &Arc<Checker>,
-    pace: Pace,
-    mut work: impl FnMut(&Checker, &mut Schedule) + Send + 'static,
-) -> Result<(), Failure> {
-    let checker = Arc::clone(checker);
-    let thread = std::thread::Builder::new().name("check".to_owned()).spawn(move || {
-        let session = checker.watcher.session();
-        let mut schedule = Schedule::new(pace, &session.clock);
-        while schedule.wait(&session.stop) {
-            work(&checker, &mut schedule);
+        let result = check(checker);
+        let mut newest = newest.lock().unwrap_or_else(PoisonError::into_inner);
+        match result {
+            Ok(checked) => {
+                *newest = Arc::new(checked);
+                schedule.end(Duration::ZERO);
+            }
+            // The old findings stay.
+            Err(error) => {
+                Arc::make_mut(&mut newest).failure = Some(error.to_string());
+                schedule.end_in_failure();
+            }
         }
-    });
-    thread.map_err(|error| Failure::Failed(format!("cannot start a thread: {error}")))?;
-    Ok(())
+    }
 }

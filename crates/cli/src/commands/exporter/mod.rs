@@ -15,7 +15,7 @@ use milepost_ops::doctor::Checker;
 use milepost_ops::export::{FindingSeries, Polled};
 use milepost_ops::monitor::{Memory, Monitor, Owner, Scope};
 use milepost_ops::pipeline::{self, Pipeline, Poll, Poller};
-use milepost_ops::recorded::{ClusterRecorder, Freshness};
+use milepost_ops::recorded::{ClusterRecorder, Freshness, RecorderSettings};
 use milepost_ops::watcher::{MetricSettings, Pace, PollResult, Schedule, Settings, Watcher};
 use milepost_ops::{DEFAULT_BOOTSTRAP, KeptConnection, Session};
 
@@ -32,6 +32,9 @@ use checks::Checks;
 /// How long an operation takes at most, unless `--timeout` says otherwise. Until then the page shows the last
 /// numbers.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// The default of `--expiry-interval` without the permission to read `__consumer_offsets`. The estimate of
+/// expiries then reads days of the history.
+const ESTIMATE_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The flags of `exporter`.
 #[derive(Debug, Args)]
@@ -55,8 +58,9 @@ pub(crate) struct Exporter {
     /// Shortest time between two reads of __consumer_offsets; 0 for none
     ///
     /// Only that topic tells when offsets expire, and how a group has committed before the exporter started.
-    #[arg(long, value_name = "SECONDS", default_value = "3600", value_parser = parse_seconds_or_none, hide_short_help = true)]
-    expiry_interval: Duration,
+    /// By default, each check reads what is new.
+    #[arg(long, value_name = "SECONDS", value_parser = parse_seconds_or_none, hide_short_help = true)]
+    expiry_interval: Option<Duration>,
     /// Also keep a history of positions, as `milepost record` does
     #[arg(long)]
     record: bool,
@@ -196,11 +200,11 @@ impl Exporter {
     fn watcher_settings(&self) -> Settings {
         Settings {
             scope: Scope { selection: self.filter.with_names(&[]), topics: Vec::new() },
-            offsets_topic_interval: if self.expiry_interval.is_zero() {
-                None
-            } else {
-                Some(self.expiry_interval)
+            offsets_topic_interval: match self.expiry_interval {
+                Some(Duration::ZERO) => None,
+                interval => Some(interval.unwrap_or(Duration::ZERO)),
             },
+            estimate_interval: self.expiry_interval.unwrap_or(ESTIMATE_INTERVAL),
             metrics: Some(MetricSettings {
                 series_max: self.series_max,
                 interval: Duration::ZERO,
@@ -238,8 +242,9 @@ impl KafkaCluster {
         let mut recorder = None;
         if exporter.record {
             let freshness = settings.recorder.insert(Freshness::new(&session.clock)).clone();
-            let mut recording =
-                ClusterRecorder::new(connect(&session)?, exporter.recording.settings(), freshness);
+            let reads_for_checks = settings.offsets_topic_interval.is_some();
+            let recorder_settings = RecorderSettings { reads_for_checks, ..exporter.recording.settings() };
+            let mut recording = ClusterRecorder::new(connect(&session)?, recorder_settings, freshness);
             if start == Start::MustAnswer {
                 session.recorded = Some(recording.open()?);
             }
@@ -259,7 +264,6 @@ impl KafkaCluster {
         let watcher = Watcher::for_cluster(connect(&session)?, monitor, settings);
         let checker = Arc::new(Checker::new(watcher));
         let checks = Checks::start(&checker, exporter.interval)?;
-        checks::start_reading_expiries(&checker, exporter.interval)?;
         Ok(Self { checker, last_poll: PollResult::default(), checks, recorder })
     }
 
@@ -355,12 +359,16 @@ fn finding_series(
     if let Some(kafka) = kafka {
         obstacles.poll_gaps = &kafka.last_poll.ended.gaps;
         obstacles.check_failure = kafka.checks.last.failure.as_deref();
+        obstacles.check_overdue = kafka.checks.last.overdue.as_deref();
+        series.are_checks_incomplete = !kafka.checks.last.is_complete;
         obstacles.check_refusal = kafka.checks.last.refusal.as_deref();
         obstacles.checks_off = kafka.checks.last.off.as_deref();
         series.add_cluster_findings(kafka.last_poll.findings.iter().chain(&kafka.checks.last.found));
     }
     if let Some(checks) = others.and_then(|others| others.checks.as_ref()) {
         obstacles.check_failure = obstacles.check_failure.or(checks.last.failure.as_deref());
+        obstacles.check_overdue = obstacles.check_overdue.or(checks.last.overdue.as_deref());
+        series.are_checks_incomplete |= !checks.last.is_complete;
         series.add_address_findings(&checks.last.found);
     }
 

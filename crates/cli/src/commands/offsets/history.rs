@@ -11,7 +11,7 @@ use milepost_kafka_admin::history::{Event, History, Reach};
 use milepost_kafka_admin::target::{parse_time, write_time};
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
-use milepost_ops::offsets_log::{Sink, Until, read_cluster};
+use milepost_ops::offsets_log::{Part, Sink, Until, read_cluster};
 use milepost_ops::{Session, quote};
 
 use super::log::{self, Newest};
@@ -55,7 +55,7 @@ pub(crate) struct OffsetsHistory {
     /// The time can also be a date with a time zone, such as 2026-01-31T12:00Z.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time)]
     at: Option<Timestamp>,
-    /// Read only this partition of __consumer_offsets
+    /// Read this partition of __consumer_offsets, not the group's own
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
     #[command(flatten)]
@@ -139,7 +139,13 @@ fn read_from_cluster(
     only: Option<PartitionIndex>,
 ) -> Result<History, Failure> {
     let mut reading = Reading { history: History::new(group) };
-    read_cluster(session, only, Start::Earliest, Until::End, &mut reading)?;
+    read_cluster(
+        session,
+        only.map_or(Part::Group(group), Part::Partition),
+        Start::Earliest,
+        Until::End,
+        &mut reading,
+    )?;
     Ok(reading.history)
 }
 

@@ -277,7 +277,8 @@ impl Ui {
 
     fn cluster_recorder(&self, session: &Session, freshness: Freshness) -> ClusterRecorder {
         let connection = KeptConnection::new(session, milepost_client::Options::default().timeout);
-        let settings = RecorderSettings { yields_to_server: true, ..self.recording.settings() };
+        let settings =
+            RecorderSettings { yields_to_server: true, reads_for_checks: true, ..self.recording.settings() };
         ClusterRecorder::new(connection, settings, freshness)
     }
 

@@ -3,7 +3,7 @@
 
 use super::FormatError;
 
-pub(super) fn put_unsigned(out: &mut Vec<u8>, number: impl Into<u128>) {
+pub(crate) fn put_unsigned(out: &mut Vec<u8>, number: impl Into<u128>) {
     let mut number = number.into();
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -25,7 +25,7 @@ pub(super) const fn unzigzag(number: u64) -> i64 {
     (number >> 1).cast_signed() ^ -(number & 1).cast_signed()
 }
 
-pub(super) fn put_signed(out: &mut Vec<u8>, number: impl Into<i64>) {
+pub(crate) fn put_signed(out: &mut Vec<u8>, number: impl Into<i64>) {
     put_unsigned(out, zigzag(number.into()));
 }
 
@@ -34,14 +34,14 @@ pub(super) fn put_optional(out: &mut Vec<u8>, number: Option<impl Into<i64>>) {
     put_unsigned(out, number.map_or(0, |number| u128::from(zigzag(number.into())) + 1));
 }
 
-pub(super) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_count(out, bytes.len());
     out.extend_from_slice(bytes);
 }
 
 /// Bytes that are not read yet.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Input<'a>(pub(super) &'a [u8]);
+pub(crate) struct Input<'a>(pub(crate) &'a [u8]);
 
 /// The longest number: 64 bits and two flags.
 const NUMBER_BYTES_MAX: usize = 10;
@@ -67,7 +67,7 @@ impl<'a> Input<'a> {
     }
 
     /// Reads what [`put_unsigned`] has written. The highest bit of a byte says that another byte follows.
-    pub(super) fn unsigned<T: TryFrom<u128>>(&mut self) -> Result<T, FormatError> {
+    pub(crate) fn unsigned<T: TryFrom<u128>>(&mut self) -> Result<T, FormatError> {
         let mut number = 0;
         for index in 0..NUMBER_BYTES_MAX {
             let byte = self.byte()?;
@@ -79,7 +79,7 @@ impl<'a> Input<'a> {
         Err(OUT_OF_RANGE)
     }
 
-    pub(super) fn signed<T: TryFrom<i64>>(&mut self) -> Result<T, FormatError> {
+    pub(crate) fn signed<T: TryFrom<i64>>(&mut self) -> Result<T, FormatError> {
         narrow(unzigzag(self.unsigned()?))
     }
 
@@ -98,7 +98,7 @@ impl<'a> Input<'a> {
         self.take(count)
     }
 
-    pub(super) fn text(&mut self) -> Result<&'a str, FormatError> {
+    pub(crate) fn text(&mut self) -> Result<&'a str, FormatError> {
         str::from_utf8(self.bytes()?).map_err(|_| FormatError::Damaged("a name is not UTF-8"))
     }
 }

@@ -18,7 +18,7 @@
 //! describe the bodies.
 
 pub(crate) mod acknowledgements;
-mod bytes;
+pub(crate) mod bytes;
 pub(crate) mod cursor;
 pub(crate) mod damage;
 pub(crate) mod events;

@@ -37,6 +37,8 @@ pub(super) struct Pending {
     position: Position,
 }
 
+crate::save_fields!(Pending { written, group, place, position });
+
 /// A committed offset, borrowed from its record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Commit<'a> {

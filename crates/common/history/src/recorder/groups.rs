@@ -51,6 +51,21 @@ pub(super) struct Group {
     pub(super) quotas: Quotas,
 }
 
+crate::save_fields!(Group {
+    name,
+    series,
+    bytes,
+    restored_end,
+    last_removal,
+    emptied,
+    own_expiry_set,
+    own_expiry,
+    since,
+    is_after_tool,
+    streak_since,
+    quotas
+});
+
 #[derive(Debug)]
 pub(super) struct Groups {
     /// A group keeps its index in this table until it is removed.

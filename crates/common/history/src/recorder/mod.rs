@@ -20,6 +20,7 @@
 //! missing.
 
 mod applier;
+mod cached;
 mod classify;
 mod commits;
 mod groups;

@@ -20,11 +20,15 @@ pub(super) struct Quotas {
     rare: Option<Box<RareQuotas>>,
 }
 
+crate::save_fields!(Quotas { general, rare });
+
 #[derive(Debug, Default)]
 struct RareQuotas {
     consumers: Quota,
     acknowledgements: Quota,
 }
+
+crate::save_fields!(RareQuotas { consumers, acknowledgements });
 
 impl Quotas {
     pub(super) const BOXED_BYTES: usize = size_of::<RareQuotas>();
@@ -49,6 +53,8 @@ pub(super) struct Quota {
     paid_at: Timestamp,
     blocked_until: Timestamp,
 }
+
+crate::save_fields!(Quota { used, paid_at, blocked_until });
 
 /// Whether a quota allows an event.
 #[derive(Clone, Copy, Debug)]

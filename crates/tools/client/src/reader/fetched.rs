@@ -113,6 +113,12 @@ impl Fetched {
         &self.partition
     }
 
+    /// The size of these batches.
+    #[must_use]
+    pub fn size_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// The offset after these batches.
     #[must_use]
     pub fn next_offset(&self) -> Offset {

@@ -152,7 +152,7 @@ impl Checkup {
             Cause::Unreachable => {
                 self.unanswered.entry(reason.message).or_default().insert(what.to_owned());
             }
-            Cause::Refused(_) | Cause::Other => {
+            Cause::Refused(_) | Cause::Incomplete | Cause::Other => {
                 let rank = self.refused.len();
                 self.refused.entry(reason.message).or_insert((rank, reason.cause));
             }
@@ -460,8 +460,7 @@ impl Checkup {
             }
         }
 
-        self.facts.logs = ledger.logs(|group| topic.partition_of(group));
-        self.facts.logs.retain(|log| read_to_end.contains(&log.partition));
+        self.facts.logs = ledger.logs().to_vec();
         if !without_records.is_empty() {
             let groups = few(without_records.iter().map(String::as_str));
             self.miss(OFFSETS_TOPIC, Reason::other(recorded::words::unseen_history(&groups)));

@@ -1,7 +1,4 @@
-//! Reads what a command wants from a kept history, and adds what `__consumer_offsets` has beyond it.
-//!
-//! For that, a recorder in memory continues the kept history from its cursor. It therefore reads little, its
-//! events are exact, and it marks only the gaps that the kept history would have too.
+//! Reads what a command wants from a kept history.
 //!
 //! A *kept* history is one in a folder or topic. It has three logs of *chunks*, one for each [`Tier`]:
 //! events, coarse samples and fine samples. Its *cursor*, which is stored among the samples, says how far its
@@ -11,19 +8,15 @@ use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
-use milepost_client::groups::{self, Commits, Pending};
-use milepost_client::{ClientError, Cluster, Deadline, Isolation};
-use milepost_history::{Damage, Query, Reader, Recorder, Settings, Tier};
-use milepost_model::{Budget, Instant, Now, Timestamp};
+use milepost_history::{Damage, Query, Reader, Tier};
+use milepost_model::Timestamp;
 
-use super::kept::{self, HistoryError, Logs};
-use super::offsets_log::{self, ClusterContext, Ends, LookupCache, TOPIC};
+use super::kept::{HistoryError, Logs};
 
 /// The longest time between two samples of a recorder for a folder or topic.
 pub const INTERVAL_MS_MAX: i64 = 600_000;
 /// A recorder that catches up writes samples long after their time, for at most about this long.
 pub const CATCH_UP_MS: i64 = 3_600_000;
-const WAIT: Duration = Duration::from_millis(200);
 
 /// What a command needs from a history.
 #[derive(Clone, Debug, Default)]
@@ -48,11 +41,11 @@ pub enum OffsetsLog {
     /// The command does not read the topic.
     #[default]
     Never,
-    /// The command reads what no kept history has yet, for at most this long.
-    IfNeeded(Option<Duration>),
+    /// The command reads what no kept history has yet.
+    IfNeeded,
     /// The command continues a kept history for at most this long. Without a kept history, it reads the topic
     /// in its own way.
-    AfterKept(Duration),
+    AfterKept(Option<Duration>),
 }
 
 impl Wanted {
@@ -138,179 +131,4 @@ fn read_extent(logs: &mut dyn Logs, cluster_id: &str, reader: &mut Reader) -> Re
 
     let found = cursor_reader.finish();
     Ok(Extent { through: found.through, is_polled: found.is_polled })
-}
-
-/// Reads the part of `__consumer_offsets` that a kept history lacks.
-#[derive(Debug)]
-pub struct OffsetsLogTail {
-    recorder: Recorder,
-    ends: Ends,
-    /// The tiers whose chunks are passed to the reader.
-    tiers: Vec<Tier>,
-    began: Timestamp,
-    /// The named groups that had offsets before the ends were read.
-    groups_with_offsets: Vec<String>,
-}
-
-impl OffsetsLogTail {
-    /// Finds out what there is to read. `seed` is a random number.
-    ///
-    /// # Errors
-    /// If the user may not read the topic, the cluster does not answer, or the kept history is unusable.
-    pub fn open(
-        cluster: &mut Cluster,
-        kept: Option<&mut (dyn Logs + '_)>,
-        wanted: &Wanted,
-        now: Timestamp,
-        seed: u128,
-    ) -> Result<Self, HistoryError> {
-        let groups_with_offsets = groups_with_offsets(cluster, wanted)?;
-        let metadata = cluster.metadata(Some(&[TOPIC]))?;
-        let ends = offsets_log::ends(cluster, &metadata, wanted.groups.as_ref())?;
-        offsets_log::check_right(cluster, &ends)?;
-
-        let mut settings = Settings::new(offsets_log::cluster_id(&metadata), seed);
-        settings.only_group = match &wanted.groups {
-            Some(groups) if groups.len() == 1 => groups.first().cloned(),
-            _ => None,
-        };
-
-        let mut tiers = vec![Tier::Events];
-        let wants_samples = wanted.coarse.is_some() || wanted.fine.is_some();
-        if settings.only_group.is_some() && wants_samples {
-            // For a single group, every commit becomes a fine sample, so coarse ones would add nothing.
-            settings.sample_interval_ms = 0;
-            tiers.push(Tier::Fine);
-        } else {
-            if wanted.coarse.is_some() {
-                tiers.push(Tier::Coarse);
-            }
-            if wanted.fine.is_some() {
-                tiers.push(Tier::Fine);
-            }
-        }
-
-        let mut recorder = match kept {
-            Some(logs) => kept::restore(logs, settings)?,
-            None => Recorder::new(settings),
-        };
-        offsets_log::restart_truncated(&mut recorder, &ends, now);
-        Ok(Self { recorder, ends, tiers, began: now, groups_with_offsets })
-    }
-
-    /// Whether the cluster has the topic.
-    #[must_use]
-    pub fn has_log(&self) -> bool {
-        !self.ends.is_empty()
-    }
-
-    /// Returns the number of offsets that are not read yet.
-    #[must_use]
-    pub fn left(&self) -> usize {
-        // The log may have grown since its end was looked up, so the recorder can be beyond that end.
-        let unread =
-            self.ends.iter().map(|(log, end)| (end.0 - self.recorder.next_offset(log.partition).0).max(0));
-        usize::try_from(unread.sum::<i64>()).unwrap_or(usize::MAX)
-    }
-
-    /// Returns the groups that have offsets, but no record in their partitions, so that the cluster must keep
-    /// their offsets elsewhere. Call it once, after a read to the end.
-    pub fn unseen_groups(&mut self) -> Vec<String> {
-        let groups = std::mem::take(&mut self.groups_with_offsets);
-        groups.into_iter().filter(|group| !self.recorder.knows_group(group)).collect()
-    }
-
-    /// Reads to the end, or for at most `time`, and returns whether it reached the end. After each fetch,
-    /// `advance` gets the number of offsets that were read.
-    ///
-    /// # Errors
-    /// If the cluster refuses or does not answer. The reader has what was read until then.
-    pub fn read(
-        &mut self,
-        cluster: &mut Cluster,
-        reader: &mut Reader,
-        time: Option<Duration>,
-        advance: &dyn Fn(usize),
-    ) -> Result<bool, HistoryError> {
-        for damage in self.recorder.damage() {
-            reader.take_damage(*damage);
-        }
-
-        let deadline = time.map(Deadline::after);
-        let mut log = milepost_client::Reader::new(cluster.options(), Isolation::ReadUncommitted);
-        let mut unread = Vec::new();
-        for (partition, end) in &self.ends {
-            let next = self.recorder.next_offset(partition.partition);
-            if next < *end {
-                unread.push((partition.clone(), next));
-            }
-        }
-        log.assign(unread);
-
-        let mut context =
-            ClusterContext { cluster, cache: &mut LookupCache::default(), events: &mut Vec::new() };
-        let outcome = loop {
-            if log.has_reached(&self.ends) {
-                break Ok(true);
-            }
-            if deadline.is_some_and(|deadline| deadline.left().is_none()) {
-                break Ok(false);
-            }
-            let polled = match log.poll(context.cluster, WAIT) {
-                Ok(polled) => polled,
-                Err(error) => break Err(error.into()),
-            };
-
-            let left_before = self.left();
-            for fetched in &polled.fetched {
-                for batch in fetched.batches() {
-                    self.recorder.take(fetched.partition().partition, &batch, self.began, &mut context);
-                }
-                // The reader gets the events from the chunks, so the copies in the context are not needed.
-                context.events.clear();
-                self.pass_chunks(reader)?;
-            }
-            advance(left_before - self.left());
-        };
-
-        if matches!(outcome, Ok(true)) {
-            self.recorder.caught_up(self.began);
-        }
-
-        // The reader also gets the samples of what was read before an error or the deadline.
-        while self.recorder.is_sampling() {
-            let now = Now { monotonic: Instant::default(), wall: self.began };
-            self.recorder.sample(now, &mut Budget::new(usize::MAX), &mut context);
-            self.pass_chunks(reader)?;
-        }
-        outcome
-    }
-
-    /// Passes the recorder's waiting chunks of the wanted tiers to the reader, and drops the others.
-    fn pass_chunks(&mut self, reader: &mut Reader) -> Result<(), HistoryError> {
-        while self.recorder.has_chunks() {
-            for chunk in self.recorder.take_chunks() {
-                if self.tiers.contains(&chunk.tier) {
-                    reader
-                        .take(&chunk.bytes)
-                        .map_err(|source| HistoryError::Format { place: TOPIC.into(), source })?;
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Returns the named groups that have a committed offset. A group that the user may not describe counts as
-/// having none.
-fn groups_with_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<Vec<String>, ClientError> {
-    let names: Vec<&str> = wanted.groups.iter().flatten().map(String::as_str).collect();
-    // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
-    let committed = groups::committed(cluster, &names, Pending::Passed)?;
-    let has_offset = |commits: &Commits| commits.values().any(|commit| matches!(commit, Ok(Some(_))));
-    Ok(committed
-        .into_iter()
-        .filter(|(_, commits)| commits.as_ref().is_ok_and(has_offset))
-        .map(|(name, _)| name)
-        .collect())
 }

@@ -10,6 +10,7 @@ pub mod load;
 pub mod offsets_log;
 pub mod polled;
 pub mod recording;
+pub mod tail;
 #[cfg(test)]
 pub(crate) mod tests;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, Retention};
 use milepost_client::offsets::{self, Moment};
-use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, history, stamps, topics};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, history, topics};
 use milepost_history::{Context, Event, Place, Recorder};
 use milepost_model::{Offset, Timestamp};
 
@@ -17,12 +17,11 @@ pub use crate::offsets_topic::TOPIC;
 const RETENTION: &str = "offsets.retention.minutes";
 /// The most groups whose retention is remembered.
 const GROUPS_MAX: usize = 10_000;
-
-/// The most partitions whose first record is looked up in one step.
-const LOOKUPS_MAX: usize = 200;
+/// The most partitions whose first records are remembered.
+const FIRST_RECORDS_MAX: usize = 200_000;
 
 /// The ends of partitions.
-pub(super) type Ends = BTreeMap<TopicPartition, Offset>;
+pub(crate) type Ends = BTreeMap<TopicPartition, Offset>;
 
 /// Returns the id by which a history names its cluster. Brokers before Kafka 0.10.1 have none.
 #[must_use]
@@ -44,7 +43,7 @@ pub fn is_hidden(error: &ClientError) -> bool {
 
 /// Returns the ends of the partitions of `__consumer_offsets` that hold these groups, or of all its
 /// partitions. The result is empty until the first group creates the topic.
-pub(super) fn ends(
+pub(crate) fn ends(
     cluster: &mut Cluster,
     metadata: &Metadata,
     groups: Option<&BTreeSet<String>>,
@@ -76,25 +75,6 @@ pub(super) fn ends(
     Ok(ends)
 }
 
-/// Fails unless the user may read the topic. A fetch at the end of one partition shows that.
-pub(super) fn check_right(cluster: &mut Cluster, ends: &Ends) -> Result<(), ClientError> {
-    let first_end = ends.iter().take(1).map(|(partition, end)| (partition.clone(), *end)).collect();
-    for outcome in stamps::first_at(cluster, &first_end)?.into_values() {
-        outcome?;
-    }
-    Ok(())
-}
-
-/// Fails unless the user may read the topic, or no group has created it yet.
-///
-/// # Errors
-/// Why it cannot be read.
-pub fn check_readable(cluster: &mut Cluster) -> Result<(), ClientError> {
-    let metadata = cluster.metadata(Some(&[TOPIC]))?;
-    let ends = ends(cluster, &metadata, None)?;
-    check_right(cluster, &ends)
-}
-
 /// Makes the recorder start again in each partition that ends before what the recorder has seen of it, and so
 /// was truncated or replaced. Returns whether there was such a partition.
 pub(super) fn restart_truncated(recorder: &mut Recorder, ends: &Ends, now: Timestamp) -> bool {
@@ -109,8 +89,8 @@ pub(super) fn restart_truncated(recorder: &mut Recorder, ends: &Ends, now: Times
 /// What a [`ClusterContext`] remembers between the recorder's questions.
 #[derive(Debug, Default)]
 pub(super) struct LookupCache {
-    /// How often the recorder has asked about the first record of a partition.
-    first_record_lookups: usize,
+    /// The time of the record at the offset 0 of partitions, or `None` if there is no such record.
+    first_records: BTreeMap<TopicPartition, Option<Timestamp>>,
     /// The broker's retention of offsets. The outer `None` means "not asked yet", and the inner one "the
     /// broker did not tell".
     broker_retention: Option<Option<Retention>>,
@@ -150,6 +130,18 @@ fn broker_retention(cluster: &mut Cluster) -> Option<Retention> {
     }
     let minutes = cluster.options().stated.offsets_retention_ms?.unsigned_abs().div_ceil(60_000);
     Some(i32::try_from(minutes).map_or(Retention::Forever, Retention::Minutes))
+}
+
+/// The same in milliseconds.
+pub(crate) fn broker_retention_ms(cluster: &mut Cluster) -> Option<i64> {
+    read_broker_retention(cluster).map(to_ms).or(cluster.options().stated.offsets_retention_ms)
+}
+
+fn to_ms(retention: Retention) -> i64 {
+    match retention {
+        Retention::Minutes(minutes) => i64::from(minutes) * 60_000,
+        Retention::Forever => i64::MAX,
+    }
 }
 
 fn read_broker_retention(cluster: &mut Cluster) -> Option<Retention> {
@@ -193,28 +185,37 @@ impl Context for ClusterContext<'_> {
     // Without an answer, the recorder calls the event a removal, which claims neither an expiry nor a
     // deletion.
     fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
-        match self.cached_retention(group)? {
-            Retention::Minutes(minutes) => Some(i64::from(minutes) * 60_000),
-            Retention::Forever => Some(i64::MAX),
-        }
+        self.cached_retention(group).map(to_ms)
     }
 
-    // All records of a partition are newer than `time` if the first record after that time has the offset 0.
     fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
-        // Each answer takes a request, and a recorder that catches up would ask for every partition of every
-        // group.
-        self.cache.first_record_lookups += 1;
-        if self.cache.first_record_lookups > LOOKUPS_MAX {
-            return false;
-        }
-
         let partition = TopicPartition::new(place.topic.clone(), place.partition);
-        let request = BTreeMap::from([(partition, Moment::Time(time.plus_ms(1)))]);
-        let Ok(found) = offsets::list(self.cluster, &request) else { return false };
-        found.into_values().next().flatten() == Some(Offset::ZERO)
+        if !self.cache.first_records.contains_key(&partition) {
+            if self.cache.first_records.len() >= FIRST_RECORDS_MAX {
+                self.cache.first_records.clear();
+            }
+            // Without an answer, the record is not known to be newer.
+            self.cache.first_records.extend(first_records(self.cluster, &place.topic).unwrap_or_default());
+        }
+        self.cache.first_records.entry(partition).or_default().is_some_and(|first| first > time)
     }
 
     fn on_event(&mut self, event: &Event) {
         self.events.push(event.clone());
     }
+}
+
+/// Returns the time of the record at the offset 0 in each partition of a topic. A recorder that catches up
+/// asks about all of them, for one group after the other.
+fn first_records(
+    cluster: &mut Cluster,
+    topic: &str,
+) -> Result<BTreeMap<TopicPartition, Option<Timestamp>>, ClientError> {
+    let partitions = cluster.metadata(Some(&[topic]))?.partitions_of(topic)?;
+    let mut times = BTreeMap::new();
+    for (partition, found) in offsets::look_up_all(cluster, partitions, Moment::Time(Timestamp(0)))? {
+        let first = found.ok().flatten().filter(|found| found.offset == Offset::ZERO);
+        times.insert(partition, first.and_then(|found| found.timestamp));
+    }
+    Ok(times)
 }

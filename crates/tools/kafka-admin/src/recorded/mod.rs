@@ -6,7 +6,6 @@
 //! for each partition that it changed. A *place* is the history's name for a partition.
 
 pub mod choice;
-pub mod event_finder;
 pub mod past;
 pub mod progress;
 mod reading;

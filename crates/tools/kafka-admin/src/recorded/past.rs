@@ -49,16 +49,23 @@ pub fn positions(
     }
     past_positions.retain(|place, _| is_selected(topics, place));
 
-    // A history is cut if its reader had to drop events or samples, because there were too many.
     let has_every_commit = density == Density::EveryCommit && !history.is_cut;
     let mut earlier = Earlier::default();
-    let mut doubts = Doubts::default();
+    let mut doubts = Doubts { is_cut: history.is_cut, ..Doubts::default() };
     for (place, past) in past_positions {
         let partition = partition(&place);
         match past {
             PastPosition::Unknown => {
                 let why =
                     format!("{partition}: the history does not have the position at {}", write_time(time));
+                earlier.leave_out(partition, Reason::other(why));
+            }
+            // The group's next commit may be among the parts that were dropped.
+            PastPosition::NoOffset if history.is_cut => {
+                let why = format!(
+                    "{partition}: the history is too large to tell the position at {}",
+                    write_time(time)
+                );
                 earlier.leave_out(partition, Reason::other(why));
             }
             PastPosition::NoOffset => {
@@ -94,6 +101,8 @@ pub fn positions(
 /// The partitions whose past position needs a remark.
 #[derive(Default)]
 struct Doubts {
+    /// Whether the reader of the history had to drop events or samples, because there were too many.
+    is_cut: bool,
     sampled: Option<Sampled>,
     in_gap: Vec<String>,
     without_offset: Vec<String>,
@@ -135,7 +144,11 @@ impl Doubts {
         }
 
         let mut gap = None;
-        if !self.in_gap.is_empty() {
+        if self.is_cut {
+            gap = Some(format!(
+                "{subject}: the history is too large to read whole, so the group may have been further back or further on"
+            ));
+        } else if !self.in_gap.is_empty() {
             gap = Some(format!(
                 "{subject}: the history of {} has a gap there, or comes from polling; the position is the lower of the \
                  known ones before and after, but the group may have gone further back in between",

@@ -196,6 +196,22 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
     );
 }
 
+#[test]
+fn a_cut_history_vouches_neither_for_a_position_nor_for_its_absence() {
+    let at_fifth_second = |first: Event| {
+        let mut history = history([first]);
+        history.is_cut = true;
+        past::positions(&history, Density::EveryCommit, (&group(Some(10)), Timestamp(5000)), &[])
+    };
+    let (_, exactness) = at_fifth_second(moved(1, 0, 10));
+    assert!(exactness.notes.is_empty(), "{:?}", exactness.notes);
+    assert!(exactness.gap.unwrap().contains("too large"));
+
+    let (earlier, _) = at_fifth_second(event(1, EventKind::Expiry, Some(5), None));
+    assert!(earlier.positions.is_empty());
+    assert!(earlier.left_out[&partition(&place())].message.contains("too large"));
+}
+
 fn saved(second: i64, from: Option<i64>) -> Confirmation {
     Confirmation {
         group: "g".to_owned(),

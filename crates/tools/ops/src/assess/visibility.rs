@@ -2,7 +2,8 @@
 //! hides.
 
 use milepost_doctor::visibility::{
-    CHECK_FAILED, CHECK_REFUSED, LOSS_UNKNOWN, POLL_FAILED, POLL_INCOMPLETE, RECORDER_BEHIND, RENEWAL_FAILED,
+    CHECK_FAILED, CHECK_INCOMPLETE, CHECK_REFUSED, LOSS_UNKNOWN, POLL_FAILED, POLL_INCOMPLETE,
+    RECORDER_BEHIND, RENEWAL_FAILED,
 };
 use milepost_doctor::{Finding, RuleInfo, Severity, Subject};
 use milepost_kafka_admin::shown_name;
@@ -23,6 +24,8 @@ pub struct Obstacles<'a> {
     pub unguarded: Option<&'a Unguarded>,
     /// Why the last check of all rules has failed, wholly or in part.
     pub check_failure: Option<&'a str>,
+    /// The limit that has cut the checks short for too long.
+    pub check_overdue: Option<&'a str>,
     /// The first thing that a server has refused to tell that check.
     pub check_refusal: Option<&'a str>,
     /// The checks that are off, as they have always been.
@@ -79,6 +82,9 @@ pub fn findings(obstacles: &Obstacles<'_>) -> Vec<Finding> {
     let is_poll_whole = obstacles.poll_gaps.is_empty();
     if is_poll_whole && let Some(failure) = obstacles.check_failure {
         findings.push(finding(CHECK_FAILED, failure));
+    }
+    if is_poll_whole && let Some(limit) = obstacles.check_overdue {
+        findings.push(finding(CHECK_INCOMPLETE, limit));
     }
     if let Some(refusal) = obstacles.check_refusal {
         findings.push(Finding { severity: Severity::Warning, ..finding(CHECK_REFUSED, refusal) });

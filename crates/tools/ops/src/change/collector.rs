@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::{Code, Progress, Remark, Reporter, Session};
+use crate::{Code, LogProgress, Progress, Remark, Reporter, Session};
 
 /// The most notes of a plan, and the most warnings with one code.
 const KEPT_MAX: usize = 1_000;
@@ -87,5 +87,9 @@ impl Reporter for Collector {
 
     fn progress(&self, what: &'static str, units: usize) -> Progress {
         self.caller.progress(what, units)
+    }
+
+    fn log_progress(&self) -> LogProgress {
+        self.caller.log_progress()
     }
 }

@@ -16,7 +16,7 @@ use crate::documents::group_delete::GroupDelete;
 use crate::documents::plan::ClusterName;
 use crate::log::{Kind, LaneChange, State, Subject};
 use crate::select::Selection;
-use crate::snapshots::{self, DEADLINES_TIMEOUT};
+use crate::snapshots;
 use crate::{Code, Error, Remark, Session};
 
 pub(super) struct GroupDeletion {
@@ -176,7 +176,7 @@ impl Steps for GroupDeletion {
             return Ok(None);
         }
         let mut saved = groups::capture(&self.session, &mut self.cluster, header, &parts)?;
-        snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot, DEADLINES_TIMEOUT)?;
+        snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot)?;
         Ok(Some(saved))
     }
 

@@ -29,7 +29,7 @@ use milepost_model::words::format_ms;
 
 use super::kept::{self, FOREVER_MS};
 use super::outlook::{self, Expiries};
-use super::stopped::{LOG_TIMEOUT, StoppedGroups};
+use super::stopped::StoppedGroups;
 use crate::log::OwnCommits;
 use crate::recorded::stops::{self, OUTLIVED_AFTER_MS, PolledStop};
 use crate::{Code, Error, Remark, Session, snapshots};
@@ -102,14 +102,14 @@ pub(super) fn settle(
     let with_old_records: BTreeSet<String> = concerned
         .iter()
         .filter(|(plan, description, unwritten, _)| {
-            needs_old_records(plan, description, unwritten, &stopped.recent)
+            !stopped.has_all_records && needs_old_records(plan, description, unwritten, &stopped.recent)
         })
         .map(|(plan, ..)| plan.group.clone())
         .collect();
     let whole_log = match &stopped.unseen {
         // If even the recent records could not be read, a longer read is not worth trying.
         Some(reason) => Err(reason.clone()),
-        None => snapshots::read_commits(session, cluster, &with_old_records, LOG_TIMEOUT)?,
+        None => snapshots::read_commits(session, cluster, &with_old_records)?,
     };
 
     let own_commits = if whole_log.is_err() { Some(OwnCommits::read(session, cluster)?) } else { None };
@@ -233,7 +233,7 @@ pub(super) fn spare_far_deadlines(
         return Ok(());
     }
     let name = group.group.as_str();
-    let ledger = match snapshots::read_commits(session, cluster, &[name.to_owned()].into(), LOG_TIMEOUT)? {
+    let ledger = match snapshots::read_commits(session, cluster, &[name.to_owned()].into())? {
         Ok(ledger) => ledger,
         Err(reason) => {
             session.warn(unknown_deadline(name, &reason));
@@ -304,8 +304,7 @@ fn may_have_own_expiry(plan: &OffsetPlan) -> bool {
     plan.written().any(|planned| planned.old.as_ref().is_some_and(|old| old.leader_epoch.is_none()))
 }
 
-/// Whether the recent records of `__consumer_offsets` leave the expiry open. Only then is the group's whole
-/// partition of that log read, which can take seconds.
+/// Whether the recent records of `__consumer_offsets` leave the expiry open.
 fn needs_old_records(
     plan: &OffsetPlan,
     description: &GroupDescription,

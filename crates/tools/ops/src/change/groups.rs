@@ -19,7 +19,7 @@ use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 use super::live::LiveMoves;
 use super::outlook::{self, Expiries, Facts};
 use super::request::Live;
-use super::stopped::{LOG_TIMEOUT, StoppedGroups};
+use super::stopped::StoppedGroups;
 use super::{expiry, group_warnings, kept, outside, renewal};
 use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
@@ -400,7 +400,7 @@ impl Steps for GroupChange {
 
         // Any other move of a stopped group carries its retention over, so its undo still finds that.
         if self.retention.is_some() || self.plans.iter().any(|plan| !plan.forgets.is_empty()) {
-            snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot, LOG_TIMEOUT)?;
+            snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot)?;
         }
         Ok(Some(saved))
     }

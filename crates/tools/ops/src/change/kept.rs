@@ -40,7 +40,7 @@ pub(super) fn find(
     let mut kept = find_by_setting(session, cluster, candidates)?;
     let names =
         candidates.iter().filter(|group| may_have_deadline(group)).map(|group| group.group.clone()).collect();
-    let ledger = match snapshots::read_commits(session, cluster, &names, snapshots::DEADLINES_TIMEOUT)? {
+    let ledger = match snapshots::read_commits(session, cluster, &names)? {
         Ok(ledger) => ledger,
         Err(reason) if must_know => return Err(reason.into()),
         Err(reason) => {
@@ -77,12 +77,7 @@ pub(super) fn until(
     if has_members || !may_have_deadline(group) {
         return Ok(None);
     }
-    match snapshots::read_commits(
-        session,
-        cluster,
-        &[group.group.clone()].into(),
-        snapshots::DEADLINES_TIMEOUT,
-    )? {
+    match snapshots::read_commits(session, cluster, &[group.group.clone()].into())? {
         Ok(ledger) => Ok(ledger.commits(&group.group).filter_map(|commit| commit.expires).max()),
         Err(reason) => {
             let deadline = OwnCommits::read(session, cluster)?.last_deadline(group);

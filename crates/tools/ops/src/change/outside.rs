@@ -17,7 +17,7 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
     let can_be_judged = |group: &GroupDescription| {
         !group.exists() || matches!(group.kind, GroupKind::Classic | GroupKind::Consumer)
     };
-    let StoppedGroups { descriptions, recent: ledger, unseen } = stopped;
+    let StoppedGroups { descriptions, recent: ledger, unseen, .. } = stopped;
     let now = session.clock.now();
     let mut found = BTreeMap::new();
     let mut unknown = Vec::new();

@@ -20,7 +20,6 @@ use milepost_kafka_admin::plan::{Deletion, Expiry, Move, OffsetPlan};
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_model::Offset;
 
-use super::stopped::LOG_TIMEOUT;
 use crate::{Session, ledger, quote};
 
 /// What a renewal has done.
@@ -55,15 +54,15 @@ pub(super) fn write(
     let mut written =
         Written { outcomes: execute::write(cluster, plan, committer)?, overwritten: BTreeMap::new() };
 
-    let since_end = Ledger::tracing([plan.group.clone()]);
-    let read =
-        log_end.and_then(|log_end| ledger::read_from(session, cluster, &log_end, LOG_TIMEOUT, since_end));
-    let reason = match read {
-        Ok((ledger, None)) => {
-            written.check(session, plan, &ledger);
-            return Ok(written);
+    let log = ledger::shared(session, cluster).reader;
+    let reason = match log_end.and_then(|log_end| log.read_from(cluster, &log_end, None)) {
+        Ok(read) => {
+            let Some(reason) = read.problem() else {
+                written.check(session, plan, &read.ledger);
+                return Ok(written);
+            };
+            reason
         }
-        Ok((_, Some(reason))) => reason,
         Err(error) => error.into(),
     };
     session.note(&format!(

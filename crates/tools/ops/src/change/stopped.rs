@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milepost_client::groups::{self, GroupDescription};
+use milepost_client::offsets::Moment;
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::ledger::Ledger;
@@ -12,15 +13,17 @@ use milepost_kafka_admin::outside::LOOKBACK_MS;
 
 use crate::{Error, Session, ledger};
 
-/// How long a plan waits for one read of `__consumer_offsets`.
-pub(super) const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an urgent plan waits for the recent records, if it could not read all.
+const RECENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct StoppedGroups {
     /// The groups without members, by name. A group that does not exist is among them.
     pub(super) descriptions: BTreeMap<String, GroupDescription>,
-    /// The recent records of these groups in `__consumer_offsets`.
+    /// The records of these groups in `__consumer_offsets`: all, or at least the recent ones.
     pub(super) recent: Ledger,
+    /// Whether the older records are there too.
+    pub(super) has_all_records: bool,
     /// Why some or all of the recent commits are not known.
     pub(super) unseen: Option<Reason>,
 }
@@ -55,15 +58,23 @@ impl StoppedGroups {
         Ok(stopped)
     }
 
-    /// Reads enough of the end of `__consumer_offsets` to see whether a consumer without membership commits
-    /// for these groups.
+    /// Reads the partitions of these groups. If they are too large, their ends are enough to see whether a
+    /// consumer without membership commits.
     fn read_recent(&mut self, session: &Session, cluster: &mut Cluster) -> Result<(), ClientError> {
         let topic = OffsetsTopic::find(cluster)?;
         let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
-        let since = session.clock.now().plus_ms(-LOOKBACK_MS);
-        let (recent, unseen) = ledger::read_since(session, cluster, &partitions, since, LOG_TIMEOUT)?;
-        self.recent = recent;
-        self.unseen = unseen;
+        let mut read = ledger::read(session, cluster, &partitions)?;
+        self.has_all_records = read.problem().is_none();
+
+        let has_failed = read.whole.len() + read.unfinished < partitions.len();
+        if !self.has_all_records && !has_failed {
+            let since = session.clock.now().plus_ms(-LOOKBACK_MS);
+            let starts = ledger::offsets_at(cluster, partitions, Moment::Time(since))?;
+            let limit = if session.is_urgent { Some(RECENT_TIMEOUT) } else { None };
+            read = ledger::shared(session, cluster).reader.read_from(cluster, &starts, limit)?;
+        }
+        self.unseen = read.problem();
+        self.recent = read.ledger;
         Ok(())
     }
 }

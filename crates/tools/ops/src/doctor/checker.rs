@@ -8,11 +8,19 @@ use std::time::{Duration, Instant};
 use milepost_client::Options;
 use milepost_kafka_admin::checkup::Withheld;
 
-use super::followed::{self, FollowedLog};
-use super::{Continuity, Coverage, Examined, Judge, Query, examine_cluster, examine_readers};
+use super::background::BackgroundReading;
+use super::{Continuity, Coverage, Examined, Judge, LogTime, Query, examine_cluster, examine_readers};
 use crate::select::Selection;
 use crate::watcher::{Watcher, lock};
-use crate::{Error, KeptConnection, Session, ledger};
+use crate::{Error, KeptConnection, Session};
+
+/// How long the first check waits for `__consumer_offsets`, which is enough for a small one. After that it
+/// reports its other findings, and the reading goes on beside the checks.
+const FIRST_WAIT: Duration = Duration::from_secs(2);
+/// How long the later checks wait for what is new.
+const LATER_WAIT: Duration = Duration::from_secs(10);
+/// Checks that stay incomplete for this long become a finding. At 5 MB a second, that is enough for 4 GB.
+const INCOMPLETE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// What a check has found. The most severe findings come first.
 pub struct Checked {
@@ -24,14 +32,22 @@ pub struct Checked {
     pub refusal: Option<String>,
     /// The line about the checks that are off.
     pub checks_off: Option<String>,
+    /// The limit of time, memory or size that has cut the check short.
+    pub incomplete: Option<String>,
+    /// Whether the checks have been incomplete for longer than a first reading takes.
+    pub is_overdue: bool,
 }
 
 /// What the checks keep from one to the next.
 struct Checks {
     continuity: Continuity,
     rights: Rights,
-    reader: OffsetsTopicReader,
-    followed: FollowedLog,
+    connection: KeptConnection,
+    is_first: bool,
+    /// When a check has last read `__consumer_offsets` to its end.
+    read_at: Option<Instant>,
+    /// Since when the checks have been incomplete, and the last reason.
+    incomplete: Option<(Instant, String)>,
 }
 
 impl Checks {
@@ -39,8 +55,10 @@ impl Checks {
         Self {
             continuity: Continuity::default(),
             rights: Rights::default(),
-            reader: OffsetsTopicReader::new(session),
-            followed: FollowedLog::default(),
+            connection: another_connection(session),
+            is_first: true,
+            read_at: None,
+            incomplete: None,
         }
     }
 }
@@ -63,21 +81,14 @@ impl Rights {
         self.coverage.clone_from(coverage);
     }
 
+    fn has_always_lacked_log(&self) -> bool {
+        let log = Withheld::OffsetsTopic;
+        self.coverage.withheld.contains_key(&log) && !self.granted.contains(&log)
+    }
+
     fn lost(&self) -> Option<String> {
         let refusal = self.granted.iter().find_map(|facts| self.coverage.withheld.get(facts)?.first())?;
         Some(format!("milepost has lost a right: {refusal}"))
-    }
-}
-
-/// A connection for work that may read `__consumer_offsets`, and when it last did.
-struct OffsetsTopicReader {
-    connection: KeptConnection,
-    read_at: Option<Instant>,
-}
-
-impl OffsetsTopicReader {
-    fn new(session: &Session) -> Self {
-        Self { connection: another_connection(session), read_at: None }
     }
 }
 
@@ -92,15 +103,14 @@ pub struct Checker {
     /// The watcher, for the polls.
     pub watcher: Watcher,
     checks: Mutex<Checks>,
-    expiry_reader: Mutex<OffsetsTopicReader>,
+    background: BackgroundReading,
 }
 
 impl Checker {
     /// Adds checks to a watcher.
     pub fn new(watcher: Watcher) -> Self {
         let checks = Mutex::new(Checks::new(&watcher.session));
-        let expiry_reader = Mutex::new(OffsetsTopicReader::new(&watcher.session));
-        Self { watcher, checks, expiry_reader }
+        Self { watcher, checks, background: BackgroundReading::default() }
     }
 
     /// Checks all readers. A serious finding of the last check stays if this one lacks the facts for it.
@@ -108,36 +118,51 @@ impl Checker {
         let clock = &self.watcher.session.clock;
         let mut checks = lock(&self.checks);
 
-        // Reads that are far apart cannot continue each other, so their results need not stay in memory.
-        let reads_often = self
-            .watcher
-            .settings
-            .offsets_topic_interval
-            .is_some_and(|interval| interval < followed::PAUSE_MAX);
-        let followed = if reads_often { checks.followed.clone() } else { FollowedLog::default() };
-        let judge =
-            Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier(), followed };
-        let mut query =
-            Query { selection: self.watcher.settings.scope.selection.clone(), judge, ..Query::default() };
-        if !self.may_read_offsets_topic(checks.reader.read_at) {
-            query.history = Duration::ZERO;
+        let is_reading = self.background.is_running();
+        let query = Query {
+            selection: self.watcher.settings.scope.selection.clone(),
+            judge: Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier() },
+            history: if is_reading { LogTime::AtMost(Duration::ZERO) } else { self.log_time(&checks) },
+            ..Query::default()
+        };
+        let mut checked = self.examine(&mut checks.connection, &query)?;
+        checks.is_first = false;
+        if let Some(request) = checked.examined.unfinished.take()
+            && !is_reading
+        {
+            self.background.start(another_connection(&self.watcher.session), request)?;
         }
-        let mut checked = self.examine(&mut checks.reader.connection, &query)?;
         checks.continuity.apply(&mut checked.examined, clock.now());
 
         if checked.examined.has_read_offsets_topic {
-            checks.reader.read_at = Some(clock.instant());
+            checks.read_at = Some(clock.instant());
         }
         // A check that has left `__consumer_offsets` out cannot tell whether the right to it is there.
-        if checked.examined.has_read_offsets_topic || checks.reader.read_at.is_none() {
+        if checked.examined.has_read_offsets_topic || checks.read_at.is_none() {
             checks.rights.note(&checked.examined.coverage);
         }
         checked.refusal = checked.refusal.or_else(|| checks.rights.lost());
         checked.checks_off = checks.rights.coverage.sentence();
 
+        // A check between two readings cannot tell whether the last one would be complete now.
+        let is_between_readings = query.history == LogTime::Off && checks.read_at.is_some();
+        if checked.incomplete.is_some() || !is_between_readings {
+            let since = checks.incomplete.as_ref().map_or(clock.instant(), |(since, _)| *since);
+            checks.incomplete = checked.incomplete.take().map(|reason| (since, reason));
+        }
+        if let Some((since, reason)) = &checks.incomplete {
+            checked.incomplete = Some(reason.clone());
+            checked.is_overdue = clock.since(*since) >= INCOMPLETE_TIMEOUT;
+        }
+
         self.watcher.learn_skips(&checked.examined.facts);
-        self.watcher.with_expiries(|expiries| expiries.learn(&checked.examined.facts, clock.now()));
+        self.watcher.with_expiries(|expiries| expiries.learn(&checked.examined.facts));
         Ok(checked)
+    }
+
+    /// Returns true once after a long reading of `__consumer_offsets` has ended. The next check is due then.
+    pub fn take_is_outdated(&self) -> bool {
+        self.background.take_has_ended()
     }
 
     /// Returns the groups that the polls know so well that a check need not read their recorded commits.
@@ -151,7 +176,8 @@ impl Checker {
             &mut another_connection(&self.watcher.session),
             &Query {
                 selection: Selection { names: names.to_vec(), ..Selection::default() },
-                judge: Judge::Monitor { well_known, earlier: None, followed: FollowedLog::default() },
+                judge: Judge::Monitor { well_known, earlier: None },
+                history: LogTime::AtMost(LATER_WAIT),
                 ..Query::default()
             },
         )
@@ -177,36 +203,21 @@ impl Checker {
         examined.found.sort_by_key(|finding| Reverse(finding.severity));
         let refusal = examined.refusal().map(|reason| reason.message.clone());
         let checks_off = examined.coverage.sentence();
-        Ok(Checked { examined, notes: notes.take(), refusal, checks_off })
+        let incomplete = examined.incomplete().map(|reason| reason.message.clone());
+        Ok(Checked { examined, notes: notes.take(), refusal, checks_off, incomplete, is_overdue: false })
     }
 
-    fn may_read_offsets_topic(&self, last_read_at: Option<Instant>) -> bool {
-        let Some(interval) = self.watcher.settings.offsets_topic_interval else { return false };
-        last_read_at.is_none_or(|read_at| self.watcher.session.clock.since(read_at) >= interval)
-    }
-
-    /// Reads the expiries that the metrics lack, if that is due. Unlike a check, it reads a large
-    /// `__consumer_offsets` to the end, which can take minutes. It fails if any expiry may still be missing.
-    pub fn read_missing_expiries(&self) -> Result<(), Error> {
-        let clock = &self.watcher.session.clock;
-        let mut reader = lock(&self.expiry_reader);
-        if !self.may_read_offsets_topic(reader.read_at) {
-            return Ok(());
+    /// Decides whether the next check reads `__consumer_offsets`, and how long it waits for that.
+    fn log_time(&self, checks: &Checks) -> LogTime {
+        let settings = &self.watcher.settings;
+        let Some(mut interval) = settings.offsets_topic_interval else { return LogTime::Off };
+        if checks.rights.has_always_lacked_log() {
+            interval = settings.estimate_interval;
         }
-        let groups = self.watcher.with_expiries(|expiries| expiries.wanted(clock.now()));
-        if groups.is_empty()
-            || lock(&self.checks).rights.coverage.withheld.contains_key(&Withheld::OffsetsTopic)
-        {
-            return Ok(());
+        if checks.read_at.is_some_and(|read_at| self.watcher.session.clock.since(read_at) < interval) {
+            return LogTime::Off;
         }
-
-        let (session, _) = self.watcher.session.with_notes();
-        // The next call tries again if the cluster is away, because nothing was read then.
-        reader.connection.cluster()?;
-        reader.read_at = Some(clock.instant());
-        let checkup = reader.connection.with(|cluster| ledger::with_commits(&session, cluster, &groups))?;
-        self.watcher.with_expiries(|expiries| expiries.learn(&checkup.facts, clock.now()));
-        session.fail(checkup.unseen())
+        LogTime::AtMost(if checks.is_first { FIRST_WAIT } else { LATER_WAIT })
     }
 }
 

@@ -70,6 +70,11 @@ impl Examined {
         self.unseen.iter().find(|reason| reason.cause == Cause::Unreachable)
     }
 
+    /// Returns the first limit of time, memory or size that has cut the check short.
+    pub fn incomplete(&self) -> Option<&Reason> {
+        self.unseen.iter().find(|reason| reason.cause == Cause::Incomplete)
+    }
+
     /// Returns the first thing that a Kafka cluster has refused to tell, and that milepost cannot do without.
     pub fn refusal(&self) -> Option<&Reason> {
         let mut needed = self.unseen.iter().filter(|reason| !self.coverage.explains(reason));

@@ -71,11 +71,22 @@ fn add_polled_commits(
     let own_commits = OwnCommits::read(session, cluster)?;
 
     let mut undated = Vec::new();
+    let mut cut_off = Vec::new();
     for group in stopped {
+        if history.is_cut && lacks_sample(group, &history) && !session.is_throw_away(&group.group) {
+            cut_off.push(group.group.clone());
+        }
         let is_dated = add_commits(group, &history, &own_commits, outlived..now);
         if !is_dated && group.partitions.iter().any(has_lag) && !session.is_throw_away(&group.group) {
             undated.push(group.group.clone());
         }
+    }
+    if !cut_off.is_empty() {
+        let message = format!(
+            "when the offsets of {} expire, because the history is too large; check fewer groups at a time",
+            few(cut_off.iter().map(String::as_str))
+        );
+        checkup.miss("the history", Reason::incomplete(message));
     }
     if !undated.is_empty() {
         let message = format!(
@@ -86,6 +97,16 @@ fn add_polled_commits(
         checkup.miss("the history", Reason::other(message));
     }
     Ok(())
+}
+
+/// Whether the history lacks the group's present offset in a partition with lag.
+fn lacks_sample(group: &GroupFacts, history: &History) -> bool {
+    let points: BTreeMap<&Place, &[Point]> = history.points_of(&group.group).collect();
+    group.partitions.iter().filter(|facts| has_lag(facts)).any(|facts| {
+        let Position::Committed { offset, .. } = facts.position else { return false };
+        let place = Place::new(facts.topic.as_str(), facts.partition);
+        points.get(&place).and_then(|points| stops::reached_at(points, offset)).is_none()
+    })
 }
 
 /// Returns whether polls have seen the beginning of the group's retention. `lifetime` ends at the present.

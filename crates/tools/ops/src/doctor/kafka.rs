@@ -6,7 +6,6 @@
 //! that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
@@ -17,22 +16,20 @@ use milepost_doctor::{
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
 use milepost_kafka_admin::ledger::Ledger;
-use milepost_kafka_admin::recorded::event_finder::EventFinder;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
 use milepost_model::Timestamp;
 
-use super::followed::FollowedLog;
+use super::logs::{LogRequest, LogTime, Logs};
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
 use super::{Coverage, Examined, FixFlags, Judge, Query, expiries, markers};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
-use crate::ledger::LedgerRead;
 use crate::log::events;
 use crate::monitor::Memory;
-use crate::recorded::{self, Found, HistoryOrigin, OffsetsLog, Wanted, overwritten, past, removed};
+use crate::recorded::{Found, HistoryOrigin, overwritten, past, removed};
 use crate::silent::Outages;
 use crate::{Error, Session};
 
@@ -66,14 +63,22 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     let begun = session.clock.instant();
     let mut watch = begin_watch(scope)?;
     let (mut checkup, mut outages) = gather(scope, cluster, &names, watch.as_mut())?;
-    let (offsets_topic, recorded) = read_logs(scope, cluster, &checkup)?;
+    let request = LogRequest::new(groups, &checkup);
+    let logs = if query.outlasts_signal {
+        request.read_until_signal(session, cluster, query.history)?
+    } else {
+        request.read(session, cluster, query.history)?
+    };
+    let Logs { offsets_topic, recorded, is_interrupted } = &logs;
     checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
-    let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &offsets_topic.ledger, &recorded)?;
+    let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &offsets_topic.ledger, recorded)?;
 
     if let Some(watch) = &mut watch {
         watch.add_suspects(suspects, &pasts)?;
         let first_look = session.clock.instant();
-        if let Some(between) = query.between {
+        if let Some(between) = query.between
+            && !is_interrupted
+        {
             let left = between.saturating_sub(session.clock.since(begun));
             session.note(&format!("first check done; checking again in {}s", left.as_secs_f32().ceil()));
             watch.follow_until(begun + between)?;
@@ -92,16 +97,14 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     let truncated = truncation::find(cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(session.clock.now());
-    for (what, reason) in &offsets_topic.unseen {
-        checkup.miss_optional(Withheld::OffsetsTopic, what, reason.clone());
+    note_log_problems(query, &logs, &mut checkup);
+    if query.history != LogTime::Off {
+        expiries::estimate(session, cluster, recorded, &mut checkup)?;
     }
-    if !query.history.is_zero() {
-        expiries::estimate(session, cluster, &recorded, &mut checkup)?;
-    }
-    note_history_problems(scope, &recorded, &mut checkup);
-    note_skips(scope, cluster, &recorded, &mut checkup)?;
-    note_lost_offsets(scope, cluster, &recorded, &mut checkup)?;
-    note_unchecked(&recorded, &mut checkup);
+    note_history_problems(scope, recorded, &mut checkup);
+    note_skips(scope, cluster, recorded, &mut checkup)?;
+    note_lost_offsets(scope, cluster, recorded, &mut checkup)?;
+    note_unchecked(recorded, &mut checkup);
 
     if groups.is_empty() && watch.is_some() && listing_errors.is_empty() {
         note_late_groups(query, cluster, &names, &mut checkup)?;
@@ -110,14 +113,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
         outages.note_unlisted(&error);
         checkup.miss("some groups", error.into());
     }
-    let lacks_history = if recorded.sources.is_empty() {
-        // Without a recorded history, only `__consumer_offsets` shows skips.
-        !offsets_topic.unseen.is_empty()
-            || checkup.withheld.contains_key(&Withheld::OffsetsTopic)
-            || query.history.is_zero()
-    } else {
-        !recorded.is_followed() || !recorded.damage.is_empty()
-    };
+    let lacks_history = lacks_history(scope, &logs, &checkup);
 
     let mut found = findings(session, &checkup, watch.as_ref(), outages);
     let cleared = markers::clear(cluster, &mut found);
@@ -144,7 +140,8 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
             &cluster.options().stated,
             !recorded.sources.is_empty() && recorded.stopped.is_none(),
         ),
-        has_read_offsets_topic: !query.history.is_zero(),
+        has_read_offsets_topic: query.history != LogTime::Off && logs.unread().is_none(),
+        unfinished: logs.unread().and(Some(request)),
         lacks_history,
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),
         readers: Vec::new(),
@@ -312,7 +309,7 @@ fn find_suspects(
             "whether {} with lag are stuck; check fewer groups at a time",
             counted(running_left_out, "more group")
         );
-        checkup.miss("some groups", Reason::other(message));
+        checkup.miss("some groups", Reason::incomplete(message));
     }
     Ok((names, pasts))
 }
@@ -322,49 +319,37 @@ fn is_seen(group: &GroupFacts) -> bool {
     group.state.is_some() || !group.partitions.is_empty()
 }
 
-/// Reads `__consumer_offsets` and the recorded history, and returns them in this order.
-/// If nobody records a history, the same pass over `__consumer_offsets` yields one.
-fn read_logs(
-    scope: &Scope<'_>,
-    cluster: &mut Cluster,
-    checkup: &Checkup,
-) -> Result<(Arc<LedgerRead>, Found), Error> {
-    let query = scope.query;
-    let groups = if scope.groups.is_empty() { None } else { Some(scope.groups.iter().cloned().collect()) };
-    let offsets_log =
-        if query.history.is_zero() { OffsetsLog::Never } else { OffsetsLog::AfterKept(query.history) };
-    let wanted = Wanted { groups, offsets_log, ..Wanted::default() };
-    let mut recorded = recorded::load(scope.session, cluster, &wanted)?;
-    if query.history.is_zero() {
-        return Ok((Arc::default(), recorded));
+/// Says what the check has not read of `__consumer_offsets`.
+fn note_log_problems(query: &Query, logs: &Logs, checkup: &mut Checkup) {
+    for (what, reason) in &logs.offsets_topic.unseen {
+        checkup.miss_optional(Withheld::OffsetsTopic, what, reason.clone());
+    }
+    if logs.is_interrupted && query.between.is_some() {
+        checkup.miss("the second check", Reason::incomplete("what happens during the time of --for"));
     }
 
-    // An `EventFinder` derives the events of a history from the records of `__consumer_offsets`.
-    let mut event_finder = None;
-    if recorded.sources.is_empty() {
-        let retention_ms = checkup.facts.cluster.offsets_retention_ms;
-        event_finder = Some(EventFinder::new(retention_ms, scope.session.clock.now(), recorded::seed()));
-    }
-    // The *home* of a group is the partition of `__consumer_offsets` that has its commits. Without a recorded
-    // history, only the topic tells of the groups that are gone, and those may be in any of its partitions.
-    let partitions = match checkup.offsets_topic() {
-        Some(topic) if event_finder.is_some() && scope.groups.is_empty() => topic.partitions().collect(),
-        _ => checkup.homes(),
+    let Some(unread) = logs.unread() else { return };
+    let message = if logs.is_interrupted {
+        format!("{unread} before the interruption")
+    } else if let (Judge::Check, LogTime::AtMost(limit)) = (&query.judge, query.history) {
+        format!("{unread} within {}s; leave out --history to read them all", limit.as_secs_f64())
+    } else {
+        format!("{unread} yet, so findings about skips and expiries may be missing")
     };
-    let followed = match &query.judge {
-        Judge::Monitor { followed, .. } => followed.clone(),
-        Judge::Check => FollowedLog::default(),
-    };
-    let (offsets_topic, events) =
-        followed.read(scope.session, cluster, &checkup.facts, &partitions, query.history, event_finder)?;
+    checkup.miss("the log", Reason::incomplete(message));
+}
 
-    if let Some(events) = events {
-        // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
-        let acknowledgements = std::mem::take(&mut recorded.history.acknowledgements);
-        recorded.history = events;
-        recorded.history.acknowledgements = acknowledgements;
+/// Whether the check may lack skips that a later one finds again.
+fn lacks_history(scope: &Scope<'_>, logs: &Logs, checkup: &Checkup) -> bool {
+    let recorded = &logs.recorded;
+    if !recorded.sources.is_empty() {
+        let is_cut = recorded.may_have_dropped_skips(scope.session.clock.now());
+        return !recorded.is_followed() || !recorded.damage.is_empty() || is_cut;
     }
-    Ok((offsets_topic, recorded))
+    // Without a recorded history, only `__consumer_offsets` shows skips.
+    logs.offsets_topic.problem().is_some()
+        || checkup.withheld.contains_key(&Withheld::OffsetsTopic)
+        || scope.query.history == LogTime::Off
 }
 
 /// Says what the history lacks, and what became of named groups that do not exist.
@@ -382,7 +367,11 @@ fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup
     let now = scope.session.clock.now();
     let is_lack_of_memory = |gap: &&Gap| gap.reason == GapReason::Memory && may_hide_open_skip(gap, now);
     if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
-        checkup.miss("the history", Reason::other(format!("the history has a gap; {}", words::gap(gap))));
+        checkup
+            .miss("the history", Reason::incomplete(format!("the history has a gap; {}", words::gap(gap))));
+    }
+    if found.may_have_dropped_skips(now) {
+        checkup.miss("the history", Reason::incomplete("some skips, because the history is too large"));
     }
     if !found.sources.is_empty() && !found.is_followed_lately(now) {
         checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));

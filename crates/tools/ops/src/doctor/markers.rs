@@ -14,18 +14,18 @@ pub(super) fn clear(
     found: &mut Vec<Finding>,
 ) -> Result<BTreeSet<String>, ClientError> {
     let suspects = found.iter().filter(|finding| finding.rule == CONSTANT_LAG_OF_ONE);
-    let names: Vec<&str> =
-        suspects.filter_map(|finding| finding.subject.group.as_deref()).take(GROUPS_AT_ONCE).collect();
-    if names.is_empty() {
-        return Ok(BTreeSet::new());
+    let names: Vec<&str> = suspects.filter_map(|finding| finding.subject.group.as_deref()).collect();
+
+    let mut times = RecordTimes::new(true);
+    let mut cleared: BTreeSet<String> = BTreeSet::new();
+    for part in names.chunks(GROUPS_AT_ONCE) {
+        let mut groups = collect::groups(cluster, part, Detail::Members)?;
+        let now = cluster.clock().now();
+        times.add_to(cluster, &mut groups, now)?;
+        groups.retain(|group| group.totals().time_lag_ms() == Some(0));
+        cleared.extend(groups.into_iter().map(|group| group.group));
     }
 
-    let mut groups = collect::groups(cluster, &names, Detail::Members)?;
-    let now = cluster.clock().now();
-    RecordTimes::new(false).add_to(cluster, &mut groups, now)?;
-    groups.retain(|group| group.totals().time_lag_ms() == Some(0));
-
-    let cleared: BTreeSet<String> = groups.into_iter().map(|group| group.group).collect();
     found.retain(|finding| {
         finding.rule != CONSTANT_LAG_OF_ONE
             || finding.subject.group.as_ref().is_none_or(|group| !cleared.contains(group))

@@ -1,14 +1,15 @@
 //! Collects the facts about groups and readers, and applies the rules.
 
+mod background;
 mod checker;
 mod continuity;
 mod coverage;
 mod expiries;
 mod fixes;
-mod followed;
 mod gaps;
 mod ignored;
 mod kafka;
+mod logs;
 mod markers;
 mod pipeline;
 mod suspects;
@@ -35,16 +36,18 @@ pub use checker::{Checked, Checker};
 pub(crate) use continuity::Continuity;
 pub use coverage::Coverage;
 pub use fixes::FixFlags;
-pub use followed::FollowedLog;
 pub use ignored::Ignored;
+pub use logs::LogTime;
 pub use pipeline::examine_readers;
 
 /// A check names the readers whose next record is this old, even if it cannot judge them.
 const OLD_RECORD_MS: i64 = 300_000;
 
 /// Who runs [`crate::assess`], and so has the findings about readers that are stuck, stopped or near a loss.
+#[derive(Default)]
 pub enum Judge {
     /// The check itself judges. Its result then has the statuses of the readers too.
+    #[default]
     Check,
     /// A monitor of the caller judges. The check adds the findings of the other rules, and the recorded past
     /// of suspect groups.
@@ -53,17 +56,16 @@ pub enum Judge {
         well_known: BTreeSet<String>,
         /// The poll that the caller's last check has made of systems other than Kafka.
         earlier: Option<Arc<Poll>>,
-        /// What the caller's earlier checks have read of `__consumer_offsets`.
-        followed: FollowedLog,
     },
 }
 
 /// What to check.
+#[derive(Default)]
 pub struct Query {
     /// A selection without names stands for all groups and readers.
     pub selection: Selection,
-    /// How long the check may read `__consumer_offsets`. With zero, it does not read that topic.
-    pub history: Duration,
+    /// How long the check may read `__consumer_offsets`.
+    pub history: LogTime,
     /// The time until a second check, for the rules about what is stuck.
     pub between: Option<Duration>,
     /// The findings that are left out.
@@ -73,19 +75,8 @@ pub struct Query {
     /// Whether a person reads the output. A person gets notes about what the history cannot show, such as
     /// that nothing records one.
     pub is_for_people: bool,
-}
-
-impl Default for Query {
-    fn default() -> Self {
-        Self {
-            selection: Selection::default(),
-            history: Duration::from_secs(10),
-            between: None,
-            ignored: Vec::new(),
-            judge: Judge::Check,
-            is_for_people: false,
-        }
-    }
+    /// Whether a signal ends only the reading of `__consumer_offsets`, and not the whole check.
+    pub outlasts_signal: bool,
 }
 
 /// What a check of a Kafka cluster, or of other systems, has found.
@@ -105,8 +96,10 @@ pub struct Examined {
     pub unseen: Vec<Reason>,
     /// Which checks are off for lack of a right or a setting.
     pub coverage: Coverage,
-    /// Whether `__consumer_offsets` was to be read.
+    /// Whether `__consumer_offsets` was to be read, and the time has sufficed.
     pub has_read_offsets_topic: bool,
+    /// The reading for which the time has not sufficed.
+    unfinished: Option<logs::LogRequest>,
     /// Whether the history may lack skips that a later check finds again.
     pub lacks_history: bool,
     /// An error of the command itself, such as a named group or reader that does not exist.

@@ -83,8 +83,11 @@ fn examine_kafka_addresses(
 }
 
 fn to_reason(problem: Problem) -> Reason {
-    let is_unreachable = problem.cause == milepost_positions::Cause::Unreachable;
-    let cause = if is_unreachable { Cause::Unreachable } else { Cause::Other };
+    let cause = match problem.cause {
+        milepost_positions::Cause::Unreachable => Cause::Unreachable,
+        milepost_positions::Cause::CutShort => Cause::Incomplete,
+        _ => Cause::Other,
+    };
     Reason { message: problem.message, cause }
 }
 

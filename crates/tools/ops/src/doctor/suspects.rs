@@ -166,7 +166,7 @@ fn group_past(group: &GroupFacts, history: &History, sources: &ReadLogs<'_>) -> 
 
     let mut past = Past::default();
     for partition in partitions_to_replay(group) {
-        let lane = lane_past(&group.group, partition, trace, history, sources.read_at);
+        let lane = lane_past(&group.group, partition, trace.as_ref(), history, sources.read_at);
         if !lane.positions.is_empty() {
             past.lanes.push(lane);
         }

@@ -38,7 +38,7 @@ impl Watch {
         // The connection of the check has given the notes about the settings.
         let (quiet_session, _) = session.with_notes();
         let connection = KeptConnection::new(&quiet_session, Options::default().timeout);
-        let monitor = Monitor::new(&session.clock).without_lags().assessing(memory);
+        let monitor = Monitor::new(&session.clock).without_lags().exhaustive().assessing(memory);
         let watcher = Watcher::for_cluster(connection, monitor, Settings::default());
         Self { watcher, statuses: Statuses::default(), is_named, has_second_check, suspects: BTreeSet::new() }
     }

@@ -19,6 +19,11 @@ const PARTITION_FINDING: Metric = Metric::gauge(
     &["system", "reader", "rule", "severity", "topic", "partition"],
     "1 while a warning or critical finding about a Kafka group names this partition; 0 while it is silenced.",
 );
+const CHECKS_INCOMPLETE: Metric = Metric::gauge(
+    "milepost_checks_incomplete",
+    &[],
+    "1 until the first check has ended, and while a limit of time, memory or size cuts the checks short.",
+);
 
 /// The alerts depend on these series, so a small limit on the series of groups leaves room for this many.
 const SERIES_MIN: usize = 10_000;
@@ -27,6 +32,8 @@ const SERIES_MIN: usize = 10_000;
 /// partition that they name.
 #[derive(Clone, Debug, Default)]
 pub struct FindingSeries {
+    /// Whether findings may be missing, because no check has been complete lately.
+    pub are_checks_incomplete: bool,
     worst: BTreeMap<SeriesKey, Worst>,
     worst_in_partition: BTreeMap<(SeriesKey, TopicPartition), Worst>,
 }
@@ -112,6 +119,7 @@ impl FindingSeries {
     /// Writes the series, the worst first. Each metric gets at most `series_max` of them, or 10,000 if that
     /// is more.
     pub fn write(&self, page: &mut Page<'_>, series_max: usize) -> fmt::Result {
+        page.write(&CHECKS_INCOMPLETE, [([], self.are_checks_incomplete.into())])?;
         let reader_series = worst_first(&self.worst, series_max).into_iter().map(|(key, worst)| {
             let labels = [key.system, &key.reader, key.rule, worst.severity.word()].map(Label::from);
             (labels, worst.is_open.into())

@@ -70,6 +70,9 @@ impl Skips {
         let groups: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
         self.blindness_causes =
             found.blindness(&groups, self.session.clock.now()).iter().map(cause_label).collect();
+        if found.may_have_dropped_skips(self.session.clock.now()) {
+            self.blindness_causes.insert("gap");
+        }
 
         let mut totals = SkipTotals::default();
         for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {

@@ -7,7 +7,6 @@ mod plans;
 mod sentences;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{History, Tier};
@@ -29,9 +28,6 @@ use crate::{Error, Session, similar, targets};
 
 pub use plans::PlanForecast;
 pub(crate) use plans::for_plans;
-
-/// How long the command reads `__consumer_offsets` if no history is current.
-const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The forecast for a group.
 pub struct GroupForecast {
@@ -61,7 +57,7 @@ pub fn for_group(
 
     let mut wanted = wanted_history([&group], Tier::Coarse.default_retention_ms(), session.clock.now());
     wanted.topics.extend(topics.iter().map(|filter| filter.topic.clone()));
-    wanted.offsets_log = OffsetsLog::IfNeeded(Some(OFFSETS_LOG_TIMEOUT));
+    wanted.offsets_log = OffsetsLog::IfNeeded;
     let found = recorded::load(session, &mut cluster, &wanted)?;
     for note in &found.notes {
         session.note(note);
@@ -114,7 +110,7 @@ fn present_status(
         facts.partitions.retain(|facts| topics.iter().any(|topic| topic.takes(&facts.partition)));
     }
 
-    let mut monitor = Monitor::new(cluster.clock());
+    let mut monitor = Monitor::new(cluster.clock()).exhaustive();
     monitor.begin_poll();
     let mut statuses = monitor.observe_groups(cluster, vec![facts])?;
     if let Some(problem) = monitor.problem() {

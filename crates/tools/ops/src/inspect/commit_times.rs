@@ -23,7 +23,7 @@ impl CommitTimes {
         cluster: &mut Cluster,
         groups: &[String],
     ) -> Result<(Self, Vec<Reason>), Error> {
-        let checkup = ledger::with_commits(session, cluster, groups)?;
+        let (checkup, _) = ledger::with_commits(session, cluster, groups)?;
         let mut by_group: BTreeMap<_, BTreeMap<_, Times>> = BTreeMap::new();
         for group in &checkup.facts.groups {
             let mut by_partition = BTreeMap::new();

@@ -39,7 +39,7 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
     let now = session.clock.now();
     let recent = query.since.unwrap_or(now.plus_ms(-RECENT_MS));
     let wanted = match &group {
-        None => Wanted { offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() },
+        None => Wanted { offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() },
         Some(group) => Wanted {
             topics: group.topics().into_iter().map(str::to_owned).collect(),
             coarse: Some(recent..now),

@@ -15,6 +15,9 @@ impl Monitor {
         groups: &mut Vec<GroupFacts>,
         now: Timestamp,
     ) -> Result<(), ClientError> {
+        if self.retentions.is_exhaustive {
+            self.learn_ages_for_lag_limits(cluster, groups, now)?;
+        }
         let estimated = self.times.add_estimates_to(cluster, groups, now);
         self.complete_ages(cluster, groups, estimated, now)?;
 
@@ -27,6 +30,20 @@ impl Monitor {
         self.complete_ages(cluster, &mut changing, fetched, now)?;
         groups.append(&mut changing);
         Ok(())
+    }
+
+    /// Looks up and remembers all next records of the groups with a limit on their lag. In a single look,
+    /// only the age of a record shows that a group is beyond its limit.
+    fn learn_ages_for_lag_limits(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        let has_limit = |group: &&GroupFacts| self.memory.lag_limit_ms(&group.group, &group.group).is_some();
+        let mut limited: Vec<GroupFacts> = groups.iter().filter(has_limit).cloned().collect();
+        let result = self.times.add_without_limit(cluster, &mut limited, now);
+        self.note_problem(result)
     }
 
     /// Whether a finding of the group would begin, change or end while some of its ages are estimates.

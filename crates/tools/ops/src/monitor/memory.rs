@@ -225,7 +225,7 @@ impl Memory {
         &known.last
     }
 
-    fn lag_limit_ms(&self, short_name: &str, reader: &str) -> Option<i64> {
+    pub(super) fn lag_limit_ms(&self, short_name: &str, reader: &str) -> Option<i64> {
         let limit_ms = self.limits.limit_ms_for(short_name);
         if limit_ms.is_none() && self.uses_saved_limits {
             return self.behaviour(reader)?.lag_limit_ms;

@@ -178,6 +178,14 @@ impl Monitor {
         Self { detail: StatusDetail::OnlyLagging, ..self }
     }
 
+    /// Makes each poll finish its lookups of retention, and those of the groups with a limit on their lag. A
+    /// command that ends cannot leave them to the next poll.
+    #[must_use]
+    pub(crate) fn exhaustive(mut self) -> Self {
+        self.retentions.is_exhaustive = true;
+        self
+    }
+
     pub(crate) fn is_only_for_lagging(&self) -> bool {
         self.detail == StatusDetail::OnlyLagging
     }

@@ -98,6 +98,8 @@ pub(super) struct Retentions {
     deletions: BTreeMap<TopicPartition, Deletions>,
     /// The time that this poll has spent on lookups of times.
     spent_on_lookups: Duration,
+    /// Whether [`SAMPLES_MAX`] and [`LOOKUPS_MAX`] are off, because no later poll continues the work.
+    pub(super) is_exhaustive: bool,
 }
 
 /// For each log, the positions of the groups that have lag in it.
@@ -339,10 +341,11 @@ impl Retentions {
         positions: &Positions<'_>,
     ) -> Result<(), ClientError> {
         let now = cluster.clock().instant();
+        let samples_max = if self.is_exhaustive { usize::MAX } else { SAMPLES_MAX };
         let request = positions
             .keys()
             .filter_map(|&partition| Some((partition.clone(), self.offset_to_sample(partition, now)?)))
-            .take(SAMPLES_MAX)
+            .take(samples_max)
             .collect();
 
         for (partition, sample) in stamps::sizes_at(cluster, &request)? {
@@ -377,7 +380,7 @@ impl Retentions {
         mut open: Positions<'_>,
         now: Timestamp,
     ) -> Result<(), ClientError> {
-        while self.spent_on_lookups < LOOKUPS_MAX {
+        while self.is_exhaustive || self.spent_on_lookups < LOOKUPS_MAX {
             let mut request = BTreeMap::new();
             for (&partition, positions) in &mut open {
                 if let Some(time) = self.next_lookup(partition, positions, now) {

@@ -43,6 +43,12 @@ impl Found {
         reasons
     }
 
+    /// Whether the reader may have dropped an event that would still be a finding. It drops the oldest first.
+    pub(crate) fn may_have_dropped_skips(&self, now: Timestamp) -> bool {
+        let oldest = self.history.events.first();
+        self.history.is_cut && oldest.is_none_or(|event| now < event.time.plus_ms(SKIP_LASTS_MS))
+    }
+
     /// Returns the recent gaps in the recorded history of a group that may hide a skip, and that nobody has
     /// acknowledged.
     pub(super) fn open_gaps<'a>(&'a self, group: &'a str, now: Timestamp) -> impl Iterator<Item = &'a Gap> {

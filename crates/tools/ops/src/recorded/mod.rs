@@ -22,7 +22,6 @@ pub mod skipped;
 pub(crate) mod stops;
 
 use std::fmt;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -33,14 +32,17 @@ use milepost_client::{ClientError, Cluster};
 use milepost_history::{Damage, History, Reader, Tier};
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
-use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX, OffsetsLogTail};
+use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
+use milepost_kafka_admin::history::tail::TailRequest;
+use milepost_kafka_admin::log_reader::Summarize;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
-use crate::{Error, Session};
+use crate::{Error, Session, ledger};
 
+pub use crate::ledger::seed;
 pub use freshness::Freshness;
 pub use milepost_kafka_admin::history::load::{OffsetsLog, Wanted};
 pub use news::SkipNews;
@@ -91,6 +93,8 @@ pub struct Found {
     pub is_current: bool,
     /// Whether the server records, but has not read the newest commits yet.
     is_server_behind: bool,
+    /// Whether a limit of time has ended the reading of `__consumer_offsets`.
+    pub(crate) is_log_unfinished: bool,
     /// Why the cluster does not let this user read `__consumer_offsets`.
     log_refusal: Option<String>,
     /// Sentences for standard error.
@@ -204,15 +208,15 @@ fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> R
         OffsetsLog::Never => {}
         OffsetsLog::AfterKept(time_limit) => {
             if kept.is_some() && !loading.found.is_current {
-                loading.read_offsets_log(kept.as_mut(), Some(time_limit))?;
-            }
-        }
-        OffsetsLog::IfNeeded(time_limit) => {
-            if !loading.found.is_current {
                 loading.read_offsets_log(kept.as_mut(), time_limit)?;
             }
+        }
+        OffsetsLog::IfNeeded => {
+            if !loading.found.is_current {
+                loading.read_offsets_log(kept.as_mut(), None)?;
+            }
             if wanted.groups.is_some() && loading.reader.has_fillable_gap() {
-                loading.fill_gaps(time_limit)?;
+                loading.fill_gaps()?;
             }
         }
     }
@@ -345,27 +349,35 @@ impl Loading<'_> {
         kept: Option<&mut Kept>,
         time_limit: Option<Duration>,
     ) -> Result<(), Error> {
-        let logs = kept.map(|kept| &mut *kept.logs);
-        let mut log_tail = match OffsetsLogTail::open(self.cluster, logs, self.wanted, self.began, seed()) {
-            Ok(log_tail) => log_tail,
+        // A stopped recorder leaves much to read, and the command's next step would read that a second time.
+        let reads_all = self.found.stopped.is_some() && time_limit.is_none();
+        let request = TailRequest {
+            wanted: self.wanted,
+            kept: kept.map(|kept| (&kept.location, &mut *kept.logs as _)),
+            summarize: if reads_all { Summarize::ToEnd } else { Summarize::OnTheWay },
+            limit: time_limit,
+            began: self.began,
+            seed: seed(),
+            on_progress: &self.session.reporter.log_progress(),
+        };
+        let log = ledger::shared(self.session, self.cluster);
+        let tail = match log.tails.read(&log.reader, self.cluster, request, &mut self.reader) {
+            Ok(tail) => tail,
             Err(error) => return self.note_or_fail(TOPIC, error),
         };
-        if log_tail.has_log() {
+        if tail.has_log {
             self.found.sources.push(HistoryOrigin::OffsetsLog);
         }
-
-        let progress = self.session.reporter.progress("reading __consumer_offsets", log_tail.left());
-        let has_reached_end = match log_tail.read(self.cluster, &mut self.reader, time_limit, &progress) {
-            Ok(has_reached_end) => has_reached_end,
-            Err(error) => return self.note_or_fail(TOPIC, error),
-        };
-        if !has_reached_end {
-            let seconds = time_limit.unwrap_or_default().as_secs_f64();
-            self.note(format!("{TOPIC} was not read to its end within {seconds}s"));
-            return Ok(());
+        match tail.has_reached_end {
+            Ok(true) => {}
+            Ok(false) => {
+                self.found.is_log_unfinished = true;
+                return Ok(());
+            }
+            Err(error) => return self.note_or_fail(TOPIC, error.into()),
         }
 
-        let unseen = log_tail.unseen_groups();
+        let unseen = tail.unseen_groups;
         if unseen.is_empty() {
             self.found.is_current = true;
             self.extent.through = Some(self.began);
@@ -382,19 +394,24 @@ impl Loading<'_> {
     }
 
     /// Reads `__consumer_offsets` from its start, for the events that the history has missed.
-    fn fill_gaps(&mut self, time_limit: Option<Duration>) -> Result<(), Error> {
+    fn fill_gaps(&mut self) -> Result<(), Error> {
         let wanted = Wanted { groups: self.wanted.groups.clone(), ..Wanted::default() };
         let mut filling = wanted.reader(&self.cluster_id);
-        let result =
-            OffsetsLogTail::open(self.cluster, None, &wanted, self.began, seed()).and_then(|mut log_tail| {
-                let progress = self.session.reporter.progress("reading __consumer_offsets", log_tail.left());
-                log_tail.read(self.cluster, &mut filling, time_limit, &progress)
-            });
-        if let Err(error) = result {
+        let request = TailRequest {
+            wanted: &wanted,
+            kept: None,
+            summarize: Summarize::OnTheWay,
+            limit: None,
+            began: self.began,
+            seed: seed(),
+            on_progress: &self.session.reporter.log_progress(),
+        };
+        let log = ledger::shared(self.session, self.cluster);
+        let tail = log.tails.read(&log.reader, self.cluster, request, &mut filling);
+        if let Err(error) = tail.and_then(|tail| Ok(tail.has_reached_end?)) {
             return self.note_or_fail(TOPIC, error);
         }
 
-        // Each event that was read is a fact, even if the time has not sufficed for later ones.
         self.reader.fill_gaps(filling);
         if !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
             self.found.sources.push(HistoryOrigin::OffsetsLog);
@@ -404,8 +421,7 @@ impl Loading<'_> {
 
     /// Adds milepost's own changes. Our server knows them all, and findings need them only beside a recorder.
     fn add_operations(&mut self, cluster_id: Option<&str>) {
-        let is_for_command =
-            matches!(self.wanted.offsets_log, OffsetsLog::IfNeeded(_)) && !self.wanted.is_for_findings;
+        let is_for_command = self.wanted.offsets_log == OffsetsLog::IfNeeded && !self.wanted.is_for_findings;
         if self.found.sources.contains(&HistoryOrigin::Server)
             || !(is_for_command || self.found.has_recorder())
         {
@@ -472,11 +488,4 @@ impl Loading<'_> {
         }
         Found { history, ..self.found }
     }
-}
-
-/// Returns a random number, with which a recorder is seeded.
-pub fn seed() -> u128 {
-    // The standard library gives each `RandomState` random keys.
-    let state = RandomState::new();
-    u128::from(state.hash_one(0)) << 64 | u128::from(state.hash_one(1))
 }

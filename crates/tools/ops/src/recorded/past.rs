@@ -2,7 +2,6 @@
 //! went.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use milepost_client::Cluster;
 use milepost_history::{Event, EventKind, History, Move};
@@ -18,8 +17,6 @@ use crate::{Code, Error, Remark, Session, quote};
 /// For how long after a time samples are read. The next sample tells how exact a position is.
 const COARSE_AFTER_MS: i64 = 2 * 3_600_000;
 const FINE_AFTER_MS: i64 = 15 * 60_000;
-/// The longest time that a command reads `__consumer_offsets` only to explain a missing group.
-const EXPLANATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_HISTORY: &str = "found no history of this cluster; `milepost record` keeps one";
 /// The most stops of a group that a command offers.
@@ -28,7 +25,7 @@ const STOPS_SHOWN_MAX: usize = 3;
 /// Returns the request for all events of one group.
 pub(crate) fn want_events(group: &str) -> Wanted {
     let groups = Some([group.to_owned()].into());
-    Wanted { groups, offsets_log: OffsetsLog::IfNeeded(None), ..Wanted::default() }
+    Wanted { groups, offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() }
 }
 
 /// Reads the history for a command that cannot work without one, and says what it lacks.
@@ -112,7 +109,7 @@ impl Past {
             groups: Some(groups),
             coarse: Some(time..time.plus_ms(COARSE_AFTER_MS)),
             fine: Some(time..time.plus_ms(FINE_AFTER_MS)),
-            offsets_log: OffsetsLog::IfNeeded(None),
+            offsets_log: OffsetsLog::IfNeeded,
             ..Wanted::default()
         };
         let found = load(session, cluster, &wanted)?;
@@ -174,8 +171,7 @@ pub(crate) fn explain_absence(
     if groups.is_empty() {
         return Ok(());
     }
-    let offsets_log =
-        if is_for_people { OffsetsLog::IfNeeded(Some(EXPLANATION_TIMEOUT)) } else { OffsetsLog::Never };
+    let offsets_log = if is_for_people { OffsetsLog::IfNeeded } else { OffsetsLog::Never };
     let wanted = Wanted { groups: Some(groups.clone()), offsets_log, ..Wanted::default() };
     match super::load(session, cluster, &wanted) {
         Ok(found) => note_departures(session, &found.history, groups),

@@ -7,10 +7,11 @@ use milepost_history::Event;
 use milepost_kafka_admin::history::kept::{HistoryError, Limits, Location};
 use milepost_kafka_admin::history::offsets_log::cluster_id;
 use milepost_kafka_admin::history::recording::{Host, Options, Recording};
+use milepost_kafka_admin::log_reader::Summarize;
 use milepost_model::{Now, Timestamp};
 
 use super::{Freshness, is_server_recording};
-use crate::{Error, KeptConnection, Session};
+use crate::{Error, KeptConnection, Session, ledger};
 
 /// The error if nothing names a history, and there is no home folder for the default.
 pub const NO_HOME: &str = "cannot find the folder of the history: HOME is not set; use --recorded";
@@ -32,6 +33,8 @@ pub struct RecorderSettings {
     pub always_polls: bool,
     /// Whether to stay idle while the server keeps a history itself, unless the user has named one.
     pub yields_to_server: bool,
+    /// Whether the checks of this process need what the recorder reads of `__consumer_offsets`.
+    pub reads_for_checks: bool,
 }
 
 /// Records one Kafka cluster into the history that its session names, or else into the cluster's folder.
@@ -92,6 +95,8 @@ impl ClusterRecorder {
             interval: sample_interval,
             poll_interval,
             always_polls,
+            log: ledger::shared(&self.host.session, cluster).reader,
+            summarize: if self.settings.reads_for_checks { Summarize::OnTheWay } else { Summarize::Never },
         };
 
         self.recording = Some(Recording::open(cluster, options, &mut self.host)?);

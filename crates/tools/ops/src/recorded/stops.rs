@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::Cluster;
 use milepost_history::{History, Members, Place, Point};
 use milepost_kafka_admin::recorded::partition;
-use milepost_kafka_admin::{GroupFacts, gather};
+use milepost_kafka_admin::{GroupFacts, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use super::{Wanted, load};
@@ -36,9 +36,9 @@ pub(crate) fn read(
     to_estimate: &BTreeSet<&str>,
     since: Timestamp,
 ) -> Result<BTreeMap<String, PolledStop>, Error> {
-    let session = session.with_notes().0;
+    let quiet_session = session.with_notes().0;
     let names = groups.iter().map(|group| group.group.clone()).collect();
-    let found = load(&session, cluster, &Wanted { groups: Some(names), ..Wanted::default() })?;
+    let found = load(&quiet_session, cluster, &Wanted { groups: Some(names), ..Wanted::default() })?;
 
     let mut stops = BTreeMap::new();
     let mut unseen = Vec::new();
@@ -55,10 +55,15 @@ pub(crate) fn read(
     }
 
     let names = unseen.iter().map(|group| group.group.clone()).collect();
-    let sampled = load(&session, cluster, &wanted(names, since, session.clock.now()))?.history;
+    let sampled = load(&quiet_session, cluster, &wanted(names, since, session.clock.now()))?.history;
     for group in unseen {
         if let Some(time) = last_advance(&sampled, group) {
             stops.insert(group.group.clone(), PolledStop::AtLatest(time));
+        } else if sampled.is_cut {
+            session.note(&format!(
+                "{}: the history is too large to tell when the offsets expire; change fewer groups at a time",
+                shown_name(&group.group)
+            ));
         }
     }
     Ok(stops)

@@ -26,13 +26,13 @@ use milepost_doctor::retention_ms;
 use milepost_kafka_admin::checkup::Checkup;
 use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
 use milepost_kafka_admin::history::offsets_log;
-use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::log_reader::LedgerRead;
 use milepost_kafka_admin::{counted, gather, shown_name};
 use milepost_model::words::format_ms;
 use milepost_model::{Offset, Timestamp};
 
 use crate::change::{self, Approval, Options, Request};
-use crate::ledger::{self, LedgerRead};
+use crate::ledger;
 use crate::log::{Origin, State};
 use crate::state::stable_hash;
 use crate::{Error, KeptConnection, Session};
@@ -241,7 +241,7 @@ impl KeptGroups {
     /// Chooses the source. With the log, it checks the renewals that an earlier process or step has left
     /// unverified.
     fn begin(&self, cluster: &mut Cluster) -> Result<Source, Error> {
-        if let Err(error) = offsets_log::check_readable(cluster) {
+        if let Err(error) = ledger::shared(&self.session, cluster).reader.check_readable(cluster) {
             let problem = format!("__consumer_offsets cannot be read: {error}");
             // An outage passes, and is no reason to take the risk.
             if !offsets_log::is_hidden(&error) {
@@ -347,12 +347,11 @@ impl KeptGroups {
     /// the next look at each.
     fn look(&mut self, connected: &mut Connected<'_>, names: &[String], stop: &Stop) -> Result<(), Error> {
         let session = self.quiet_session();
-        let (checkup, history) =
-            ledger::with_ledger(&session, connected.cluster, names, Ledger::tracing(names.to_vec()))?;
+        let (checkup, history) = ledger::with_commits(&session, connected.cluster, names)?;
         // The right may have been withdrawn, or a new cluster turns out to hide the topic. The next step then
         // begins anew.
         if history.whole.is_empty() {
-            offsets_log::check_readable(connected.cluster)?;
+            ledger::shared(&session, connected.cluster).reader.check_readable(connected.cluster)?;
         }
         let Some(cluster_ms) = checkup.facts.cluster.offsets_retention_ms else {
             return Err(Error::Failed(

@@ -40,7 +40,7 @@ pub(super) fn check(
         }
 
         let groups = [subject.name.clone()];
-        let (_, history) = ledger::with_ledger(session, cluster, &groups, Ledger::tracing(groups.clone()))?;
+        let (_, history) = ledger::with_commits(session, cluster, &groups)?;
         session.fail(history.unseen.into_iter().map(|(_, reason)| reason).collect())?;
         for lane in &mut subject.lanes {
             lane.overwrote = overwritten(&history.ledger, &subject.name, lane, began).map(Into::into);

@@ -2,9 +2,7 @@
 //! Kafka.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use milepost_client::offsets::Moment;
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::ledger::Ledger;
@@ -14,29 +12,23 @@ use milepost_kafka_admin::snapshot::{Row, Snapshot};
 use crate::log::OwnCommits;
 use crate::{Error, Session, ledger};
 
-/// How long a backup, a copy or a deletion waits for `__consumer_offsets`, which alone has the deadlines.
-pub(crate) const DEADLINES_TIMEOUT: Duration = Duration::from_secs(300);
-
 /// Reads the whole partitions of `__consumer_offsets` that have these groups. The outer error is only a
 /// signal to stop, and the inner one says why the log cannot be read.
 pub(crate) fn read_commits(
     session: &Session,
     cluster: &mut Cluster,
     groups: &BTreeSet<String>,
-    timeout: Duration,
 ) -> Result<Result<Ledger, Reason>, Error> {
     if groups.is_empty() {
         return Ok(Ok(Ledger::default()));
     }
     let mut read = || {
         let topic = OffsetsTopic::find(cluster)?;
-        let partitions = groups.iter().map(|group| topic.partition_of(group));
-        let starts = ledger::offsets_at(cluster, partitions, Moment::Earliest)?;
-        ledger::read_from(session, cluster, &starts, timeout, Ledger::default())
+        let partitions = groups.iter().map(|group| topic.partition_of(group)).collect();
+        ledger::read(session, cluster, &partitions)
     };
     match read() {
-        Ok((ledger, None)) => Ok(Ok(ledger)),
-        Ok((_, Some(reason))) => Ok(Err(reason)),
+        Ok(read) => Ok(read.problem().map_or(Ok(read.ledger), Err)),
         Err(ClientError::Stopped) => Err(Error::Stopped),
         Err(error) => Ok(Err(error.into())),
     }
@@ -47,11 +39,10 @@ pub(crate) fn add_deadlines(
     session: &Session,
     cluster: &mut Cluster,
     snapshot: &mut Snapshot,
-    timeout: Duration,
 ) -> Result<(), Error> {
     let rows: Vec<&mut Row> = snapshot.rows.iter_mut().filter(|row| may_have_deadline(row)).collect();
     let groups = rows.iter().map(|row| row.group.clone()).collect();
-    let ledger = match read_commits(session, cluster, &groups, timeout)? {
+    let ledger = match read_commits(session, cluster, &groups)? {
         Ok(ledger) => ledger,
         Err(reason) => {
             let own_commits = OwnCommits::read(session, cluster)?;

@@ -17,7 +17,7 @@ use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Filter, Selection};
 use crate::{Error, Session};
 
-pub(crate) use deadlines::{DEADLINES_TIMEOUT, add_deadlines, read_commits};
+pub(crate) use deadlines::{add_deadlines, read_commits};
 pub use diff::{Diff, diff};
 pub use fingerprints::add_fingerprints;
 pub(crate) use forms::{as_groups, as_readers};
@@ -50,7 +50,7 @@ pub fn capture_groups(session: &Session, selection: &Selection, header: Header) 
     session.fail(lacking)?;
 
     milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
-    add_deadlines(session, cluster, &mut snapshot, DEADLINES_TIMEOUT)?;
+    add_deadlines(session, cluster, &mut snapshot)?;
     Ok(snapshot)
 }
 

@@ -38,6 +38,8 @@ pub struct Settings {
     pub rate_gap: Duration,
     /// The shortest time between two checks that read `__consumer_offsets`. With `None`, no check does.
     pub offsets_topic_interval: Option<Duration>,
+    /// The same while the cluster has never let them read it, and they estimate its facts instead.
+    pub estimate_interval: Duration,
     /// How the polls collect metrics, if they do.
     pub metrics: Option<MetricSettings>,
     /// Whether the recorder of this process keeps up, if there is one.
@@ -52,6 +54,7 @@ impl Default for Settings {
             measures_kafka_addresses: true,
             rate_gap: Duration::MAX,
             offsets_topic_interval: Some(Duration::ZERO),
+            estimate_interval: Duration::ZERO,
             metrics: None,
             recorder: None,
         }

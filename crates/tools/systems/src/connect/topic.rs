@@ -218,7 +218,7 @@ impl Topic {
         let begun = Instant::now();
         loop {
             if self.stored.bytes > STORED_BYTES_MAX {
-                return Err(Problem::other(format!(
+                return Err(Problem::cut_short(format!(
                     "the topic {name} has more than {STORED_BYTES_MAX} bytes of offsets"
                 )));
             }

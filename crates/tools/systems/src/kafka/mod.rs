@@ -55,6 +55,7 @@ pub fn problem(reason: impl Into<Reason>) -> Problem {
     let Reason { message, cause } = reason.into();
     let cause = match cause {
         milepost_kafka_admin::Cause::Unreachable => Cause::Unreachable,
+        milepost_kafka_admin::Cause::Incomplete => Cause::CutShort,
         milepost_kafka_admin::Cause::Refused(code) if code.ends_with("AUTHORIZATION_FAILED") => Cause::Denied,
         milepost_kafka_admin::Cause::Refused(_) | milepost_kafka_admin::Cause::Other => Cause::Other,
     };

@@ -131,7 +131,7 @@ fn list_shards(service: &dyn Service, stream: &str) -> Result<BTreeMap<String, S
         // Kinesis refuses the name of a stream beside a token.
         request = with_arn(json!({"NextToken": token}), stream);
     }
-    Err(Problem::other(format!("the answer to ListShards has more than {PAGES_MAX} pages")))
+    Err(Problem::cut_short(format!("the answer to ListShards has more than {PAGES_MAX} pages")))
 }
 
 /// Adds the ARN of a stream to a request that takes no name. A stream that is known only by name adds

@@ -68,7 +68,7 @@ fn for_each_page(
         }
         request[paging.request_field] = continuation.clone();
     }
-    Err(Problem::other(format!("the answer to {action} has more than {PAGES_MAX} pages")))
+    Err(Problem::cut_short(format!("the answer to {action} has more than {PAGES_MAX} pages")))
 }
 
 fn array_field<'a>(page: &'a Value, field: &str) -> Result<&'a Vec<Value>, Problem> {

@@ -231,7 +231,7 @@ impl Api {
         if !is_complete {
             let message =
                 format!("{call} has more than the {} entries that were read; name one", entries.len());
-            problems.push(Problem::other(message));
+            problems.push(Problem::cut_short(message));
         }
         for name in offline {
             if !entries.contains_key(&name) {

@@ -1,4 +1,5 @@
-//! The requests of one look. Their number depends on the streams and pages, and not on the consumers.
+//! The requests of one look. In a routine look, their number depends on the streams and pages, and not on the
+//! consumers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,9 +14,8 @@ use super::storage::Storage;
 use super::{SYSTEM, blocked_producers, limits, passed, unread};
 use crate::Context;
 
-/// The most messages of one stream whose age is looked up, in a routine look and in any other.
+/// The most messages of one stream whose age is looked up in a routine look.
 pub(super) const ROUTINE_LOOKUPS_MAX: usize = 16;
-const THOROUGH_LOOKUPS_MAX: usize = 1024;
 /// A look ends when this many streams have not answered, because each costs a timeout.
 const SILENT_STREAMS_MAX: usize = 3;
 /// Between two batches a client leaves no sign, so a consumer must be quiet for this long before a move.
@@ -238,7 +238,7 @@ impl Look<'_> {
     /// Returns the first unread message of each consumer, or `None` where it is not needed or could not be
     /// looked up.
     ///
-    /// The number of requests is limited, and the consumers that are furthest behind come first.
+    /// A routine look limits the number of requests, and the consumers that are furthest behind come first.
     fn first_unread_messages(&mut self, stream: &Stream, consumers: &[Consumer]) -> Vec<Option<Message>> {
         let mut messages: Vec<_> =
             consumers.iter().map(|consumer| oldest_if_unread(stream, consumer)).collect();
@@ -252,15 +252,8 @@ impl Look<'_> {
             }
         }
 
-        let lookups_max =
-            if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { THOROUGH_LOOKUPS_MAX };
+        let lookups_max = if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { usize::MAX };
         let unseen_part = format!("the margins in {}", stream.name());
-        if lookups.len() > lookups_max && self.effort != Effort::Routine {
-            let message = format!(
-                "only the {lookups_max} oldest positions were looked up; name a consumer for its own"
-            );
-            self.listing.unseen.push(Problem::other(message).about(&unseen_part));
-        }
         if !self.may_get_messages {
             return messages;
         }

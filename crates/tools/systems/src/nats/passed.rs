@@ -19,8 +19,6 @@ use crate::retry::Retries;
 /// The time that a work queue gets to delete a job after its consumer shows the acknowledgement.
 const DELETION_MS_MAX: u64 = 500;
 const DELETION_POLL: Duration = Duration::from_millis(20);
-/// The most consumers of a work queue whose oldest job is looked up.
-const LOOKUPS_MAX: usize = 1024;
 
 /// Finds the oldest job of each consumer of a work queue, if the consumer has passed it.
 pub(super) fn find_jobs(
@@ -40,7 +38,7 @@ pub(super) fn find_jobs(
     let deadline = Instant::now() + Duration::from_millis(DELETION_MS_MAX);
     let retries = Retries::new(context);
     let mut jobs = Vec::new();
-    for consumer in past_start.take(LOOKUPS_MAX) {
+    for consumer in past_start {
         let may_be_deleting = quiet_ms(consumer, now).is_some_and(|quiet_ms| quiet_ms < DELETION_MS_MAX);
         let mut job = oldest_passed_job(api, stream, consumer)?;
         // The server announces no deletion, so this asks until the job is gone.

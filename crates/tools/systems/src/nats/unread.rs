@@ -89,7 +89,15 @@ pub(super) fn untaken_jobs(
         return Ok(Some(format!("the work queue has {jobs}, and no consumer")));
     }
     if stream.state.num_subjects > SUBJECTS_MAX {
-        return Ok(None);
+        // Sources and transforms bring subjects that the configuration does not list.
+        let has_only_own_subjects =
+            stream.mirror.is_none() && stream.sources.is_empty() && stream.config.subject_transform.is_none();
+        if has_only_own_subjects && stream.config.subjects.iter().all(|subject| is_taken(subject)) {
+            return Ok(None);
+        }
+        return Err(Problem::cut_short(format!(
+            "whether each job has a consumer, because the work queue has more than {SUBJECTS_MAX} subjects"
+        )));
     }
 
     let mut subjects = api.subjects(stream.name())?;

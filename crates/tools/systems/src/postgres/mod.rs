@@ -108,7 +108,7 @@ impl Adapter for Postgres {
         }
         #[cfg(feature = "connect")]
         if effort == Effort::Thorough && crate::connect::related::has_connect(&self.context) {
-            match self.database.publications() {
+            match self.database.publications(&mut refusals) {
                 Ok(publications) => look.server.publications = publications,
                 Err(problem) => refusals.push(problem.about("the publications are unknown")),
             }

@@ -71,7 +71,9 @@ const ORIGINS: &str =
   from pg_subscription s join pg_database d on d.oid = s.subdbid
   join pg_replication_origin_status o on o.external_id = 'pg_' || s.oid";
 
-/// Lists the tables that each publication lacks, for at most 100 publications and 1,000 tables of each.
+/// The most publications of a database whose missing tables are listed.
+const PUBLICATIONS_MAX: usize = 100;
+/// Lists the tables that each publication lacks, for at most `$1` publications and `$2` tables of each.
 /// A partition is published by itself, or with one of its ancestors.
 const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name', p.pubname, 'database', current_database(),
     'unpublished', array(select n.nspname || '.' || c.relname from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -82,8 +84,8 @@ const PUBLICATIONS: &str = "select coalesce(jsonb_agg(jsonb_build_object('name',
             union select k.oid from published join pg_inherits i on i.inhparent = published.id
               join pg_class k on k.oid = i.inhrelid where k.relispartition)
           select id from published)
-      order by 1 limit 1000))), '[]')::text
-  from (select pubname from pg_publication where not puballtables order by 1 limit 100) p";
+      order by 1 limit $2::int))), '[]')::text
+  from (select pubname from pg_publication where not puballtables order by 1 limit $1::int) p";
 
 /// The published or the subscribed tables of a database are compared only if they are fewer than this.
 pub(super) const TABLES_MAX: usize = 20_000;
@@ -281,9 +283,19 @@ impl Database {
         Ok(statistics)
     }
 
+    /// Adds a problem to `unseen` if the answer has reached a limit.
     #[cfg_attr(not(feature = "connect"), allow(dead_code, reason = "only Connect reads them"))]
-    pub(super) fn publications(&mut self) -> Result<Vec<Publication>, Problem> {
-        self.query_json(PUBLICATIONS, &[])
+    pub(super) fn publications(&mut self, unseen: &mut Vec<Problem>) -> Result<Vec<Publication>, Problem> {
+        let publications: Vec<Publication> =
+            self.query_json(PUBLICATIONS, &[&PUBLICATIONS_MAX.to_string(), &TABLES_MAX.to_string()])?;
+        let has_long_list =
+            publications.iter().any(|publication| publication.unpublished.len() >= TABLES_MAX);
+        if publications.len() >= PUBLICATIONS_MAX || has_long_list {
+            unseen.push(Problem::cut_short(format!(
+                "the unpublished tables beyond the first {PUBLICATIONS_MAX} publications, or the first {TABLES_MAX} tables of one"
+            )));
+        }
+        Ok(publications)
     }
 
     /// Returns the databases whose subscriptions [`Self::statistics`] leaves out, because the server is too
@@ -298,7 +310,7 @@ impl Database {
     pub(super) fn tables(&mut self) -> Result<Tables, Problem> {
         let tables: Tables = self.query_json(TABLES, &[&TABLES_MAX.to_string()])?;
         if tables.published.len().max(tables.subscribed.len()) >= TABLES_MAX {
-            return Err(Problem::other(format!("there are {TABLES_MAX} or more")));
+            return Err(Problem::cut_short(format!("there are {TABLES_MAX} or more")));
         }
         Ok(tables)
     }

@@ -133,7 +133,7 @@ pub(super) struct Subscription {
 pub(crate) struct Publication {
     pub(crate) name: String,
     pub(crate) database: String,
-    /// The first 1,000 tables that the publication lacks, each as `schema.table`.
+    /// The tables that the publication lacks, each as `schema.table`.
     pub(crate) unpublished: Vec<String>,
 }
 

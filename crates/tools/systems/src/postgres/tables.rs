@@ -33,7 +33,7 @@ pub(super) fn read(
         if index == DATABASES_MAX {
             let message =
                 format!("the replicated tables of the databases from {name} on; give their addresses");
-            problems.push(Problem::other(message));
+            problems.push(Problem::cut_short(message));
             break;
         }
 

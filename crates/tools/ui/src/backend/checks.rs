@@ -116,6 +116,8 @@ fn with_only_gaps(checked: &Checked, address: &str) -> Checks {
         unseen,
         unreachable: unreachable.map(message),
         refusal: checked.refusal.clone().filter(|refusal| refusal.starts_with(address)),
+        incomplete: checked.incomplete.clone().filter(|limit| limit.starts_with(address)),
+        is_overdue: checked.is_overdue,
         off: checked.checks_off.clone(),
         lacks_history: examined.lacks_history,
         ..Checks::default()

@@ -3,7 +3,6 @@
 //! A [`Story`] is all of that for one reader, as its view shows it.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use milepost_client::Cluster;
 use milepost_history::{EventKind, Evidence, History, Tier};
@@ -27,8 +26,6 @@ const EVENTS_MAX: usize = 100;
 /// The most events that are read from the history. It exceeds [`EVENTS_MAX`], because many may be folded into
 /// one.
 const UNFOLDED_EVENTS_MAX: usize = 5_000;
-/// For how long `__consumer_offsets` is read if no history is current.
-const OFFSETS_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the facts of a group, or an error if the cluster does not show the group to this login.
 /// No ACL guards a kept history, so this check must come before any use of one.
@@ -65,7 +62,7 @@ pub(super) fn group_story(
         topics: group.topics().into_iter().map(str::to_owned).collect(),
         coarse: Some(since..now),
         fine: Some(fine_since..now),
-        offsets_log: OffsetsLog::IfNeeded(Some(OFFSETS_LOG_TIMEOUT)),
+        offsets_log: OffsetsLog::IfNeeded,
     };
     let found = recorded::load(session, &mut cluster, &wanted)?;
     let causes = Causes::read(session, &mut cluster, &found.history)?;

@@ -350,6 +350,10 @@ impl Backend for Principal {
         Ok(checks)
     }
 
+    fn take_is_check_outdated(&self, source: usize) -> bool {
+        self.places[source].checker.take_is_outdated()
+    }
+
     fn check_news(&self, source: usize) -> Result<Option<BTreeMap<String, Check>>, Problem> {
         let Origin::Kafka { session, group: only_group } = &self.setup.origins[source] else {
             return Ok(None);

@@ -14,7 +14,7 @@ use clap::{Args, ValueEnum};
 use milepost_batch::BatchView;
 use milepost_client::start::Start;
 use milepost_model::{Offset, PartitionIndex};
-use milepost_ops::offsets_log::{Sink, Until, read_cluster};
+use milepost_ops::offsets_log::{Part, Sink, Until, read_cluster};
 
 use super::log;
 use crate::cluster_flags::ClusterFlags;
@@ -101,7 +101,7 @@ pub(super) fn run(dump: &Dump) -> Result<(), Failure> {
     }
     let session = dump.cluster.session()?;
     let until = if dump.follow { Until::Stopped } else { Until::End };
-    read_cluster(&session, only, dump.from, until, &mut printer)
+    read_cluster(&session, only.map_or(Part::All, Part::Partition), dump.from, until, &mut printer)
 }
 
 struct Printer {

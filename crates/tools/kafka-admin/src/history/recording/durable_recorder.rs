@@ -70,10 +70,12 @@ impl DurableRecorder {
         for event in std::mem::take(&mut self.events) {
             host.on_event(&event);
         }
-
-        // The cluster's settings may change, so its answers are kept only until the next store.
-        self.cache = LookupCache::default();
         Ok(())
+    }
+
+    /// Drops the cluster's answers, because its settings and logs may change.
+    pub(super) fn forget_lookups(&mut self) {
+        self.cache = LookupCache::default();
     }
 
     /// Stores the waiting chunks if they, or their events, take much memory.

@@ -1,13 +1,13 @@
 //! Follows `__consumer_offsets`, and passes its batches to the recorder.
 //!
-//! To know how far the history is complete, the follower regularly sets a mark: it notes the time and the
-//! ends of the partitions. When its reader reaches these ends, the recorder has every commit until that time.
+//! It makes one pass after the other to the ends of the partitions. Before some of them it sets a *mark*: it
+//! checks the cluster, and notes the time. After such a pass, the recorder has every commit until that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_client::{ClientError, Cluster, Isolation, Polled, Reader};
+use milepost_client::{ClientError, Cluster, Metadata, Polled};
 use milepost_history::Place;
 use milepost_model::{Instant, Timestamp};
 
@@ -15,14 +15,12 @@ use super::durable_recorder::DurableRecorder;
 use super::{Host, StepError, fetching};
 use crate::collect::GROUPS_AT_ONCE;
 use crate::history::offsets_log::{self, Ends};
+use crate::log_reader::{LogReader, Pass, Route, Summarize};
 
-/// How long a step waits for records.
-const WAIT: Duration = Duration::from_millis(250);
-/// The pause after a fetch that has reached the end. Brokers would otherwise answer one fetch for each
-/// commit.
-const FETCH_PAUSE: Duration = Duration::from_millis(20);
-/// A fetch with fewer bytes has reached the end of each partition.
-const SMALL_FETCH_BYTES: usize = 256 << 10;
+/// The pause before a pass without a mark. Brokers would otherwise answer one Fetch for each commit.
+const PASS_PAUSE: Duration = Duration::from_millis(200);
+/// A pass that goes on after this many bytes is catching up.
+const FAR_BEHIND_BYTES: u64 = 1 << 20;
 /// The least time between two requests for the ends of the partitions.
 const MARK_INTERVAL_MS: u64 = 1_000;
 
@@ -31,10 +29,14 @@ type Missing = BTreeMap<String, BTreeSet<Place>>;
 
 #[derive(Default)]
 pub(super) struct Following {
-    /// The reader, and the number of partitions that it reads.
-    reader: Option<(Reader, usize)>,
-    /// The ends of the partitions at a time. The recorder has caught up with that time when it reaches them.
-    mark: Option<(Timestamp, Ends)>,
+    log: Arc<LogReader>,
+    summarize: Summarize,
+    /// The metadata and the ends of the partitions at the last mark.
+    metadata: Metadata,
+    ends: Ends,
+    pass: Option<Pass>,
+    /// The time of the mark before the present pass, if it has one.
+    mark: Option<Timestamp>,
     next_mark: Instant,
     /// Whether the offsets were compared with the cluster since the start, and since compaction last removed
     /// unread records.
@@ -44,8 +46,16 @@ pub(super) struct Following {
 }
 
 impl Following {
+    pub(super) fn new(log: &Arc<LogReader>, summarize: Summarize) -> Self {
+        Self { log: Arc::clone(log), summarize, ..Self::default() }
+    }
+
+    pub(super) fn is_far_behind(&self) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.progress().bytes >= FAR_BEHIND_BYTES)
+    }
+
     /// Fetches once, and passes the batches to the recorder. After an error, the next step begins with a new
-    /// reader and a new mark.
+    /// mark.
     pub(super) fn step(
         &mut self,
         durable: &mut DurableRecorder,
@@ -53,7 +63,7 @@ impl Following {
         host: &mut dyn Host,
     ) -> Result<(), StepError> {
         let Err(failure) = self.follow(durable, cluster, host) else { return Ok(()) };
-        self.reader = None;
+        self.pass = None;
         self.mark = None;
         self.next_mark = Instant::default();
 
@@ -61,41 +71,57 @@ impl Following {
             // The user has lost the right to read the topic, so a new session must poll.
             StepError::Reading(error) if offsets_log::is_hidden(&error) => Err(StepError::Changed),
             // The partition has lost records. The next mark will show that, and restart the partition.
-            StepError::Reading(ClientError::OutOfRange { .. }) => Ok(cluster.pause(WAIT)?),
+            StepError::Reading(ClientError::OutOfRange { .. }) => Ok(cluster.pause(PASS_PAUSE)?),
             failure => Err(failure),
         }
     }
 
-    /// Sets a mark if one is due, fetches once, and tells the recorder if the reader has reached the mark.
+    /// Fetches once, and tells the recorder if that ends a pass with a mark.
     fn follow(
         &mut self,
         durable: &mut DurableRecorder,
         cluster: &mut Cluster,
         host: &mut dyn Host,
     ) -> Result<(), StepError> {
-        if self.mark.is_none() && self.next_mark <= host.now().monotonic {
-            self.set_mark(durable, cluster, host)?;
+        let mut pass = match self.pass.take() {
+            Some(pass) => pass,
+            None => self.begin_pass(durable, cluster, host)?,
+        };
+        if let Some(polled) = pass.fetch(cluster)? {
+            self.take_batches(&polled, durable, cluster, host)?;
         }
-        let Some((reader, _)) = &mut self.reader else { return Ok(cluster.pause(WAIT)?) };
+        pass.check()?;
+        if !pass.is_over() {
+            self.pass = Some(pass);
+            return Ok(());
+        }
 
-        let polled = reader.poll(cluster, WAIT)?;
-        let reached_mark = self.mark.take_if(|(_, ends)| reader.has_reached(ends));
-        let bytes = self.take_batches(&polled, durable, cluster, host)?;
-        if let Some((time, _)) = reached_mark {
+        if let Some(time) = self.mark.take() {
             durable.caught_up(cluster, time);
             self.note_unseen_removals(durable, cluster, host)?;
-        }
-
-        // A fetch without records has waited at the broker already, and after a large one more records are
-        // ready.
-        if (1..SMALL_FETCH_BYTES).contains(&bytes) {
-            cluster.pause(FETCH_PAUSE)?;
         }
         Ok(())
     }
 
-    /// Notes the current ends of the partitions as the next mark. Also creates a new reader if there is none,
-    /// or the partitions changed.
+    fn begin_pass(
+        &mut self,
+        durable: &mut DurableRecorder,
+        cluster: &mut Cluster,
+        host: &dyn Host,
+    ) -> Result<Pass, StepError> {
+        if self.next_mark <= host.now().monotonic {
+            self.set_mark(durable, cluster, host)?;
+        } else {
+            cluster.pause(PASS_PAUSE)?;
+        }
+        let starts =
+            self.ends.keys().map(|log| (log.partition, Some(durable.recorder.next_offset(log.partition))));
+        let route =
+            Route { starts: starts.collect(), summarize: self.summarize, limit: None, is_recorder: true };
+        Ok(Pass::begin(&self.log, cluster, &self.metadata, route))
+    }
+
+    /// Finds the present partitions, restarts the truncated ones, and notes the time.
     fn set_mark(
         &mut self,
         durable: &mut DurableRecorder,
@@ -113,30 +139,23 @@ impl Following {
             metadata.existing_topic(offsets_log::TOPIC)?;
         }
 
-        let has_restarted = offsets_log::restart_truncated(&mut durable.recorder, &ends, now.wall);
-        let reads_all_partitions =
-            self.reader.as_ref().is_some_and(|(_, partitions)| *partitions == ends.len());
-        if has_restarted || !reads_all_partitions {
-            let mut reader = Reader::new(cluster.options(), Isolation::ReadUncommitted);
-            reader.assign(ends.keys().map(|log| (log.clone(), durable.recorder.next_offset(log.partition))));
-            self.reader = Some((reader, ends.len()));
-        }
-
-        self.mark = Some((now.wall, ends));
+        offsets_log::restart_truncated(&mut durable.recorder, &ends, now.wall);
+        self.metadata = metadata;
+        self.ends = ends;
+        self.mark = Some(now.wall);
         self.next_mark = now.monotonic.plus_ms(MARK_INTERVAL_MS);
         Ok(())
     }
 
-    /// Passes the fetched batches to the recorder. Returns their size in bytes.
+    /// Passes the fetched batches to the recorder.
     fn take_batches(
         &mut self,
         polled: &Polled,
         durable: &mut DurableRecorder,
         cluster: &mut Cluster,
         host: &mut dyn Host,
-    ) -> Result<usize, StepError> {
+    ) -> Result<(), StepError> {
         let now = host.now().wall;
-        let mut bytes = 0;
         for fetched in &polled.fetched {
             let source = fetched.partition().partition;
             for batch in fetched.batches() {
@@ -148,13 +167,12 @@ impl Following {
                     self.is_compared = false;
                 }
 
-                bytes += batch.size_bytes();
                 durable
                     .with_context(cluster, |recorder, context| recorder.take(source, &batch, now, context));
                 durable.store_if_full(host)?;
             }
         }
-        Ok(bytes)
+        Ok(())
     }
 
     /// Tells the recorder of removed offsets whose tombstones compaction has dropped. It finds them by

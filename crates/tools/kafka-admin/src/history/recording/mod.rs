@@ -14,6 +14,7 @@ mod polling;
 mod visibility;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster};
@@ -22,6 +23,7 @@ use milepost_model::{ClockWatch, Instant, Now, Timestamp};
 
 use super::kept::{self, HistoryError, Limits, Location};
 use super::offsets_log::{self, TOPIC, is_forbidden};
+use crate::log_reader::{LogReader, Summarize};
 use crate::recorded::words;
 use durable_recorder::DurableRecorder;
 use following::Following;
@@ -47,6 +49,10 @@ pub struct Options {
     pub poll_interval: Duration,
     /// Whether to poll even if `__consumer_offsets` can be read.
     pub always_polls: bool,
+    /// The process's reader of `__consumer_offsets`.
+    pub log: Arc<LogReader>,
+    /// Whether the recording reads for the checks of its process too.
+    pub summarize: Summarize,
 }
 
 /// The program that records.
@@ -91,6 +97,7 @@ enum Input {
 struct Session {
     durable: DurableRecorder,
     input: Input,
+    log: Arc<LogReader>,
     clock: ClockWatch,
     /// When old chunks are removed next.
     thin_at: Instant,
@@ -125,7 +132,11 @@ impl Recording {
     /// # Errors
     /// [`ClientError::Stopped`], or the history cannot be written any more.
     pub fn step(&mut self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), HistoryError> {
-        let Err(failure) = self.step_session(cluster, host) else {
+        let outcome = self.step_session(cluster, host);
+        let is_behind = outcome.is_ok() && self.session.as_ref().is_some_and(Session::is_far_behind);
+        self.options.log.note_recorder_behind(if is_behind { Some(cluster.clock().instant()) } else { None });
+
+        let Err(failure) = outcome else {
             if self.problem.take().is_some() {
                 host.on_note("the recording goes on");
             }
@@ -218,10 +229,10 @@ enum Access {
 }
 
 /// Finds out whether the user may read `__consumer_offsets`.
-fn probe(cluster: &mut Cluster) -> Result<Probe, ClientError> {
+fn probe(log: &Arc<LogReader>, cluster: &mut Cluster) -> Result<Probe, ClientError> {
     let metadata = cluster.metadata(Some(&[TOPIC]))?;
     let ends = offsets_log::ends(cluster, &metadata, None);
-    let checked = ends.and_then(|ends| offsets_log::check_right(cluster, &ends).map(|()| ends));
+    let checked = ends.and_then(|ends| log.check_right(cluster, &ends).map(|()| ends));
     let access = match checked {
         Ok(ends) if ends.is_empty() => Access::NoTopic,
         Ok(_) => Access::Readable,
@@ -235,7 +246,7 @@ fn probe(cluster: &mut Cluster) -> Result<Probe, ClientError> {
 impl Session {
     /// Decides between following and polling, and restores a recorder from the history.
     fn open(cluster: &mut Cluster, options: &Options, host: &mut dyn Host) -> Result<Self, HistoryError> {
-        let Probe { cluster_id, access } = probe(cluster)?;
+        let Probe { cluster_id, access } = probe(&options.log, cluster)?;
         let mut reason_to_poll = match &access {
             Access::Refused(error) => Some(error.to_string()),
             _ if options.always_polls => Some("--poll is given".to_owned()),
@@ -269,7 +280,7 @@ impl Session {
         }
 
         let input = match reason_to_poll {
-            None => Input::Following(Box::default()),
+            None => Input::Following(Box::new(Following::new(&options.log, options.summarize))),
             Some(reason) => {
                 host.on_note(&polling::warning(&reason, options.poll_interval));
                 // If the user has asked for polling, the recording never tries to follow instead.
@@ -280,6 +291,7 @@ impl Session {
         Ok(Self {
             durable: DurableRecorder::new(cluster_id, recorder, writer),
             input,
+            log: Arc::clone(&options.log),
             clock: ClockWatch::for_existing_data(now, kept::last_written(&*logs)),
             thin_at: Instant::default(),
             has_caught_up: false,
@@ -287,16 +299,24 @@ impl Session {
         })
     }
 
+    fn is_far_behind(&self) -> bool {
+        matches!(&self.input, Input::Following(following) if following.is_far_behind())
+    }
+
     /// Takes in new commits and stores their events. Also takes samples and removes old chunks, if that is
     /// due.
     fn step(&mut self, cluster: &mut Cluster, host: &mut dyn Host) -> Result<(), StepError> {
+        // Old records raise the same questions again and again.
+        if !self.is_far_behind() {
+            self.durable.forget_lookups();
+        }
         let through_before = self.durable.recorder.through();
         let mut notes = Vec::new();
         let outcome = match &mut self.input {
             Input::Following(following) => following.step(&mut self.durable, cluster, host),
             Input::Polling(polling) => {
                 let may_follow =
-                    |cluster: &mut Cluster| Ok(matches!(probe(cluster)?.access, Access::Readable));
+                    |cluster: &mut Cluster| Ok(matches!(probe(&self.log, cluster)?.access, Access::Readable));
                 polling.step(&mut self.durable, cluster, host, &mut notes, &may_follow)
             }
         };

@@ -137,7 +137,7 @@ pub(in crate::change) fn shortened(
     name: &str,
     retention: Retention,
 ) -> Result<Option<Shortened>, Error> {
-    let mut found = ledger::with_commits(session, cluster, &[name.to_owned()])?;
+    let (mut found, _) = ledger::with_commits(session, cluster, &[name.to_owned()])?;
     let Some(mut group) = found.facts.groups.pop() else { return Ok(None) };
     group.retention = checkup::retention(Some(retention));
 

@@ -4,17 +4,13 @@
 //! offsets with neither a leader epoch nor metadata. Most consumers and milepost commit an epoch. Other tools
 //! may not, but they commit once, which only the log shows.
 
-use std::time::Duration;
-
 use milepost_client::groups::GroupDescription;
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::collect::{self, Detail};
-use milepost_kafka_admin::{GroupFacts, checkup, shown_name};
+use milepost_kafka_admin::{GroupFacts, shown_name};
 
 use crate::{Code, Error, Remark, Session, ledger};
 
-/// How long a plan waits for `__consumer_offsets`.
-const LOG_TIMEOUT: Duration = Duration::from_secs(2);
 /// A tool commits less often than this.
 const COMMITS_MIN: u32 = 3;
 /// After a day, compaction may have left only the last of many commits.
@@ -67,9 +63,7 @@ fn just_created(
     cluster: &mut Cluster,
     groups: &[String],
 ) -> Result<Vec<String>, ClientError> {
-    let mut checkup = checkup::gather(cluster, groups)?;
-    let history = ledger::read(session, cluster, &checkup.homes(), Some(LOG_TIMEOUT))?;
-    checkup.note(&history.ledger, &history.whole);
+    let (checkup, _) = ledger::with_commits(session, cluster, groups)?;
     let now = session.clock.now();
     let is_new = |group: &milepost_doctor::GroupFacts| {
         let commits = || group.partitions.iter().filter_map(|partition| partition.commits);

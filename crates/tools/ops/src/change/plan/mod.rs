@@ -34,9 +34,19 @@ use crate::{Code, Error, Remark, Remedy, Session, pattern, quote, settings};
 /// Plans a change, without changing anything. The plan keeps the notes and warnings. If planning fails, the
 /// session gets them.
 pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
-    let (session, collector) = Collector::wrap(session);
+    let (mut session, collector) = Collector::wrap(session);
+    session.is_urgent = is_urgent(&request) && !options.is_strict;
     let prepared = plan_with_warnings(&session, request, options).inspect_err(|_| collector.flush())?;
     Ok(prepared.with_remarks(collector))
+}
+
+/// Whether the request may be the answer to an outage, and has a safe plan without `__consumer_offsets`.
+fn is_urgent(request: &Request) -> bool {
+    match request {
+        Request::Reset(reset) => reset.unchanged != Unchanged::Renewed,
+        Request::Skip { .. } | Request::Pause { .. } => true,
+        _ => false,
+    }
 }
 
 /// Plans a request, and adds what all kinds share: the live move, and the warnings about likely mistakes and

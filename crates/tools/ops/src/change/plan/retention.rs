@@ -165,7 +165,7 @@ fn show(
     default: Retention,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    let checkup = ledger::with_commits(session, &mut cluster, std::slice::from_ref(&name))?;
+    let (checkup, _) = ledger::with_commits(session, &mut cluster, std::slice::from_ref(&name))?;
     let Some(group) = checkup.facts.groups.first() else { return Err(Reason::no_such_group(&name).into()) };
     let commits: Vec<_> = group.partitions.iter().filter_map(|partition| partition.commits).collect();
     if commits.is_empty() {

@@ -66,9 +66,31 @@ fn a_list_that_is_short_or_endless_says_so() {
             "STREAM.INFO.A" => long_stream(0),
             _ => Reply::Json(json!({ "total": u32::MAX, "consumers": consumers })),
         });
-        assert!(look(&mock, "/A").missing[0].message.contains("has more than"));
+        let problem = look(&mock, "/A").missing.remove(0);
+        assert!(problem.message.contains("has more than"));
+        assert_eq!(problem.cause, Cause::CutShort);
         assert_eq!(mock.calls().len(), 1 + calls);
     }
+}
+
+#[test]
+fn too_many_subjects_cut_a_check_short_unless_the_filters_cover_the_work_queue() {
+    let is_cut_short = |filter: &'static str| {
+        let mock = Mock::new(move |call, body| match call {
+            "STREAM.INFO.A" => Reply::Json(stream(
+                &json!({ "config": { "retention": "workqueue" }, "state": { "messages": 20_000, "num_subjects": 20_000 } }),
+            )),
+            "CONSUMER.LIST.A" => {
+                let filtered = consumer(&done(0, &json!({ "config": { "filter_subject": filter } })));
+                Reply::Json(json!({ "total": 1, "consumers": [filtered] }))
+            }
+            _ => Reply::Json(json!({ "message": { "seq": body["seq"], "time": TIME } })),
+        });
+        let listing = mock.open("/A", &Context::default()).read(Effort::Thorough).unwrap();
+        listing.unseen.iter().any(|problem| problem.cause == Cause::CutShort)
+    };
+    assert!(is_cut_short("A.one"));
+    assert!(!is_cut_short("A.*"));
 }
 
 #[test]

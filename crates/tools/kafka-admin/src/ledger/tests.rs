@@ -3,14 +3,16 @@ use milepost_client::TopicPartition;
 use milepost_model::{Offset, PartitionIndex, Timestamp, TransactionEnd};
 use milepost_records::offsets::{GroupMetadataKey, GroupMetadataMember, GroupMetadataValue};
 
-use super::Ledger;
+use super::{Ledger, LedgerBuilder};
 use crate::history::tests::{LOG, PRODUCER, batch, marker, record};
 
 fn ledger(batches: &[Vec<u8>]) -> Ledger {
-    let mut ledger = Ledger::default();
+    let mut builder = LedgerBuilder::default();
     for bytes in batches {
-        ledger.take(LOG, &BatchView::parse(bytes).unwrap().0).unwrap();
+        builder.take(&BatchView::parse(bytes).unwrap().0);
     }
+    let mut ledger = Ledger::default();
+    ledger.add(LOG, &builder, |_| true);
     ledger
 }
 
@@ -56,7 +58,7 @@ fn an_offset_needs_the_same_memory_however_often_it_is_committed() {
     assert_eq!(facts.last_rewind, Some((Offset(9), Offset(1), Timestamp(5))));
     assert_eq!(facts.most_a_minute, 6);
     assert!(ledger.commit("other", &place()).is_none());
-    let [log] = ledger.logs(|_| LOG)[..] else { panic!("one partition was read") };
+    let [log] = ledger.logs()[..] else { panic!("one partition was read") };
     assert_eq!((log.partition, log.records, log.live, log.unreadable), (LOG, 6, 1, 0));
 }
 
@@ -82,7 +84,7 @@ fn a_transactional_commit_counts_when_it_is_committed() {
 fn a_deleted_offset_does_not_count() {
     let ledger = ledger(&[batch(0, None, &[("g", 0, Some(1))]), batch(1, None, &[("g", 0, None)])]);
     assert!(ledger.commit("g", &place()).is_none());
-    assert_eq!(ledger.logs(|_| LOG)[0].live, 0);
+    assert_eq!(ledger.logs()[0].live, 0);
 }
 
 #[test]
@@ -99,6 +101,16 @@ fn rebalances_are_counted_until_an_offset_moves() {
 #[test]
 fn unknown_records_are_counted_and_skipped() {
     let ledger = ledger(&[record(3, b"\0\x01?", b"?"), batch(4, None, &[("g", 0, Some(1))])]);
-    let log = ledger.logs(|_| LOG)[0];
+    let log = ledger.logs()[0];
     assert_eq!((log.unreadable, log.last_unreadable, log.live), (1, Some(Offset(3)), 1));
+}
+
+#[test]
+fn a_full_ledger_says_that_it_is_incomplete() {
+    let mut builder = LedgerBuilder::default();
+    builder.entries_elsewhere = usize::MAX / 2;
+    builder.take(&BatchView::parse(&batch(0, None, &[("g", 0, Some(1))])).unwrap().0);
+    let mut ledger = Ledger::default();
+    ledger.add(LOG, &builder, |_| true);
+    assert_eq!(ledger.problems()[0].cause, crate::Cause::Incomplete);
 }

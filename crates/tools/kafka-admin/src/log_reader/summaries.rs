@@ -1,0 +1,253 @@
+//! The summaries of one cluster: when they are loaded, verified, discarded and saved.
+
+use std::collections::BTreeMap;
+use std::thread;
+
+use milepost_client::Fetched;
+use milepost_model::{Offset, PartitionIndex, Timestamp, TopicId};
+use parking_lot::Mutex;
+
+use super::cache::Cache;
+use super::summary::{Landmark, Statistics, Summary};
+
+/// A summary is verified after this long without a Fetch, and otherwise at the longer interval.
+const UNVERIFIED_PAUSE_MS: u64 = 5_000;
+const VERIFY_INTERVAL_MS: u64 = 60_000;
+/// A process keeps the events that compaction has removed, if it began to collect them within this time.
+const EVENTS_KEPT_MS: u64 = 6 * 3_600_000;
+/// A process first saves a summary after this much new log, and then after each larger step.
+const FIRST_SAVE_BYTES: usize = 256 << 10;
+const NEXT_SAVE_BYTES: usize = 4 << 20;
+/// With fewer records for each entry, the log is read about as quickly as its summary.
+const SAVED_RECORDS_PER_ENTRY_MIN: usize = 4;
+/// A round of this size is worth several threads.
+const PARALLEL_BYTES_MIN: usize = 1 << 20;
+const THREADS_MAX: usize = 4;
+
+/// What all summaries rest on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Premises {
+    pub(super) cluster_id: Option<String>,
+    pub(super) topic_id: Option<TopicId>,
+    pub(super) offsets_retention_ms: Option<i64>,
+}
+
+/// A summary in use.
+#[derive(Debug)]
+struct Entry {
+    summary: Summary,
+    /// When this process first found the summary true.
+    trusted_since: Option<Timestamp>,
+    verified_at: Option<Timestamp>,
+    /// The landmarks that the log has yet to show, the next one last. Until then the summary is not used.
+    unconfirmed: Vec<Landmark>,
+    /// How much more log makes the summary worth saving. `None` if it has events that the log has lost, so
+    /// that a new reading would give another answer.
+    bytes_until_save: Option<usize>,
+}
+
+/// Batches, and the offset from which they were fetched.
+pub(super) type Arrival = (Offset, Fetched);
+
+#[derive(Debug, Default)]
+pub(super) struct Summaries {
+    premises: Premises,
+    entries: BTreeMap<PartitionIndex, Entry>,
+    cache: Option<Cache>,
+    seed: u128,
+    /// How often the log may have been truncated or replaced.
+    pub(super) generation: u64,
+}
+
+impl Summaries {
+    pub(super) fn new(cache: Option<Cache>, seed: u128) -> Self {
+        Self { cache, seed, ..Self::default() }
+    }
+
+    /// Discards all summaries if they rest on other premises.
+    pub(super) fn set_premises(&mut self, premises: Premises) {
+        if premises != self.premises && !self.entries.is_empty() {
+            self.entries.clear();
+            self.generation += 1;
+        }
+        self.premises = premises;
+    }
+
+    fn cache_key(&self, partition: PartitionIndex) -> String {
+        format!("{:?} {partition}", self.premises)
+    }
+
+    /// Provides a summary from memory or the cache, or an empty one, and decides whether to verify it.
+    /// Returns for how long it has not been continued, if it needs to be verified.
+    pub(super) fn open(&mut self, partition: PartitionIndex, now: Timestamp) -> Option<u64> {
+        if !self.entries.contains_key(&partition) {
+            let entry = self.load(partition).unwrap_or_else(|| self.new_entry(partition, now));
+            self.entries.insert(partition, entry);
+        }
+        let entry = self.entries.get_mut(&partition)?;
+        let last_batch = entry.summary.statistics.last_batch?;
+
+        // A clock that was set back counts as time that has passed.
+        let pause_ms = now.0.abs_diff(entry.summary.read_at.0);
+        let is_verified = entry.verified_at.is_some_and(|time| now.0.abs_diff(time.0) < VERIFY_INTERVAL_MS);
+        if is_verified && pause_ms < UNVERIFIED_PAUSE_MS {
+            return None;
+        }
+        if entry.unconfirmed.is_empty() {
+            entry.unconfirmed.extend(entry.summary.statistics.first_replaced);
+            entry.unconfirmed.push(last_batch);
+        }
+        Some(pause_ms)
+    }
+
+    fn load(&self, partition: PartitionIndex) -> Option<Entry> {
+        let bytes = self.cache.as_ref()?.read(&self.cache_key(partition))?;
+        Some(Entry::new(Summary::load(&bytes, self.seed)?, None))
+    }
+
+    fn new_entry(&self, partition: PartitionIndex, now: Timestamp) -> Entry {
+        Entry::new(Summary::new(partition, self.premises.offsets_retention_ms, now, self.seed), Some(now))
+    }
+
+    /// Begins a partition again.
+    pub(super) fn discard(&mut self, partition: PartitionIndex, now: Timestamp) {
+        self.entries.insert(partition, self.new_entry(partition, now));
+    }
+
+    /// Returns the next landmark to look for.
+    pub(super) fn unconfirmed(&self, partition: PartitionIndex) -> Option<Landmark> {
+        self.entries.get(&partition)?.unconfirmed.last().copied()
+    }
+
+    /// Takes what the log has at that landmark.
+    pub(super) fn confirm(&mut self, partition: PartitionIndex, found: Option<&Fetched>, now: Timestamp) {
+        let Some(entry) = self.entries.get_mut(&partition) else { return };
+        let Some(landmark) = entry.unconfirmed.pop() else { return };
+        let is_there = found.is_some_and(|fetched| fetched.batches().any(|batch| landmark.is_in(&batch)));
+        if !is_there {
+            let is_only_compacted = Some(landmark) == entry.summary.statistics.first_replaced;
+            let is_young = entry.trusted_since.is_some_and(|since| now.0.abs_diff(since.0) < EVENTS_KEPT_MS);
+            if !is_only_compacted {
+                self.generation += 1;
+            }
+            if !is_only_compacted || !is_young {
+                self.discard(partition, now);
+                return;
+            }
+            // The recorder passes over the batches that it has seen, so an alert outlasts its evidence.
+            entry.summary.statistics = Statistics::default();
+            entry.bytes_until_save = None;
+        }
+
+        if entry.unconfirmed.is_empty() {
+            entry.trusted_since.get_or_insert(now);
+            entry.verified_at = Some(now);
+        }
+    }
+
+    /// Returns a summary, unless it waits for its verification.
+    pub(super) fn get(&self, partition: PartitionIndex) -> Option<&Summary> {
+        let entry = self.entries.get(&partition)?;
+        if entry.unconfirmed.is_empty() { Some(&entry.summary) } else { None }
+    }
+
+    /// Notes that the log has answered a Fetch from this offset.
+    pub(super) fn note_answer(&mut self, partition: PartitionIndex, from: Offset, now: Timestamp) {
+        if let Some(entry) = self.entries.get_mut(&partition)
+            && entry.continues_at(from)
+        {
+            entry.summary.read_at = now;
+        }
+    }
+
+    /// Begins a summary again at the start of its log, if its position is outside the log.
+    pub(super) fn fit(&mut self, partition: PartitionIndex, start: Offset, end: Offset, now: Timestamp) {
+        let Some(summary) = self.get(partition) else { return };
+        if (start..=end).contains(&summary.statistics.next) {
+            return;
+        }
+        if summary.statistics.last_batch.is_some() {
+            self.discard(partition, now);
+        }
+        if let Some(entry) = self.entries.get_mut(&partition) {
+            entry.summary.statistics.next = start;
+        }
+    }
+
+    /// Gives each summary the batches that continue it.
+    pub(super) fn take(&mut self, arrivals: &BTreeMap<PartitionIndex, Arrival>, now: Timestamp) {
+        let all_entries: usize =
+            self.entries.values().map(|entry| entry.summary.statistics.ledger.entries).sum();
+        let mut jobs = Vec::new();
+        for (partition, entry) in &mut self.entries {
+            if let Some((from, fetched)) = arrivals.get(partition)
+                && entry.continues_at(*from)
+            {
+                let ledger = &mut entry.summary.statistics.ledger;
+                ledger.entries_elsewhere = all_entries - ledger.entries;
+                jobs.push((entry, fetched));
+            }
+        }
+
+        let bytes: usize = jobs.iter().map(|(_, fetched)| fetched.size_bytes()).sum();
+        let mut thread_count = 1;
+        if bytes >= PARALLEL_BYTES_MIN {
+            let processors = thread::available_parallelism().map_or(1, usize::from);
+            thread_count = processors.min(jobs.len()).min(THREADS_MAX);
+        }
+        let jobs = Mutex::new(jobs);
+        let next_job = || jobs.lock().pop();
+        let work = || {
+            while let Some((entry, fetched)) = next_job() {
+                let new_bytes = entry.summary.take(fetched.batches(), now);
+                entry.bytes_until_save = entry.bytes_until_save.map(|left| left.saturating_sub(new_bytes));
+            }
+        };
+        thread::scope(|scope| {
+            for _ in 1..thread_count {
+                scope.spawn(work);
+            }
+            work();
+        });
+    }
+
+    /// Saves the summaries that have grown enough.
+    pub(super) fn save(&mut self) {
+        let Some(cache) = &self.cache else { return };
+        let mut due = Vec::new();
+        for (partition, entry) in &mut self.entries {
+            let ledger = &entry.summary.statistics.ledger;
+            let is_useful =
+                ledger.records >= ledger.entries * SAVED_RECORDS_PER_ENTRY_MIN && ledger.left_out() == 0;
+            if entry.bytes_until_save == Some(0) && is_useful {
+                entry.bytes_until_save = Some(NEXT_SAVE_BYTES);
+                due.push(*partition);
+            }
+        }
+        if due.is_empty() {
+            return;
+        }
+
+        // A container often has no writable home folder. That costs only time, so it is worth no message.
+        for partition in due {
+            _ = cache.write(&self.cache_key(partition), &self.entries[&partition].summary.save());
+        }
+        _ = cache.trim();
+    }
+}
+
+impl Entry {
+    fn new(summary: Summary, verified_at: Option<Timestamp>) -> Self {
+        Self {
+            summary,
+            trusted_since: verified_at,
+            verified_at,
+            unconfirmed: Vec::new(),
+            bytes_until_save: Some(FIRST_SAVE_BYTES),
+        }
+    }
+
+    fn continues_at(&self, from: Offset) -> bool {
+        self.unconfirmed.is_empty() && from <= self.summary.statistics.next
+    }
+}

@@ -1,0 +1,131 @@
+//! Reads `__consumer_offsets` and the recorded history for a check.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use milepost_client::Cluster;
+use milepost_kafka_admin::Reason;
+use milepost_kafka_admin::checkup::Checkup;
+use milepost_kafka_admin::log_reader::LedgerRead;
+use milepost_kafka_admin::offsets_topic::TOPIC;
+use milepost_model::PartitionIndex;
+
+use crate::recorded::{self, Found, OffsetsLog, Wanted};
+use crate::{Error, Session, ledger};
+
+/// After a signal, a check takes this long to bring the finished partitions up to date.
+const WRAP_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a check may read `__consumer_offsets`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogTime {
+    /// The user has turned the reading off.
+    Off,
+    /// The check is incomplete if the reading takes longer.
+    AtMost(Duration),
+    /// The check reads to the end.
+    #[default]
+    ToEnd,
+}
+
+/// What a check wants to read.
+#[derive(Clone, Debug)]
+pub(super) struct LogRequest {
+    /// The named groups, or `None` for all.
+    groups: Option<BTreeSet<String>>,
+    /// The partitions with the commits of the checked groups.
+    homes: BTreeSet<PartitionIndex>,
+    all_partitions: BTreeSet<PartitionIndex>,
+}
+
+/// What a check has read.
+pub(super) struct Logs {
+    pub(super) offsets_topic: LedgerRead,
+    /// If nobody records a history, this has the events in `__consumer_offsets`.
+    pub(super) recorded: Found,
+    /// Whether a signal has ended the reading.
+    pub(super) is_interrupted: bool,
+}
+
+impl LogRequest {
+    pub(super) fn new(named_groups: &[String], checkup: &Checkup) -> Self {
+        Self {
+            groups: if named_groups.is_empty() { None } else { Some(named_groups.iter().cloned().collect()) },
+            homes: checkup.homes(),
+            all_partitions: checkup
+                .offsets_topic()
+                .map(|topic| topic.partitions().collect())
+                .unwrap_or_default(),
+        }
+    }
+
+    /// As [`LogRequest::read`], but a signal ends only the reading, and the check goes on with what it has.
+    pub(super) fn read_until_signal(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        time: LogTime,
+    ) -> Result<Logs, Error> {
+        let result = self.read(session, cluster, time);
+        if !matches!(result, Err(Error::Stopped)) || time == LogTime::Off {
+            return result;
+        }
+        session.stop.clear();
+        session.note("interrupted; checking what was read, unless you press Ctrl-C again");
+        let logs = self.read(session, cluster, LogTime::AtMost(WRAP_UP_TIMEOUT))?;
+        Ok(Logs { is_interrupted: true, ..logs })
+    }
+
+    pub(super) fn read(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        time: LogTime,
+    ) -> Result<Logs, Error> {
+        let limit = if let LogTime::AtMost(limit) = time { Some(limit) } else { None };
+        let offsets_log = if time == LogTime::Off { OffsetsLog::Never } else { OffsetsLog::AfterKept(limit) };
+        let wanted = Wanted { groups: self.groups.clone(), offsets_log, ..Wanted::default() };
+        let mut recorded = recorded::load(session, cluster, &wanted)?;
+        if time == LogTime::Off {
+            return Ok(Logs { offsets_topic: LedgerRead::default(), recorded, is_interrupted: false });
+        }
+
+        // Without a recorded history, only the topic tells of the groups that are gone, and those may be in
+        // any of its partitions.
+        let is_unrecorded = recorded.sources.is_empty();
+        let partitions =
+            if is_unrecorded && self.groups.is_none() { &self.all_partitions } else { &self.homes };
+        let mut offsets_topic = ledger::read_within(session, cluster, partitions, limit)?;
+
+        if is_unrecorded {
+            // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
+            let acknowledgements = std::mem::take(&mut recorded.history.acknowledgements);
+            recorded.history = offsets_topic.events();
+            recorded.history.acknowledgements = acknowledgements;
+            if std::mem::take(&mut recorded.history.is_cut) {
+                let reason = Reason::incomplete(format!(
+                    "{TOPIC} has too many events; `milepost record` can keep them"
+                ));
+                offsets_topic.unseen.push((TOPIC.to_owned(), reason));
+            }
+        }
+        Ok(Logs { offsets_topic, recorded, is_interrupted: false })
+    }
+}
+
+impl Logs {
+    /// Says what the time was too short for, if anything.
+    pub(super) fn unread(&self) -> Option<String> {
+        let LedgerRead { unfinished, whole, .. } = &self.offsets_topic;
+        if *unfinished > 0 {
+            return Some(format!(
+                "{unfinished} of {} partitions of {TOPIC} were not read",
+                unfinished + whole.len()
+            ));
+        }
+        if self.recorded.is_log_unfinished {
+            return Some(format!("the newest events in {TOPIC} were not read"));
+        }
+        None
+    }
+}
