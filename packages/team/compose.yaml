@@ -2,7 +2,7 @@
 
 services:
   milepost:
-    image: milepost:0.1.5
+    image: milepost:0.1.6
     entrypoint: [milepost, ui]
     command:
       - --profile=team

@@ -52,7 +52,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: milepost
-          image: milepost:0.1.5
+          image: milepost:0.1.6
           command: [milepost, ui]
           args:
             - --profile=team
