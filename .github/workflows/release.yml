@@ -1,10 +1,11 @@
 # Builds the packages for all platforms when somebody pushes a tag such as v0.1.0, and drafts a release with them. A person
-# publishes it, and uploads the packages to the registries: see CONTRIBUTING.md.
+# publishes it, and uploads the packages to the registries: see CONTRIBUTING.md. A manual run on a branch drafts nothing.
 name: release
 
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -12,6 +13,7 @@ permissions:
 jobs:
   packages:
     strategy:
+      fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel]
     runs-on: ${{ matrix.runner }}
@@ -20,6 +22,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - name: Check that the tag is the version
+        if: github.ref_type == 'tag'
         run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Update the package lists, from which the container image gets its shells
         if: runner.os == 'Linux'
@@ -33,12 +36,14 @@ jobs:
         working-directory: interop
         run: |
           brew=$(command -v brew)
-          python -m pip install --requirement requirements.txt
+          # Only the schema stories need these three, and cryptography has no wheel for Intel Macs.
+          grep -Ev '^(Authlib|cryptography|joserfc)==' requirements.txt > "$RUNNER_TEMP/requirements.txt"
+          python -m pip install --requirement "$RUNNER_TEMP/requirements.txt"
           python -m pytest -c pytest.ini stories/test_packages.py -k "homebrew or wheel_brings or installer" --packages=../target/packages --brew="$brew"
       - name: Keep one copy of the files that every platform writes, because all go into one folder
         if: matrix.runner != 'ubuntu-24.04'
         working-directory: target/packages
-        run: rm SHA256SUMS install.sh milepost.rb milepost-flake.tar "milepost-${GITHUB_REF_NAME#v}.tgz" milepost-*-chart.tar.gz
+        run: rm SHA256SUMS install.sh milepost.rb milepost-flake.tar milepost-[0-9]*.tgz milepost-*-chart.tar.gz
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}
@@ -47,11 +52,14 @@ jobs:
   gate:
     uses: ./.github/workflows/ci.yml
 
+  # The draft does not wait for these long, randomised runs. The person who publishes it reads their results.
   suites-and-advisories:
+    if: github.ref_type == 'tag'
     uses: ./.github/workflows/nightly.yml
 
   draft:
-    needs: [packages, gate, suites-and-advisories]
+    if: github.ref_type == 'tag'
+    needs: [packages, gate]
     runs-on: ubuntu-24.04
     permissions:
       attestations: write
@@ -66,6 +74,7 @@ jobs:
       - uses: actions/download-artifact@v4
         with:
           path: target/packages
+          pattern: packages-*
           merge-multiple: true
       - run: cargo xtask package --finish --url "$URL"
       - name: Sign a statement that this workflow has built the files
