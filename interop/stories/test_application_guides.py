@@ -143,7 +143,7 @@ def test_a_shared_history_needs_rights_on_its_topic(kafka, reader):
 
 def test_only_the_check_of_kept_offsets_needs_the_log(kafka, reader, written_ms):
     reader.follow(repair.section(reader, GUIDES / "keep-offsets.md", "Keep them for 90 days"))
-    assert "needs the [right](../rights.md) to read the topic `__consumer_offsets`" in (GUIDES / "keep-offsets.md").read_text()
+    assert "needs [permission](../rights.md) to read the topic `__consumer_offsets`" in (GUIDES / "keep-offsets.md").read_text()
     kafka.log_in(reader.environment, "logreader")
     routine.test_keep_offsets(reader, kafka.machine("logreader"))
 

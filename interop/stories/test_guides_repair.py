@@ -119,8 +119,8 @@ def running_consumer(reader: Reader) -> Iterator[list[str]]:
 def test_the_start_on_kafka(reader: Reader) -> None:
     billing_has_read_ten_of_a_hundred(reader)
     # The story has the program and the address already; `str` stands in with no output.
-    done = {"cargo install --locked --path crates/cli": str, "export MILEPOST_BOOTSTRAP=kafka-1:9092": str}
-    assert reader.follow(DOCS / "start-kafka.md", done) == 3
+    done = {"cargo run -- --version": str, "export MILEPOST_BOOTSTRAP=kafka-1:9092": str}
+    assert reader.follow(DOCS / "start-kafka.md", done) == 4
     assert next_records(reader) == orders(10, 100)
 
 
