@@ -53,12 +53,28 @@ def test_tools(pytestconfig, tmp_path):
         pytest.skip("needs `bench`, which the Rust tests build")
     command = [program, "tools", "--rounds=1", "--scale=0.002", "--format=json", f"--folder={tmp_path}"]
     command.append(f"--binary={pytestconfig.getoption('--milepost')}")
+    command.append("--only=describe-1000,doctor-1000,describe-10000,doctor-10000,reset")
     done = subprocess.run(command, capture_output=True, text=True, timeout=5 * PATIENCE_SECONDS)
     assert done.returncode == 0, done.stderr
     tasks = {task["name"]: task["servers"] for task in json.loads(done.stdout)["workloads"]}
     assert [len(tools) for tools in tasks.values()] == [2, 1, 2, 1, 2], tasks
     for tools in tasks.values():
         assert all(tool["figures"]["time_ms"]["median"] and tool["figures"]["memory_mb"]["median"] for tool in tools.values())
+    assert not list(tmp_path.iterdir())
+
+
+def test_tools_beside_a_baseline(pytestconfig, tmp_path):
+    program, milepost = pytestconfig.getoption("--bench"), pytestconfig.getoption("--milepost")
+    if not program:
+        pytest.skip("needs `bench`, which the Rust tests build")
+    command = [program, "tools", "--rounds=1", "--scale=0.002", "--format=json", f"--folder={tmp_path}"]
+    command += [f"--binary={milepost}", f"--baseline={milepost}"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=5 * PATIENCE_SECONDS)
+    assert done.returncode == 0, done.stderr
+    ratios = {task["name"]: task["ratios"] for task in json.loads(done.stdout)["workloads"]}
+    assert [column for columns in ratios.values() for column in columns] == ["baseline"] * 10 + ["first-run", "smaller-log"]
+    assert ratios["first-doctor"]["baseline"].keys() == {"time_ms", "memory_mb", "traffic_mb"}
+    assert ratios["exporter-traffic"]["baseline"]["traffic_mb"]["median"] > 0
     assert not list(tmp_path.iterdir())
 
 

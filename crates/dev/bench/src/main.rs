@@ -61,6 +61,8 @@ enum Command {
     Compare(compare::Compare),
     /// Run the command line of milepost and kafka-consumer-groups against a real Kafka broker
     Tools(compare::tools::Tools),
+    /// Run a real Kafka broker with 300 busy groups and 30 incidents, and print its addresses
+    BusyCluster(compare::busy::Busy),
     /// Count the instructions of a commit with callgrind, and compare two builds
     Instructions(compare::instructions::Instructions),
     /// Measure how long groups wait when one of three servers ends
@@ -84,6 +86,7 @@ fn main() -> ExitCode {
         Command::Disk(disk) => disk::run(disk),
         Command::Compare(compare) => compare::run(compare),
         Command::Tools(flags) => compare::tools::run(flags),
+        Command::BusyCluster(flags) => compare::busy::run(flags),
         Command::Instructions(flags) => compare::instructions::run(flags),
         Command::Failover(flags) => failover::run(flags),
         Command::FragmentStore(flags) => fragments::run(flags),

@@ -51,6 +51,8 @@ pub enum Metric {
     GeneratorCpuMs,
     /// Physical memory at the end.
     MemoryMb,
+    /// The requests and responses between a tool and its cluster.
+    TrafficMb,
 }
 
 impl Metric {
@@ -79,6 +81,7 @@ impl Metric {
             Self::ServerCpuMs => "server CPU, ms",
             Self::GeneratorCpuMs => "generator CPU, ms",
             Self::MemoryMb => "memory, MB",
+            Self::TrafficMb => "traffic, MB",
         }
     }
 

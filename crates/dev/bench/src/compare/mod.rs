@@ -4,6 +4,7 @@
 //! ratio compares the figures of one round, so that a machine whose speed changes affects both sides.
 
 pub(crate) mod bare;
+pub(crate) mod busy;
 pub(crate) mod clusters;
 pub(crate) mod instructions;
 mod large;
@@ -85,7 +86,7 @@ enum Format {
 }
 
 impl Format {
-    fn render(self, document: &Document<Subject>) -> String {
+    fn render(self, document: &Document<impl milepost_measure::Subject>) -> String {
         match self {
             Self::Table => document.to_tables(),
             Self::Json => document.to_json(),

@@ -203,6 +203,11 @@ impl Server {
         &self.address
     }
 
+    /// The folder with its logs of records.
+    pub(crate) fn data_folder(&self) -> PathBuf {
+        self.keeper.folder.join("data")
+    }
+
     /// The class path of a Kafka broker.
     pub(crate) fn class_path(&self) -> Result<&str, BenchError> {
         let lacking = || BenchError::Unexpected(format!("{} has no class path", self.subject.name()));
