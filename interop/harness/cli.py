@@ -72,6 +72,7 @@ class Cli:
             "MILEPOST_BOOTSTRAP": server.bootstrap,
             "XDG_CONFIG_HOME": self.folder.name,
             "XDG_DATA_HOME": self.folder.name,
+            "XDG_CACHE_HOME": os.path.join(self.folder.name, "cache"),
         }
         self.running = []
 

@@ -34,6 +34,7 @@ class Reader:
             "HOME": str(home),
             "XDG_CONFIG_HOME": str(home / ".config"),
             "XDG_DATA_HOME": str(home / ".local/share"),
+            "XDG_CACHE_HOME": str(home / ".cache"),
             "MILEPOST_BOOTSTRAP": server.bootstrap,
         }
 

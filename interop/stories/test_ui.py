@@ -327,6 +327,7 @@ def test_the_page_of_a_server_has_its_users_rights_and_audit_log(
     }
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_DATA_HOME", str(tmp_path))
+        patch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
         server = Secured(new_server, tmp_path, flags, settings).server
     cli = Cli(pytestconfig.getoption("--cli"), server)
     try:
