@@ -17,6 +17,11 @@ pub(super) const GENERATION: i32 = 1;
 pub(crate) const INCIDENT_TOPIC: &str = "invoices";
 pub(crate) const GROUPS_PER_INCIDENT: u32 = 10;
 
+// These offsets apply to each partition of the groups with an incident.
+pub(crate) const STOP_OFFSET: i64 = 100;
+pub(crate) const RESET_OFFSET: i64 = 150;
+pub(crate) const END_OFFSET: i64 = 200;
+
 const RECORDS_PER_ROUND: i64 = 2;
 /// A partition gets no record in one of so many rounds.
 const QUIET_PERIOD_ROUNDS: i64 = 8;

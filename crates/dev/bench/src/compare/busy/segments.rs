@@ -13,7 +13,8 @@ use milepost_records::offsets::{
 };
 
 use super::groups::{
-    self, GENERATION, GROUPS_PER_INCIDENT, INCIDENT_TOPIC, Incident, PARTITIONS, ROUND_MS, TOPICS,
+    self, END_OFFSET, GENERATION, GROUPS_PER_INCIDENT, INCIDENT_TOPIC, Incident, PARTITIONS, RESET_OFFSET,
+    ROUND_MS, STOP_OFFSET, TOPICS,
 };
 use super::{OFFSETS_PARTITIONS, OFFSETS_TOPIC, Topics, now};
 use crate::error::BenchError;
@@ -30,11 +31,6 @@ const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 /// The time between a record and its commit.
 const PROCESSING_MS: i64 = 100;
-
-// These offsets apply to each partition of the groups with an incident.
-const STOP_OFFSET: i64 = 100;
-const RESET_OFFSET: i64 = 150;
-const END_OFFSET: i64 = 200;
 
 const BUFFER_BYTES: usize = 256 << 10;
 const FITS: &str = "short names and a few records fit";

@@ -12,7 +12,9 @@ use milepost_measure::{Entry, Metric, Sample};
 use super::shell::{Run, Shell};
 use super::{Bench, Column, Samples, Task};
 use crate::compare::busy::BusyCluster;
-use crate::compare::busy::groups::{GROUPS_PER_INCIDENT, INCIDENT_TOPIC, Incident, PARTITIONS};
+use crate::compare::busy::groups::{
+    GROUPS_PER_INCIDENT, INCIDENT_TOPIC, Incident, PARTITIONS, RESET_OFFSET, STOP_OFFSET,
+};
 use crate::compare::busy::proxy::{Proxy, Route};
 use crate::error::BenchError;
 use crate::usage;
@@ -167,23 +169,21 @@ impl<'a> Site<'a> {
 
     fn plan(&self, build: Column) -> Result<Sample, BenchError> {
         let group = Incident::Reset.group_name(0);
-        self.move_group(
-            build,
-            &group,
-            &format!("group reset {group} @-1d --topic {INCIDENT_TOPIC} --dry-run"),
-        )
+        self.rewind(build, &format!("group reset {group} @-1d --topic {INCIDENT_TOPIC} --dry-run"))
     }
 
     fn undo(&self, build: Column, group: &str) -> Result<Sample, BenchError> {
         let other_user = self.bench.new_shell(Column::Milepost)?;
-        let reset = format!("group reset {group} latest --topic {INCIDENT_TOPIC} --yes");
+        let reset = format!("group reset {group} {RESET_OFFSET} --topic {INCIDENT_TOPIC} --yes");
         other_user.succeed(other_user.milepost(&reset, self.cluster.address()))?;
-        self.move_group(build, group, &format!("group undo {group} --yes"))
+        self.rewind(build, &format!("group undo {group} --yes"))
     }
 
-    fn move_group(&self, build: Column, group: &str, line: &str) -> Result<Sample, BenchError> {
+    /// Measures a command that takes a group from `RESET_OFFSET` back to where it had stopped.
+    fn rewind(&self, build: Column, line: &str) -> Result<Sample, BenchError> {
         let run = self.run(&self.bench.new_shell(build)?, line)?;
-        run.sample_if(run.status.success() && run.row_count(group, INCIDENT_TOPIC) == PARTITIONS as usize)
+        let total = format!("replays {} records", (RESET_OFFSET - STOP_OFFSET) * i64::from(PARTITIONS));
+        run.sample_if(run.status.success() && run.output.contains(&total))
     }
 
     /// The builds run side by side, so they see the same commits.
