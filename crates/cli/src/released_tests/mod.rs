@@ -68,6 +68,12 @@ fn commands_and_flags_stay() {
     }
     let of_others = sources::literals(&["crates/cli/src/other_tools/table.rs"], "--?[A-Za-z][A-Za-z-]*");
     today.extend(of_others.into_iter().map(|flag| (format!("of other tools: {flag}"), Vec::new())));
+    // These two defaults gave wrong results on a busy cluster. The changelog of 0.1.6 names them.
+    for (flag, default) in
+        [("doctor --history", "default 10"), ("exporter --expiry-interval", "default 3600")]
+    {
+        today.get_mut(&format!("milepost {flag}")).unwrap().push(default.to_owned());
+    }
     check("commands.txt", &today);
 }
 
