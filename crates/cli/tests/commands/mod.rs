@@ -22,6 +22,7 @@ mod group_snapshots;
 mod group_undo;
 mod group_watch;
 mod import;
+mod log_reader;
 mod mistyped_commands;
 mod odd_text;
 mod offset_files;

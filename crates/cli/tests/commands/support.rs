@@ -128,6 +128,7 @@ impl Server {
         command.args(arguments).env("MILEPOST_BOOTSTRAP", &self.bootstrap);
         command.env("MILEPOST_SNAPSHOTS", self.folder.path().join("snapshots"));
         command.env("XDG_CONFIG_HOME", self.folder.path()).env("XDG_DATA_HOME", self.folder.path());
+        command.env("XDG_CACHE_HOME", self.folder.path().join("cache"));
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }

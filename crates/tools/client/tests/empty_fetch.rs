@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use crate::played::{broker, read_frame};
 use crate::producing::{answer, metadata};
 use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_client::bulk_fetch::{BulkFetcher, Portion, Range};
 use milepost_client::stamps::{self, Stamp};
-use milepost_client::{ClientError, Cluster, Options, TopicPartition};
+use milepost_client::{ClientError, Clock, Cluster, Options, TimeSource, TopicPartition};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use milepost_wire::{ApiKey, RequestBody, decode_request};
@@ -81,4 +84,43 @@ fn only_the_end_of_the_log_means_that_there_is_no_record() {
     assert_eq!(first_at(vec![Reply::Empty(OFFSET), Reply::Record]).unwrap(), None);
     let error = first_at(vec![Reply::Empty(OFFSET + 1)]).unwrap_err().to_string();
     assert!(error.contains("lacks the records of t:0 at offset 5"), "{error}");
+}
+
+struct VirtualTime(Mutex<Instant>);
+
+impl TimeSource for VirtualTime {
+    fn now(&self) -> Timestamp {
+        TIME
+    }
+
+    fn instant(&self) -> Instant {
+        *self.0.lock().unwrap()
+    }
+
+    fn sleep(&self, pause: Duration) {
+        *self.0.lock().unwrap() += pause;
+    }
+}
+
+#[test]
+fn a_bulk_fetcher_sends_nothing_while_it_is_throttled() {
+    let versions = vec![(ApiKey::Metadata, 0, 9), (ApiKey::Fetch, 4, 11)];
+    let (address, thread) = broker(versions, |stream| play(stream, &[Reply::Throttled, Reply::Record]));
+    let clock = Clock::new(Arc::new(VirtualTime(Mutex::new(Instant::now()))));
+    let mut cluster = Cluster::connect(vec![address], Options { clock, ..Options::default() }).unwrap();
+    let ranges = BTreeMap::from([(
+        TopicPartition::new("t", PartitionIndex(0)),
+        Range { from: Offset(OFFSET), bytes: None },
+    )]);
+    let mut fetcher = BulkFetcher::default();
+    let mut fetch = |cluster: &mut Cluster| {
+        fetcher.fetch(cluster, &ranges, None).unwrap().into_values().next().unwrap().unwrap()
+    };
+
+    assert!(matches!(fetch(&mut cluster), Portion::Postponed));
+    assert!(matches!(fetch(&mut cluster), Portion::Postponed), "a second request would get the record");
+    cluster.pause(Duration::from_millis(1)).unwrap();
+    assert!(matches!(fetch(&mut cluster), Portion::Batches { .. }));
+    drop(cluster);
+    thread.join().unwrap();
 }

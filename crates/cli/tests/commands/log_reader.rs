@@ -1,0 +1,96 @@
+//! The reader of `__consumer_offsets` reads only what is new, unless its cache may differ from the log.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use milepost_client::{Clock, Cluster, Metadata, Options, TimeSource};
+use milepost_kafka_admin::log_reader::{Cache, LogReader, Pass, Route, Summarize};
+use milepost_kafka_admin::offsets_topic::TOPIC;
+use milepost_model::{PartitionIndex, Timestamp, TopicId};
+
+use crate::commands::doctor_history::{ago, committed, server_with_offsets};
+use crate::commands::support::Server;
+
+/// The log is large enough for the cache.
+const COMMITS: i64 = 4_000;
+const HOUR_MS: i64 = 3_600_000;
+
+struct HoursLater(i64);
+
+impl TimeSource for HoursLater {
+    fn now(&self) -> Timestamp {
+        ago(-self.0 * HOUR_MS)
+    }
+
+    fn instant(&self) -> Instant {
+        Instant::now()
+    }
+
+    fn sleep(&self, pause: Duration) {
+        std::thread::sleep(pause);
+    }
+}
+
+fn connect(server: &Server, hours_later: i64) -> Cluster {
+    let options = Options { clock: Clock::new(Arc::new(HoursLater(hours_later))), ..Options::default() };
+    Cluster::connect(vec![server.bootstrap.parse().unwrap()], options).unwrap()
+}
+
+/// Reads as a new process would, and returns the size of what it has fetched.
+fn fetched_bytes(cache: &Cache, mut cluster: Cluster, metadata: &Metadata) -> u64 {
+    let log = Arc::new(LogReader::new(Some(cache.clone()), 1));
+    let route =
+        Route { starts: [(PartitionIndex(0), None)].into(), summarize: Summarize::ToEnd, ..Route::default() };
+    let mut pass = Pass::begin(&log, &mut cluster, metadata, route);
+    while pass.fetch(&mut cluster).unwrap().is_some() {}
+    assert_eq!(pass.whole().len(), 1, "{:?}", pass.check());
+    pass.progress().bytes
+}
+
+#[test]
+fn the_cache_ends_with_a_truncation_a_compaction_a_new_topic_id_or_the_retention_of_tombstones() {
+    let time = ago(HOUR_MS);
+    let server = |records: std::ops::Range<i64>, offset| {
+        let idle = (0, committed("i", 1, time, None));
+        server_with_offsets(
+            [idle].into_iter().chain(records.map(|at| (at, committed("g", offset, time, None)))),
+        )
+    };
+    let original = server(1..COMMITS, 5);
+    // Each other server stands for the original at a later time, so it gets the same topic id.
+    let metadata = connect(&original, 0).metadata(Some(&[TOPIC])).unwrap();
+    let commits_read_again = |later: &Server, hours_later, later_metadata: &Metadata| {
+        let folder = tempfile::tempdir().unwrap();
+        let cache = Cache { folder: folder.path().to_owned(), owner: String::new() };
+        let all_bytes = fetched_bytes(&cache, connect(&original, 0), &metadata);
+        let bytes = fetched_bytes(&cache, connect(later, hours_later), later_metadata);
+        bytes.cast_signed() * COMMITS / all_bytes.cast_signed()
+    };
+
+    assert_eq!(commits_read_again(&original, 23, &metadata), 0);
+    assert_eq!(commits_read_again(&original, 25, &metadata), COMMITS);
+    assert_eq!(commits_read_again(&server(1..COMMITS + 7, 5), 0, &metadata), 7, "grown");
+    assert_eq!(commits_read_again(&server(1..100, 5), 0, &metadata), 100, "truncated");
+    assert_eq!(
+        commits_read_again(&server(1..COMMITS + 7, 6), 0, &metadata),
+        COMMITS + 7,
+        "truncated and grown"
+    );
+    assert_eq!(commits_read_again(&server(COMMITS - 9..COMMITS, 5), 0, &metadata), 10, "compacted");
+
+    let mut recreated = metadata.clone();
+    recreated.topics[0].id = Some(TopicId([7; 16]));
+    assert_eq!(commits_read_again(&original, 0, &recreated), COMMITS);
+}
+
+#[test]
+fn a_doctor_without_the_time_for_the_log_is_not_clean() {
+    let server = server_with_offsets([(0, committed("old", 5, ago(156 * HOUR_MS), None))]);
+    let doctor = |flags: &[&str]| server.run(&[&["doctor", "--fail-on", "warning"], flags].concat());
+    assert!(doctor(&[]).stdout.contains("near-expiry"));
+
+    let hurried = doctor(&["--history", "0.000001"]);
+    assert_eq!(hurried.code, 4, "{hurried:?}");
+    assert!(hurried.stderr.contains("1 of 1 partitions of __consumer_offsets were not read"), "{hurried:?}");
+    assert_eq!(doctor(&["--history", "0"]).code, 0);
+}
