@@ -8,7 +8,7 @@ use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, Login, TopicPartition};
 use milepost_kafka_admin::checkup::{self, Checkup};
 use milepost_kafka_admin::history::offsets_log::TOPIC;
-use milepost_kafka_admin::log_reader::{Cache, LedgerRead, LogReader};
+use milepost_kafka_admin::log_reader::{Cache, LedgerRead, LogReader, Turn};
 use milepost_model::{Offset, PartitionIndex};
 
 use crate::Session;
@@ -16,6 +16,8 @@ use crate::log_readers::SharedLog;
 
 /// How long an urgent plan waits for one reading. A later reading goes on from there.
 const URGENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long it waits for only the newest records.
+const URGENT_END_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the reader of this process for a connection's brokers and credentials.
 pub(crate) fn shared(session: &Session, cluster: &Cluster) -> SharedLog {
@@ -29,7 +31,7 @@ pub(crate) fn shared(session: &Session, cluster: &Cluster) -> SharedLog {
     let credentials = (session.named_profile(), &session.client_config, login.map(Login::mechanism), user);
     let owner = format!("{:?} {credentials:?} {is_visitor}", cluster.bootstrap());
 
-    session.log_readers.find_or_add(&owner, || {
+    session.log_readers.find_or_add(&owner, session.clock.instant(), || {
         // What a person reads through the web UI does not belong on the disk of its server.
         let folder = if is_visitor { None } else { session.environment.cache_folder() };
         LogReader::new(folder.map(|folder| Cache { folder, owner: owner.clone() }), seed())
@@ -53,17 +55,19 @@ pub(crate) fn read(
     partitions: &BTreeSet<PartitionIndex>,
 ) -> Result<LedgerRead, ClientError> {
     let limit = if session.is_urgent { Some(URGENT_TIMEOUT) } else { None };
-    read_within(session, cluster, partitions, limit)
+    let log = shared(session, cluster).reader;
+    let read = log.read(cluster, partitions, limit, Turn::Now, &session.reporter.log_progress())?;
+    if read.is_stopped { Err(ClientError::Stopped) } else { Ok(read) }
 }
 
-/// As [`read`], with the caller's limit.
-pub(crate) fn read_within(
+/// As [`read`], for only the records from these offsets on.
+pub(crate) fn read_from(
     session: &Session,
     cluster: &mut Cluster,
-    partitions: &BTreeSet<PartitionIndex>,
-    limit: Option<Duration>,
+    starts: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<LedgerRead, ClientError> {
-    shared(session, cluster).reader.read(cluster, partitions, limit, &session.reporter.log_progress())
+    let limit = if session.is_urgent { Some(URGENT_END_TIMEOUT) } else { None };
+    shared(session, cluster).reader.read_from(cluster, starts, limit)
 }
 
 /// Returns the offsets of these partitions of the log at a moment. A partition has none for a time after its

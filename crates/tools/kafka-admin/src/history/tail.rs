@@ -15,9 +15,9 @@ use milepost_model::{Budget, Instant, Now, Timestamp, TopicId};
 use parking_lot::Mutex;
 
 use super::kept::{self, HistoryError, Location, Logs};
-use super::load::Wanted;
+use super::load::{OffsetsLog, Wanted};
 use super::offsets_log::{self, ClusterContext, LookupCache, TOPIC};
-use crate::log_reader::{LogReader, Pass, Progress, Route, Summarize};
+use crate::log_reader::{LogReader, Pass, Progress, Route, Summarize, Turn};
 
 const TAILS_MAX: usize = 8;
 /// A tail with more bytes of chunks is not kept.
@@ -130,7 +130,9 @@ impl Tails {
         offsets_log::restart_truncated(&mut tail.recorder, &ends, began);
 
         let starts = ends.keys().map(|log| (log.partition, Some(tail.recorder.next_offset(log.partition))));
-        let route = Route { starts: starts.collect(), summarize, limit, is_recorder: false };
+        let is_for_check = matches!(wanted.offsets_log, OffsetsLog::AfterKept(_));
+        let turn = if is_for_check { Turn::AfterRecorder } else { Turn::Now };
+        let route = Route { starts: starts.collect(), summarize, limit, turn };
         let pass = Pass::begin(log, cluster, &metadata, route);
         let has_reached_end = tail.read(cluster, pass, reader, on_progress)?;
 

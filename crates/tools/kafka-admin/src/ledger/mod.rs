@@ -66,13 +66,19 @@ impl Ledger {
     /// Returns why records that were read are missing here.
     pub(crate) fn problems(&self) -> Vec<Reason> {
         let mut problems = self.damage.clone();
-        if self.left_out > 0 {
+        if self.is_full() {
             problems.push(Reason::incomplete(format!(
                 "{} commits in {TOPIC} were ignored, because there are too many; check fewer groups at a time",
                 self.left_out
             )));
         }
         problems
+    }
+
+    /// Whether there was no memory for some offsets.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.left_out > 0
     }
 
     /// Returns the latest moves and members of a group.

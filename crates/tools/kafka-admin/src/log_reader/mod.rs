@@ -31,7 +31,7 @@ use crate::ledger::{Ledger, LedgerBuilder};
 use crate::offsets_topic::{OffsetsTopic, TOPIC};
 use crate::reason::Reason;
 pub use cache::Cache;
-pub use pass::{Pass, Progress, Route, Summarize};
+pub use pass::{Pass, Progress, Route, Summarize, Turn};
 pub use shared::LogReader;
 
 /// What a pass has found in the partitions that it has read to their ends.
@@ -43,6 +43,10 @@ pub struct LedgerRead {
     pub whole: BTreeSet<PartitionIndex>,
     /// The number of partitions for which the time was too short.
     pub unfinished: usize,
+    /// The number of partitions that have failed, although the user may read them.
+    pub failed: usize,
+    /// Whether a signal has ended the reading.
+    pub is_stopped: bool,
     /// What else could not be read, and why.
     pub unseen: Vec<(String, Reason)>,
     event_chunks: Vec<Vec<u8>>,
@@ -86,21 +90,23 @@ impl LedgerRead {
             if error.code().is_some() && !error.is_transient() {
                 break;
             }
+            self.failed += 1;
         }
         self.unseen.extend(self.ledger.problems().into_iter().map(|reason| (TOPIC.to_owned(), reason)));
     }
 }
 
 impl LogReader {
-    /// Reads these partitions to their ends, for at most `limit`.
+    /// Reads these partitions to their ends, for at most `limit`, or [until a signal](LedgerRead::is_stopped).
     ///
     /// # Errors
-    /// If no broker answers, the topic is unusable, or a signal stops the command.
+    /// If no broker answers, or the topic is unusable.
     pub fn read(
         self: &Arc<Self>,
         cluster: &mut Cluster,
         partitions: &BTreeSet<PartitionIndex>,
         limit: Option<Duration>,
+        turn: Turn,
         on_progress: &dyn Fn(Progress),
     ) -> Result<LedgerRead, ClientError> {
         if partitions.is_empty() {
@@ -109,17 +115,23 @@ impl LogReader {
         let metadata = cluster.metadata(Some(&[TOPIC]))?;
         let topic = OffsetsTopic::in_metadata(cluster, &metadata)?;
         let starts = partitions.iter().map(|partition| (*partition, None)).collect();
-        let route = Route { starts, summarize: Summarize::ToEnd, limit, is_recorder: false };
+        let route = Route { starts, summarize: Summarize::ToEnd, limit, turn };
         let mut pass = Pass::begin(self, cluster, &metadata, route);
 
         loop {
-            while pass.fetch(cluster)?.is_some() {
-                on_progress(pass.progress());
-            }
-            let mut read = self.collect(&pass, topic);
+            let is_stopped = match pass.fetch(cluster) {
+                Ok(Some(_)) => {
+                    on_progress(pass.progress());
+                    continue;
+                }
+                Ok(None) => false,
+                Err(ClientError::Stopped) => true,
+                Err(error) => return Err(error),
+            };
+            let mut read = LedgerRead { is_stopped, ..self.collect(&pass, topic) };
             read.note_misses(&pass, partitions.len());
             // Another thread may just have discarded a summary.
-            if read.unfinished == 0 || limit.is_some() {
+            if read.unfinished == 0 || limit.is_some() || is_stopped {
                 return Ok(read);
             }
         }

@@ -36,6 +36,16 @@ pub enum Summarize {
     ToEnd,
 }
 
+/// What a pass does while the recorder of its process catches up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Turn {
+    /// It reads at once, even if the recorder then fetches the same batches.
+    #[default]
+    Now,
+    /// It waits, because the recorder continues the summaries.
+    AfterRecorder,
+}
+
 /// What a pass reads.
 #[derive(Clone, Debug, Default)]
 pub struct Route {
@@ -45,8 +55,8 @@ pub struct Route {
     pub summarize: Summarize,
     /// How long the pass may take.
     pub limit: Option<Duration>,
-    /// Whether the caller is the recorder of this process.
-    pub is_recorder: bool,
+    /// Whether the pass lets the recorder go first.
+    pub turn: Turn,
 }
 
 /// How far a pass has come.
@@ -89,7 +99,7 @@ pub struct Pass {
 impl Pass {
     /// Begins a pass. `metadata` is that of `__consumer_offsets`.
     pub fn begin(log: &Arc<LogReader>, cluster: &mut Cluster, metadata: &Metadata, route: Route) -> Self {
-        let Route { starts, summarize, limit, is_recorder } = route;
+        let Route { starts, summarize, limit, turn } = route;
         let clock = cluster.clock().clone();
         let begun = clock.instant();
         if summarize != Summarize::Never && !starts.is_empty() {
@@ -97,7 +107,7 @@ impl Pass {
         }
 
         // A person may be waiting for the partition of one group, which is little to read twice.
-        let yields = !is_recorder && summarize != Summarize::Never && starts.len() > 1;
+        let yields = turn == Turn::AfterRecorder && starts.len() > 1;
         let cursors = starts
             .into_iter()
             .map(|(partition, wanted)| (partition, Cursor { wanted, ..Cursor::default() }))

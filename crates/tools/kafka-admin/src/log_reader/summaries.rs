@@ -10,9 +10,10 @@ use parking_lot::Mutex;
 use super::cache::Cache;
 use super::summary::{Landmark, Statistics, Summary};
 
-/// A summary is verified after this long without a Fetch, and otherwise at the longer interval.
+/// The last batch of a summary is verified after this long without an answer of its log.
 const UNVERIFIED_PAUSE_MS: u64 = 5_000;
-const VERIFY_INTERVAL_MS: u64 = 60_000;
+/// A process looks for a compaction at this interval.
+const COMPACTION_CHECK_INTERVAL_MS: u64 = 300_000;
 /// A process keeps the events that compaction has removed, if it began to collect them within this time.
 const EVENTS_KEPT_MS: u64 = 6 * 3_600_000;
 /// A process first saves a summary after this much new log, and then after each larger step.
@@ -39,6 +40,7 @@ struct Entry {
     /// When this process first found the summary true.
     trusted_since: Option<Timestamp>,
     verified_at: Option<Timestamp>,
+    compaction_checked_at: Option<Timestamp>,
     /// The landmarks that the log has yet to show, the next one last. Until then the summary is not used.
     unconfirmed: Vec<Landmark>,
     /// How much more log makes the summary worth saving. `None` if it has events that the log has lost, so
@@ -88,13 +90,21 @@ impl Summaries {
         let last_batch = entry.summary.statistics.last_batch?;
 
         // A clock that was set back counts as time that has passed.
-        let pause_ms = now.0.abs_diff(entry.summary.read_at.0);
-        let is_verified = entry.verified_at.is_some_and(|time| now.0.abs_diff(time.0) < VERIFY_INTERVAL_MS);
-        if is_verified && pause_ms < UNVERIFIED_PAUSE_MS {
+        let age_ms = |time: Timestamp| now.0.abs_diff(time.0);
+        let pause_ms = age_ms(entry.summary.read_at);
+        let is_verified =
+            entry.verified_at.is_some_and(|time| age_ms(time).min(pause_ms) < UNVERIFIED_PAUSE_MS);
+        let may_be_compacted =
+            entry.compaction_checked_at.is_none_or(|time| age_ms(time) >= COMPACTION_CHECK_INTERVAL_MS);
+        if is_verified && !may_be_compacted {
             return None;
         }
+
         if entry.unconfirmed.is_empty() {
-            entry.unconfirmed.extend(entry.summary.statistics.first_replaced);
+            if may_be_compacted {
+                entry.unconfirmed.extend(entry.summary.statistics.first_replaced);
+                entry.compaction_checked_at = Some(now);
+            }
             entry.unconfirmed.push(last_batch);
         }
         Some(pause_ms)
@@ -242,12 +252,13 @@ impl Entry {
             summary,
             trusted_since: verified_at,
             verified_at,
+            compaction_checked_at: verified_at,
             unconfirmed: Vec::new(),
             bytes_until_save: Some(FIRST_SAVE_BYTES),
         }
     }
 
     fn continues_at(&self, from: Offset) -> bool {
-        self.unconfirmed.is_empty() && from <= self.summary.statistics.next
+        from <= self.summary.statistics.next
     }
 }

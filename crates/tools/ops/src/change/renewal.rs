@@ -54,8 +54,7 @@ pub(super) fn write(
     let mut written =
         Written { outcomes: execute::write(cluster, plan, committer)?, overwritten: BTreeMap::new() };
 
-    let log = ledger::shared(session, cluster).reader;
-    let reason = match log_end.and_then(|log_end| log.read_from(cluster, &log_end, None)) {
+    let reason = match log_end.and_then(|log_end| ledger::read_from(session, cluster, &log_end)) {
         Ok(read) => {
             let Some(reason) = read.problem() else {
                 written.check(session, plan, &read.ledger);

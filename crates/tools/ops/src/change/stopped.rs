@@ -1,7 +1,6 @@
 //! What a plan knows about those of its groups that have no members: their kinds, and their recent commits.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use milepost_client::groups::{self, GroupDescription};
 use milepost_client::offsets::Moment;
@@ -12,9 +11,6 @@ use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::outside::LOOKBACK_MS;
 
 use crate::{Error, Session, ledger};
-
-/// How long an urgent plan waits for the recent records, if it could not read all.
-const RECENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct StoppedGroups {
@@ -70,8 +66,7 @@ impl StoppedGroups {
         if !self.has_all_records && !has_failed {
             let since = session.clock.now().plus_ms(-LOOKBACK_MS);
             let starts = ledger::offsets_at(cluster, partitions, Moment::Time(since))?;
-            let limit = if session.is_urgent { Some(RECENT_TIMEOUT) } else { None };
-            read = ledger::shared(session, cluster).reader.read_from(cluster, &starts, limit)?;
+            read = ledger::read_from(session, cluster, &starts)?;
         }
         self.unseen = read.problem();
         self.recent = read.ledger;

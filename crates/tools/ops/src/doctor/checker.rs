@@ -195,6 +195,10 @@ impl Checker {
             None => connection.run(|cluster| examine_cluster(&session, cluster, query))?,
         };
 
+        // The monitor takes only one past of a group, so it waits for the one with the commits.
+        if examined.unfinished.is_some() {
+            examined.pasts.clear();
+        }
         for (group, past) in &examined.pasts {
             self.watcher.with_monitor(|monitor| {
                 monitor.memory_mut().add_past(group, past, self.watcher.session.clock.now().0);

@@ -299,7 +299,7 @@ fn find_suspects(
         Err(error) => {
             checkup.miss(
                 "the past of groups",
-                Reason::other(format!("how groups with lag have behaved: {error}")),
+                Reason::incomplete(format!("how groups with lag have behaved: {error}")),
             );
             BTreeMap::new()
         }
@@ -326,6 +326,13 @@ fn note_log_problems(query: &Query, logs: &Logs, checkup: &mut Checkup) {
     }
     if logs.is_interrupted && query.between.is_some() {
         checkup.miss("the second check", Reason::incomplete("what happens during the time of --for"));
+    }
+
+    if logs.offsets_topic.failed > 0 || logs.recorded.has_log_failed {
+        checkup.miss(
+            "the log",
+            Reason::incomplete("skips and expiries in the unreadable part of __consumer_offsets"),
+        );
     }
 
     let Some(unread) = logs.unread() else { return };

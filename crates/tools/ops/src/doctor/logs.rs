@@ -6,15 +6,15 @@ use std::time::Duration;
 use milepost_client::Cluster;
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::checkup::Checkup;
-use milepost_kafka_admin::log_reader::LedgerRead;
+use milepost_kafka_admin::log_reader::{LedgerRead, Turn};
 use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_model::PartitionIndex;
 
 use crate::recorded::{self, Found, OffsetsLog, Wanted};
 use crate::{Error, Session, ledger};
 
-/// After a signal, a check takes this long to bring the finished partitions up to date.
-const WRAP_UP_TIMEOUT: Duration = Duration::from_secs(1);
+/// After a signal during the reading of the history, a check takes this long to collect what was read.
+const WRAP_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a check may read `__consumer_offsets`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -67,12 +67,15 @@ impl LogRequest {
         time: LogTime,
     ) -> Result<Logs, Error> {
         let result = self.read(session, cluster, time);
-        if !matches!(result, Err(Error::Stopped)) || time == LogTime::Off {
+        if !session.stop.is_set() || time == LogTime::Off {
             return result;
         }
         session.stop.clear();
         session.note("interrupted; checking what was read, unless you press Ctrl-C again");
-        let logs = self.read(session, cluster, LogTime::AtMost(WRAP_UP_TIMEOUT))?;
+        let logs = match result {
+            Err(Error::Stopped) => self.read(session, cluster, LogTime::AtMost(WRAP_UP_TIMEOUT))?,
+            result => result?,
+        };
         Ok(Logs { is_interrupted: true, ..logs })
     }
 
@@ -95,7 +98,9 @@ impl LogRequest {
         let is_unrecorded = recorded.sources.is_empty();
         let partitions =
             if is_unrecorded && self.groups.is_none() { &self.all_partitions } else { &self.homes };
-        let mut offsets_topic = ledger::read_within(session, cluster, partitions, limit)?;
+        let log = ledger::shared(session, cluster).reader;
+        let mut offsets_topic =
+            log.read(cluster, partitions, limit, Turn::AfterRecorder, &session.reporter.log_progress())?;
 
         if is_unrecorded {
             // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.

@@ -95,6 +95,8 @@ pub struct Found {
     is_server_behind: bool,
     /// Whether a limit of time has ended the reading of `__consumer_offsets`.
     pub(crate) is_log_unfinished: bool,
+    /// Whether an outage or damage has done so.
+    pub(crate) has_log_failed: bool,
     /// Why the cluster does not let this user read `__consumer_offsets`.
     log_refusal: Option<String>,
     /// Sentences for standard error.
@@ -455,7 +457,10 @@ impl Loading<'_> {
                 self.found.log_refusal = Some(format!("cannot read {what}: {error}"));
                 return Ok(());
             }
-            HistoryError::Cluster(_) => {}
+            HistoryError::Cluster(error) => {
+                let is_refusal = error.code().is_some() && !error.is_transient();
+                self.found.has_log_failed |= what == TOPIC && !is_refusal;
+            }
             HistoryError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => {}
             _ => return Err(error.into()),
         }

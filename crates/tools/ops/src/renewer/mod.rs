@@ -420,7 +420,8 @@ impl KeptGroups {
         }
         let is_log_read =
             checkup.offsets_topic().is_some_and(|topic| history.whole.contains(&topic.partition_of(name)));
-        if !is_log_read {
+        let may_be_left_out = history.ledger.is_full() && history.ledger.commits(name).next().is_none();
+        if !is_log_read || may_be_left_out {
             return Err(unseen_error(checkup));
         }
 

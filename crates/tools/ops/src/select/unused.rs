@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
 use milepost_client::groups::Listed;
+use milepost_kafka_admin::few;
 use milepost_kafka_admin::offsets_topic::{OffsetsTopic, TOPIC};
-use milepost_kafka_admin::{Cause, few};
 use milepost_model::Timestamp;
 
 use super::has_no_members;
@@ -26,16 +26,16 @@ pub(super) fn keep(
 
     let topic = OffsetsTopic::find(cluster)?;
     let partitions: BTreeSet<_> = listed.groups.keys().map(|group| topic.partition_of(group)).collect();
-    let history = ledger::read_within(session, cluster, &partitions, None)?;
+    // The log decides which groups are meant, so even a reset waits for it.
+    let history = ledger::read(&Session { is_urgent: false, ..session.clone() }, cluster, &partitions)?;
     for (what, reason) in &history.unseen {
         session.note(&format!("cannot read {what}: {reason}"));
     }
 
-    let lacks_commits = history.unseen.iter().any(|(_, reason)| reason.cause == Cause::Incomplete);
     let mut unseen = Vec::new();
     listed.groups.retain(|group, _| {
         // If the group's partition was not read to its end, a later use may be missing.
-        let is_whole = history.whole.contains(&topic.partition_of(group)) && !lacks_commits;
+        let is_whole = history.whole.contains(&topic.partition_of(group)) && !history.ledger.is_full();
         match history.ledger.last_use(group) {
             Some(last_use) if is_whole => last_use <= cutoff,
             _ => {

@@ -18,7 +18,7 @@ use crate::history::offsets_log::{self, Ends};
 use crate::log_reader::{LogReader, Pass, Route, Summarize};
 
 /// The pause before a pass without a mark. Brokers would otherwise answer one Fetch for each commit.
-const PASS_PAUSE: Duration = Duration::from_millis(200);
+const PASS_PAUSE: Duration = Duration::from_millis(350);
 /// A pass that goes on after this many bytes is catching up.
 const FAR_BEHIND_BYTES: u64 = 1 << 20;
 /// The least time between two requests for the ends of the partitions.
@@ -88,6 +88,10 @@ impl Following {
             None => self.begin_pass(durable, cluster, host)?,
         };
         if let Some(polled) = pass.fetch(cluster)? {
+            // The first batches raise many questions, and the checks must not read ahead meanwhile.
+            if pass.progress().bytes >= FAR_BEHIND_BYTES {
+                self.log.note_recorder_behind(Some(cluster.clock().instant()));
+            }
             self.take_batches(&polled, durable, cluster, host)?;
         }
         pass.check()?;
@@ -116,8 +120,7 @@ impl Following {
         }
         let starts =
             self.ends.keys().map(|log| (log.partition, Some(durable.recorder.next_offset(log.partition))));
-        let route =
-            Route { starts: starts.collect(), summarize: self.summarize, limit: None, is_recorder: true };
+        let route = Route { starts: starts.collect(), summarize: self.summarize, ..Route::default() };
         Ok(Pass::begin(&self.log, cluster, &self.metadata, route))
     }
 
