@@ -45,6 +45,7 @@ mod released_interfaces;
 mod released_monitor;
 mod released_page;
 mod renewed_password;
+mod round_trips;
 mod scale;
 mod serve;
 mod support;

@@ -10,6 +10,8 @@ use std::thread;
 use crate::commands::support::Server;
 
 /// The API keys of some requests.
+pub(crate) const FETCH: i16 = 1;
+pub(crate) const METADATA: i16 = 3;
 pub(crate) const OFFSET_COMMIT: i16 = 8;
 pub(crate) const OFFSET_FETCH: i16 = 9;
 pub(crate) const LEAVE_GROUP: i16 = 13;
@@ -38,6 +40,8 @@ struct Disguise {
 struct Losses {
     by_api: Arc<Mutex<BTreeMap<i16, Loss>>>,
     count: Arc<AtomicUsize>,
+    /// The API keys of all requests, lost or not.
+    requests: Arc<Mutex<Vec<i16>>>,
     disguises: Arc<Mutex<BTreeMap<i16, Disguise>>>,
 }
 
@@ -85,6 +89,11 @@ impl Proxied {
         self.losses.disguises.lock().unwrap().insert(api, disguise);
     }
 
+    /// The API keys of the requests since the last call.
+    pub(crate) fn take_requests(&self) -> Vec<i16> {
+        std::mem::take(&mut self.losses.requests.lock().unwrap())
+    }
+
     /// The number of lost frames.
     pub(crate) fn lost(&self) -> usize {
         self.losses.count.load(Ordering::SeqCst)
@@ -103,6 +112,7 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
     thread::spawn(move || {
         while let Ok(mut frame) = frame(&mut from_client) {
             let api = i16::from_be_bytes(frame[4..6].try_into().unwrap());
+            losses.requests.lock().unwrap().push(api);
             asked.lock().unwrap().insert(number(&frame[8..12]), api);
             if let Some(disguise) = losses.disguises.lock().unwrap().get(&api) {
                 replace(&mut frame, &disguise.of_client, &disguise.of_server);

@@ -50,6 +50,22 @@ impl<W, T> Task<'_, W, T> {
     }
 }
 
+/// Runs the tasks, one for each broker, at the same time.
+pub(crate) fn run_at_once<T: Send>(tasks: &mut [T], run: impl Fn(&mut T) + Sync) {
+    for chunk in tasks.chunks_mut(BROKERS_AT_ONCE) {
+        // A single broker needs no thread.
+        if let [task] = chunk {
+            run(task);
+            continue;
+        }
+        thread::scope(|scope| {
+            for task in chunk {
+                scope.spawn(|| run(task));
+            }
+        });
+    }
+}
+
 impl Cluster {
     /// Calls `ask` once for each of these brokers. The answers have the order of the brokers.
     ///
@@ -76,18 +92,7 @@ impl Cluster {
         }
 
         let options = &self.options;
-        for chunk in tasks.chunks_mut(BROKERS_AT_ONCE) {
-            // A single broker needs no thread.
-            if let [task] = chunk {
-                task.run(options, &ask);
-                continue;
-            }
-            thread::scope(|scope| {
-                for task in chunk {
-                    scope.spawn(|| task.run(options, &ask));
-                }
-            });
-        }
+        run_at_once(&mut tasks, |task| task.run(options, &ask));
 
         let mut answers = Vec::with_capacity(tasks.len());
         for task in tasks {
@@ -96,6 +101,10 @@ impl Cluster {
             }
             if let Err(ClientError::Stopped) = task.outcome {
                 return Err(ClientError::Stopped);
+            }
+            // Another cluster may answer the next connection to this address.
+            if task.outcome.as_ref().is_err_and(ClientError::is_connection) {
+                self.metadata_cache.clear();
             }
             if task.until.is_some() {
                 self.silent_brokers.note(task.address, &task.outcome, self.options.clock.instant());

@@ -1,9 +1,10 @@
 //! A connection to a cluster: its addresses, one connection to each broker in use, and repeated attempts.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_wire::ErrorCode;
+use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::address::Address;
 use crate::backoff::Backoff;
@@ -14,6 +15,7 @@ use crate::coordinators;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::metadata::{self, Metadata};
+use crate::metadata_cache::MetadataCache;
 use crate::options::Options;
 use crate::silent_brokers::SilentBrokers;
 use crate::stop::Stop;
@@ -38,7 +40,7 @@ pub struct Cluster {
     pub(crate) options: Options,
     /// At most one connection for each broker.
     pub(crate) connections: BTreeMap<Address, Connection>,
-    /// The brokers in the last metadata. Topics are not stored.
+    /// The brokers in the last metadata.
     brokers: Vec<Address>,
     controller: Option<Address>,
     /// The coordinators of groups in earlier requests.
@@ -46,6 +48,10 @@ pub struct Cluster {
     /// Remembers which brokers did not answer.
     pub(crate) silent_brokers: SilentBrokers,
     batch_cache: BatchCache,
+    /// Requests to leaders always use this cache, because a broker refuses a partition that it has lost.
+    pub(crate) metadata_cache: MetadataCache,
+    /// Whether callers get cached answers too.
+    pub(crate) reuses_metadata: Cell<bool>,
 }
 
 /// The maximum number of remembered coordinators. Above it, all are forgotten and requested again.
@@ -66,6 +72,8 @@ impl Cluster {
             coordinators: BTreeMap::new(),
             silent_brokers: SilentBrokers::default(),
             batch_cache: BatchCache::default(),
+            metadata_cache: MetadataCache::default(),
+            reuses_metadata: Cell::new(false),
         };
         let deadline = cluster.deadline();
         cluster.any_broker(deadline)?;
@@ -81,6 +89,7 @@ impl Cluster {
         let last_used = self.connections.iter().find(|(_, connection)| is_idle(connection));
         let first = last_used.map(|(address, _)| address).or(self.bootstrap.first()).cloned();
         self.connections.clear();
+        self.stop_reusing_metadata();
         self.options = options;
 
         // One broker gets the whole timeout, because a share of it may be too short for a slow login.
@@ -106,6 +115,7 @@ impl Cluster {
     /// follows a stop, such as leaving a group.
     pub fn finish_within(&mut self, timeout: Duration) {
         self.connections.clear();
+        self.stop_reusing_metadata();
         self.options.stop = Stop::default();
         self.options.timeout = timeout;
     }
@@ -133,6 +143,8 @@ impl Cluster {
     /// # Errors
     /// [`ClientError::Stopped`].
     pub fn pause(&self, pause: Duration) -> Result<(), ClientError> {
+        // A caller that waits wants to see what has changed.
+        self.reuses_metadata.set(false);
         if self.clock().pause(pause, &self.options.stop) { Ok(()) } else { Err(ClientError::Stopped) }
     }
 
@@ -172,14 +184,50 @@ impl Cluster {
         }
     }
 
+    /// Begins a plan or a check, whose steps may share the metadata and the broker's settings for a few
+    /// seconds. A missing topic is always requested again, and so is everything after a temporary error.
+    ///
+    /// This lasts until [`Cluster::stop_reusing_metadata`], [`Cluster::pause`] or [`Cluster::reconnect`].
+    pub fn reuse_metadata(&mut self) {
+        self.metadata_cache.clear();
+        self.reuses_metadata.set(true);
+    }
+
+    /// Makes each later call of [`Cluster::metadata`] ask the cluster, as it does by default.
+    pub fn stop_reusing_metadata(&mut self) {
+        self.metadata_cache.clear();
+        self.reuses_metadata.set(false);
+    }
+
     /// Requests the brokers of the cluster and these topics; `None` means all topics.
     ///
     /// # Errors
     /// If the cluster does not answer. Errors of topics are in the topics.
     pub fn metadata(&mut self, topics: Option<&[&str]>) -> Result<Metadata, ClientError> {
+        if self.reuses_metadata.get()
+            && let Some(names) = topics
+            && let Some(cached) = self.metadata_cache.get(names, self.clock().instant())
+        {
+            return Ok(cached.with_only(names));
+        }
+        self.fresh_metadata(topics)
+    }
+
+    /// Like [`Cluster::metadata`], but asks the cluster even after [`Cluster::reuse_metadata`].
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn fresh_metadata(&mut self, topics: Option<&[&str]>) -> Result<Metadata, ClientError> {
         let deadline = self.deadline();
-        let metadata =
-            self.with(Target::Any, deadline, |connection| metadata::ask(connection, topics, deadline))?;
+        let (metadata, may_list_absent_servers) = self.with(Target::Any, deadline, |connection| {
+            Ok((metadata::ask(connection, topics, deadline)?, connection.has(ApiKey::DescribeServers)))
+        })?;
+
+        let now = self.clock().instant();
+        self.metadata_cache.insert(metadata.clone(), now);
+        if !may_list_absent_servers {
+            self.metadata_cache.insert(metadata.with_only(&[]), now);
+        }
         self.brokers = metadata.brokers.iter().map(|broker| broker.address.clone()).collect();
         self.controller.clone_from(&metadata.controller);
         Ok(metadata)
@@ -194,7 +242,7 @@ impl Cluster {
         let deadline = self.deadline();
         let mut backoff = Backoff::default();
         loop {
-            let metadata = self.metadata(Some(topics))?;
+            let metadata = self.fresh_metadata(Some(topics))?;
             match check_leaders(&metadata, topics) {
                 Ok(()) => return Ok(metadata),
                 Err(error) if error.is_transient() => backoff.wait(deadline, &self.options, error)?,
@@ -270,7 +318,7 @@ impl Cluster {
         self.coordinators.insert(group.to_owned(), address.clone());
     }
 
-    /// Forgets the selected broker, so that the cluster is asked for it again.
+    /// Forgets the selected broker and the metadata, so that the cluster is asked for them again.
     pub fn forget(&mut self, target: Target<'_>) {
         match target {
             Target::Controller => self.controller = None,
@@ -279,6 +327,7 @@ impl Cluster {
             }
             Target::Any | Target::Broker(_) => {}
         }
+        self.metadata_cache.clear();
         self.connections.retain(|_, connection| is_idle(connection));
     }
 

@@ -11,7 +11,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 use crate::cluster::Cluster;
 use crate::error::ClientError;
 use crate::leaders::{Asked, PerPartition, each_partition};
-use crate::offsets::{self, Moment};
+use crate::offsets::{self, Bounds};
 use crate::sentinel::non_negative;
 use crate::topic_partition::{TopicPartition, by_topic};
 
@@ -120,13 +120,11 @@ pub fn before(
 ) -> Result<BTreeMap<TopicPartition, Option<LeaderEpoch>>, ClientError> {
     let mut found: BTreeMap<TopicPartition, Option<LeaderEpoch>> =
         offsets.keys().map(|partition| (partition.clone(), None)).collect();
-    let starts = offsets::look_up_all(cluster, offsets.keys().cloned(), Moment::Earliest)?;
-    let latest = offsets::look_up_all(cluster, offsets.keys().cloned(), Moment::Latest)?;
+    let logs = offsets::bounds(cluster, offsets.keys().cloned())?;
 
     let mut searches: BTreeMap<TopicPartition, Search> = BTreeMap::new();
     for (partition, offset) in offsets {
-        let Some(Ok(Some(start))) = starts.get(partition) else { continue };
-        let Some(Ok(Some(end))) = latest.get(partition) else { continue };
+        let Some(Ok(Bounds { start, end, .. })) = logs.get(partition) else { continue };
         let Some(first_epoch) = start.leader_epoch else { continue };
         let Some(current_epoch) = end.leader_epoch else { continue };
         if *offset > start.offset && *offset <= end.offset {

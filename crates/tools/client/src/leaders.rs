@@ -4,12 +4,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use milepost_wire::ErrorCode;
+
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::metadata::Metadata;
 use crate::topic_partition::TopicPartition;
 
 /// How long to wait for a partition that no broker can use: enough for another replica to become the leader.
@@ -22,7 +25,7 @@ pub type PerPartition<T> = BTreeMap<TopicPartition, Result<T, ClientError>>;
 pub(crate) type Asked<'a, A> = (&'a TopicPartition, &'a A);
 
 /// Calls `ask` for each leader with its partitions. A result in the map is final, unless it is a temporary
-/// error.
+/// error. The leaders are looked up again only after an error, or after a few seconds.
 ///
 /// # Errors
 /// If no broker answers, or the client was stopped. A partition that does not exist, or whose leader does not
@@ -46,10 +49,23 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
             return Ok(settled);
         }
 
+        let mut topics: Vec<&str> = pending.iter().map(|(partition, _)| &*partition.topic).collect();
+        topics.dedup();
+        let cached = cluster.metadata_cache.get(&topics, cluster.clock().instant());
+        let (routes, is_cached) = match cached.map(|metadata| Routes::new(metadata, &pending)) {
+            Some(routes) if routes.without_leader.is_empty() => (routes, true),
+            _ => (Routes::new(&cluster.fresh_metadata(Some(&topics))?, &pending), false),
+        };
+
         let mut failed: BTreeMap<TopicPartition, ClientError> = BTreeMap::new();
-        for (partition, outcome) in ask_leaders(cluster, asked, &pending, deadline, &ask)? {
+        for (partition, outcome) in ask_leaders(cluster, asked, routes, deadline, &ask)? {
             match outcome {
+                // The partition stays pending, so the next round asks its present leader.
+                Err(error) if is_cached && may_be_from_former_leader(&error) => {
+                    cluster.metadata_cache.clear()
+                }
                 Err(error) if error.is_transient() => {
+                    cluster.metadata_cache.clear();
                     failed.insert(partition, error);
                 }
                 outcome => {
@@ -76,32 +92,47 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
     }
 }
 
-/// Finds the leaders of the pending partitions, and asks each of them once. Every pending partition gets a
-/// result.
+/// Whether a broker may give this permanent error only because it has lost the partition, or now follows it.
+fn may_be_from_former_leader(error: &ClientError) -> bool {
+    matches!(
+        error.code(),
+        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId | ErrorCode::OffsetOutOfRange)
+    )
+}
+
+/// Where the requests for some partitions go.
+struct Routes<'a, A> {
+    by_leader: BTreeMap<Address, Vec<Asked<'a, A>>>,
+    without_leader: Vec<(TopicPartition, ClientError)>,
+}
+
+impl<'a, A> Routes<'a, A> {
+    fn new(metadata: &Metadata, partitions: &[Asked<'a, A>]) -> Self {
+        let mut routes = Self { by_leader: BTreeMap::new(), without_leader: Vec::new() };
+        for &(partition, argument) in partitions {
+            match metadata.leader(&partition.topic, partition.partition) {
+                Ok(leader) => routes.by_leader.entry(leader.clone()).or_default().push((partition, argument)),
+                Err(error) => routes.without_leader.push((partition.clone(), error)),
+            }
+        }
+        routes
+    }
+}
+
+/// Asks each leader once. Every partition of the routes gets a result.
 fn ask_leaders<A: Sync, T: Send>(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, A>,
-    pending: &[Asked<'_, A>],
+    routes: Routes<'_, A>,
     deadline: Deadline,
     ask: &(
          impl Fn(&mut Connection, &[Asked<'_, A>], Deadline, &mut PerPartition<T>) -> Result<(), ClientError>
          + Sync
      ),
 ) -> Result<PerPartition<T>, ClientError> {
-    let mut topics: Vec<&str> = pending.iter().map(|(partition, _)| &*partition.topic).collect();
-    topics.dedup();
-    let metadata = cluster.metadata(Some(&topics))?;
-
-    let mut outcomes: PerPartition<T> = BTreeMap::new();
-    let mut by_leader: BTreeMap<Address, Vec<Asked<'_, A>>> = BTreeMap::new();
-    for &(partition, argument) in pending {
-        match metadata.leader(&partition.topic, partition.partition) {
-            Ok(leader) => by_leader.entry(leader.clone()).or_default().push((partition, argument)),
-            Err(error) => {
-                outcomes.insert(partition.clone(), Err(error));
-            }
-        }
-    }
+    let Routes { by_leader, without_leader } = routes;
+    let mut outcomes: PerPartition<T> =
+        without_leader.into_iter().map(|(partition, error)| (partition, Err(error))).collect();
 
     let answers = cluster.at_once(
         &by_leader,

@@ -1,6 +1,7 @@
 //! The metadata of a cluster: its brokers, its topics, and the leaders of partitions.
 
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 use milepost_model::{LeaderEpoch, PartitionIndex, TopicId};
 use milepost_wire::messages::metadata::{
@@ -85,6 +86,17 @@ impl PartitionMetadata {
 }
 
 impl Metadata {
+    /// Returns a copy with only these topics.
+    pub(crate) fn with_only(&self, names: &[&str]) -> Self {
+        let names: BTreeSet<&str> = names.iter().copied().collect();
+        Self {
+            cluster_id: self.cluster_id.clone(),
+            brokers: self.brokers.clone(),
+            controller: self.controller.clone(),
+            topics: names.into_iter().filter_map(|name| self.topic(name)).cloned().collect(),
+        }
+    }
+
     /// The address of a broker.
     #[must_use]
     pub fn broker(&self, id: i32) -> Option<&Address> {

@@ -120,6 +120,51 @@ fn look_up_at_once(
     })
 }
 
+/// Finds the first record at or after each of several times in each partition. The results of a partition
+/// have the order of its times.
+///
+/// # Errors
+/// If the cluster does not answer. A partition has its own error if any of its searches fails.
+pub fn look_up_times(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Vec<Timestamp>>,
+) -> Result<PerPartition<Vec<Option<Found>>>, ClientError> {
+    each_partition(cluster, asked, |connection, partitions, deadline, found| {
+        // A request may name a partition only once.
+        let mut requests = Vec::new();
+        let rounds = partitions.iter().map(|(_, times)| times.len()).max().unwrap_or(0);
+        for round in 0..rounds {
+            let searches: Vec<_> = partitions
+                .iter()
+                .filter_map(|(partition, times)| Some((*partition, Moment::Time(*times.get(round)?))))
+                .collect();
+            for part in searches.chunks(SEARCHES_PER_TIMEOUT) {
+                requests.push(request(part.iter().copied(), Isolation::ReadUncommitted));
+            }
+        }
+
+        let version = connection.version(ApiKey::ListOffsets)?;
+        let mut results: BTreeMap<TopicPartition, Vec<_>> = BTreeMap::new();
+        let next_deadline = || Deadline::after(deadline.whole());
+        connection.pipeline_with_deadlines(requests, version, next_deadline, |answer| {
+            let mut answers = PerPartition::new();
+            read(answer, &mut answers)?;
+            for (partition, result) in answers {
+                results.entry(partition).or_default().push(result);
+            }
+            Ok(())
+        })?;
+
+        for &(partition, times) in partitions {
+            let results = results.remove(partition).unwrap_or_default();
+            if results.len() == times.len() {
+                found.insert(partition.clone(), results.into_iter().collect());
+            }
+        }
+        Ok(())
+    })
+}
+
 /// Like [`look_up`], for the same position in many partitions.
 ///
 /// # Errors
@@ -166,21 +211,28 @@ pub fn bounds(
     let asked: BTreeMap<TopicPartition, ()> =
         partitions.into_iter().map(|partition| (partition, ())).collect();
     each_partition(cluster, &asked, |connection, partitions, deadline, found| {
-        let mut at = |moment: Moment| {
-            let partitions: Vec<Asked<'_, Moment>> =
-                partitions.iter().map(|(partition, ())| (*partition, &moment)).collect();
-            let mut answers = PerPartition::new();
-            ask(connection, &partitions, moment.isolation(), deadline, &mut answers)?;
-            Ok::<_, ClientError>(answers)
-        };
-        let mut starts = at(Moment::Earliest)?;
-        let stable_ends = match at(Moment::LatestStable) {
-            // An old broker has no last stable offsets, but can still return the other two.
-            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => PerPartition::new(),
-            other => other?,
-        };
+        let version = connection.version(ApiKey::ListOffsets)?;
+        let mut moments = vec![Moment::Earliest, Moment::LatestStable, Moment::Latest];
+        // An old broker has no last stable offsets, but can still return the other two.
+        moments.retain(|moment| *moment != Moment::LatestStable || version >= ISOLATION_FROM);
+        let mut parts = moments
+            .iter()
+            .flat_map(|moment| partitions.chunks(PARTITIONS_PER_REQUEST).map(move |part| (*moment, part)));
+        let requests = parts.clone().map(|(moment, part)| {
+            request(part.iter().map(|(partition, ())| (*partition, moment)), moment.isolation())
+        });
 
-        for (partition, end) in at(Moment::Latest)? {
+        // A broker handles the requests of a connection in their order.
+        let mut starts = PerPartition::new();
+        let mut stable_ends = PerPartition::new();
+        let mut ends = PerPartition::new();
+        connection.pipeline(requests, version, deadline, |answer| match parts.next() {
+            Some((Moment::Earliest, _)) => read(answer, &mut starts),
+            Some((Moment::LatestStable, _)) => read(answer, &mut stable_ends),
+            _ => read(answer, &mut ends),
+        })?;
+
+        for (partition, end) in ends {
             let start = starts.remove(&partition).unwrap_or(Ok(None));
             let stable_end = match stable_ends.get(&partition) {
                 Some(Ok(Some(stable_end))) => Some(stable_end.offset),
@@ -225,19 +277,26 @@ fn ask(
         let what = format!("{} cannot return the last stable offset", connection.address());
         return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
     }
-    let requests = asked.chunks(PARTITIONS_PER_REQUEST).map(|part| ListOffsetsRequest {
+    let requests = asked
+        .chunks(PARTITIONS_PER_REQUEST)
+        .map(|part| request(part.iter().map(|(partition, moment)| (*partition, **moment)), isolation));
+    connection.pipeline(requests, version, deadline, |answer| read(answer, found))
+}
+
+fn request<'a>(
+    asked: impl Iterator<Item = (&'a TopicPartition, Moment)>,
+    isolation: Isolation,
+) -> ListOffsetsRequest<'a> {
+    let topics = by_topic(asked).into_iter().map(|(name, partitions)| ListOffsetsTopic {
+        name,
+        partitions: partitions.into_iter().map(|(index, moment)| partition(index, moment)).collect(),
+    });
+    ListOffsetsRequest {
         replica_id: -1,
         isolation_level: isolation.on_the_wire(),
-        topics: by_topic(part.iter().copied())
-            .into_iter()
-            .map(|(name, partitions)| ListOffsetsTopic {
-                name,
-                partitions: partitions.into_iter().map(|(index, moment)| partition(index, *moment)).collect(),
-            })
-            .collect(),
+        topics: topics.collect(),
         ..ListOffsetsRequest::default()
-    });
-    connection.pipeline(requests, version, deadline, |answer| read(answer, found))
+    }
 }
 
 fn partition(index: PartitionIndex, moment: Moment) -> ListOffsetsPartition {

@@ -15,6 +15,7 @@ pub fn read_back(
     cluster: &mut Cluster,
     mut is_visible: impl FnMut(&mut Cluster) -> Result<bool, ClientError>,
 ) -> Result<(), ClientError> {
+    cluster.stop_reusing_metadata();
     let deadline = cluster.deadline();
     let mut backoff = Backoff::default();
     while !is_visible(cluster)? {

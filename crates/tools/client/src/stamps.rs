@@ -22,10 +22,10 @@ use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one Fetch.
 const PARTITIONS_PER_REQUEST: usize = 50;
-/// The maximum size of the records of one partition. The first batch of a response is always complete.
-const PARTITION_BYTES: i32 = 64 << 10;
+/// The usual limit on the records of one partition. The first batch of a response is always complete.
+pub(crate) const PARTITION_BYTES: i32 = 64 << 10;
 /// The maximum size of one response, with the same exception.
-const ANSWER_BYTES: i32 = 4 << 20;
+pub(crate) const ANSWER_BYTES: i32 = 4 << 20;
 /// How long a broker may wait for records in each attempt. Tiered storage needs time. The attempts are few,
 /// because compaction can leave a log without any batch before its end.
 const WAITS_MS: [i32; 4] = [0, 250, 1000, 4000];
@@ -193,9 +193,20 @@ fn read_at<T: Send>(
     isolation: Isolation,
     read: Read<'_, T>,
 ) -> Result<PerPartition<Option<T>>, ClientError> {
+    read_with_limit(cluster, asked, isolation, PARTITION_BYTES, read)
+}
+
+/// Like [`read_at`], with another limit on the records of one partition in each Fetch.
+pub(crate) fn read_with_limit<T: Send>(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Offset>,
+    isolation: Isolation,
+    partition_max_bytes: i32,
+    read: Read<'_, T>,
+) -> Result<PerPartition<Option<T>>, ClientError> {
     each_partition(cluster, asked, |connection, partitions, deadline, found| {
         for part in partitions.chunks(PARTITIONS_PER_REQUEST) {
-            read_part(connection, part, isolation, deadline, read, found)?;
+            read_part(connection, part, isolation, partition_max_bytes, deadline, read, found)?;
         }
         Ok(())
     })
@@ -208,6 +219,7 @@ fn read_part<T>(
     connection: &mut Connection,
     part: &[Asked<'_, Offset>],
     isolation: Isolation,
+    partition_max_bytes: i32,
     deadline: Deadline,
     read: Read<'_, T>,
     found: &mut PerPartition<Option<T>>,
@@ -218,7 +230,8 @@ fn read_part<T>(
     while !open.is_empty() && attempt < WAITS_MS.len() {
         let before = open.clone();
         let wait_ms = WAITS_MS[attempt].min(deadline.left_ms() / 2);
-        let Reply { results, ends, throttle } = fetch(connection, &open, isolation, wait_ms, deadline)?;
+        let Reply { results, ends, throttle } =
+            fetch(connection, &open, isolation, partition_max_bytes, wait_ms, deadline)?;
         for result in results {
             let (PartitionResult::Refused { partition, .. } | PartitionResult::Records { partition, .. }) =
                 &result;
@@ -296,6 +309,7 @@ fn fetch(
     connection: &mut Connection,
     open: &BTreeMap<TopicPartition, Offset>,
     isolation: Isolation,
+    partition_max_bytes: i32,
     max_wait_ms: i32,
     deadline: Deadline,
 ) -> Result<Reply, ClientError> {
@@ -303,7 +317,7 @@ fn fetch(
     let partition = |(index, offset): (PartitionIndex, &Offset)| FetchPartition {
         partition: index.0,
         fetch_offset: offset.0,
-        partition_max_bytes: PARTITION_BYTES,
+        partition_max_bytes,
         ..FetchPartition::default()
     };
     let topics = by_topic(open.iter()).into_iter().map(|(topic, offsets)| FetchTopic {

@@ -207,16 +207,27 @@ impl Connection {
         requests: impl IntoIterator<Item = Q>,
         version: i16,
         deadline: Deadline,
+        read: impl FnMut(Answer<'_>) -> Result<(), ClientError>,
+    ) -> Result<(), ClientError> {
+        self.pipeline_with_deadlines(requests, version, || deadline, read)
+    }
+
+    /// Like [`Connection::pipeline`], but each wait gets its own deadline.
+    pub(crate) fn pipeline_with_deadlines<'r, Q: Request<'r>>(
+        &mut self,
+        requests: impl IntoIterator<Item = Q>,
+        version: i16,
+        next_deadline: impl Fn() -> Deadline,
         mut read: impl FnMut(Answer<'_>) -> Result<(), ClientError>,
     ) -> Result<(), ClientError> {
         for request in requests {
             while !self.can_send_more() {
-                self.receive_for(&mut read, deadline)?;
+                self.receive_for(&mut read, next_deadline())?;
             }
-            self.send(&request, version, deadline)?;
+            self.send(&request, version, next_deadline())?;
         }
         while !self.unanswered.is_empty() {
-            self.receive_for(&mut read, deadline)?;
+            self.receive_for(&mut read, next_deadline())?;
         }
         Ok(())
     }

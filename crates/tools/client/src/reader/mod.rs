@@ -7,7 +7,7 @@
 pub(crate) mod answer;
 mod fetched;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use milepost_model::Offset;
@@ -17,6 +17,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 pub use fetched::{Fetched, Record};
 
 use crate::address::Address;
+use crate::at_once::run_at_once;
 use crate::backoff::Backoff;
 use crate::cluster::Cluster;
 use crate::connection::Connection;
@@ -274,7 +275,7 @@ impl Reader {
         }
         let mut names: Vec<&str> = self.positions.keys().map(|partition| &*partition.topic).collect();
         names.dedup();
-        let metadata = cluster.metadata(Some(&names))?;
+        let metadata = cluster.fresh_metadata(Some(&names))?;
         for (partition, position) in &mut self.positions {
             position.leader = Some(metadata.leader(&partition.topic, partition.partition)?.clone());
         }
@@ -285,8 +286,33 @@ impl Reader {
         Ok(())
     }
 
+    /// Opens the missing connections to leaders at the same time.
+    fn connect_to_leaders(&mut self) -> Result<(), ClientError> {
+        let leaders = self.positions.values().filter_map(|position| position.leader.as_ref());
+        let missing: BTreeSet<&Address> =
+            leaders.filter(|leader| !self.fetchers.contains_key(*leader)).collect();
+        let mut attempts: Vec<_> = missing.into_iter().map(|leader| (leader, None)).collect();
+        let options = &self.options;
+        run_at_once(&mut attempts, |(leader, opened)| {
+            *opened = Some(Connection::open(leader, options, Deadline::after(options.timeout)));
+        });
+
+        let mut outcome = Ok(());
+        for opened in attempts.into_iter().filter_map(|(_, opened)| opened) {
+            match opened {
+                Ok(connection) => {
+                    let fetcher = Fetcher { connection, isolation: self.isolation, answer_deadline: None };
+                    self.fetchers.insert(fetcher.connection.address().clone(), fetcher);
+                }
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        outcome
+    }
+
     /// Sends a Fetch to every leader without an unanswered one.
     fn send_fetches(&mut self) -> Result<(), ClientError> {
+        self.connect_to_leaders()?;
         let mut by_leader: BTreeMap<&Address, Vec<(&TopicPartition, Offset)>> = BTreeMap::new();
         for (partition, position) in &self.positions {
             if let Some(leader) = &position.leader {
@@ -295,14 +321,6 @@ impl Reader {
         }
         self.turn = self.turn.wrapping_add(1);
         for (leader, mut partitions) in by_leader {
-            if !self.fetchers.contains_key(leader) {
-                let deadline = Deadline::after(self.options.timeout);
-                let connection = Connection::open(leader, &self.options, deadline)?;
-                self.fetchers.insert(
-                    leader.clone(),
-                    Fetcher { connection, isolation: self.isolation, answer_deadline: None },
-                );
-            }
             let Some(fetcher) = self.fetchers.get_mut(leader) else { continue };
             if fetcher.answer_deadline.is_some() {
                 continue;

@@ -61,6 +61,13 @@ pub fn settings_of_a_broker(
     cluster: &mut Cluster,
     brokers: &[Broker],
 ) -> Option<Result<Settings, ClientError>> {
+    let now = cluster.clock().instant();
+    if cluster.reuses_metadata.get()
+        && let Some(settings) = cluster.metadata_cache.broker_settings(now)
+    {
+        return Some(Ok(settings.clone()));
+    }
+
     let deadline = cluster.deadline();
     let mut last = None;
     for broker in brokers {
@@ -74,8 +81,14 @@ pub fn settings_of_a_broker(
                     .next()
                     .unwrap_or_else(|| Err(ClientError::incomplete("DescribeConfigs", id)))
             });
+        if let Ok(settings) = &outcome {
+            cluster.metadata_cache.set_broker_settings(settings.clone(), now);
+        }
         match outcome {
-            Err(error) if error.is_connection() => last = Some(Err(error)),
+            Err(error) if error.is_connection() => {
+                cluster.metadata_cache.clear();
+                last = Some(Err(error));
+            }
             outcome => return Some(outcome),
         }
     }

@@ -4,10 +4,9 @@
 //! as a reset or an expiry.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{ControlFlow, Range};
-use std::time::Duration;
+use std::ops::Range;
 
-use milepost_client::{ClientError, Cluster, Deadline, Isolation, Reader, TopicPartition};
+use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_doctor::{GroupFacts, Log, SkipFacts};
 use milepost_history::{EventKind, Evidence, History, Skip};
 use milepost_model::Offset;
@@ -18,9 +17,9 @@ use super::words;
 
 /// The records of a skip are counted only if it has at most this many offsets.
 const COUNTED_OFFSETS_MAX: i64 = 100_000;
-/// The time for counting the records of all skips together.
-const COUNTING_TIMEOUT: Duration = Duration::from_secs(3);
-const FETCH_WAIT: Duration = Duration::from_millis(100);
+/// How much is read for the exact sizes of all skips together. Whether a skip is reported does not depend on
+/// this limit.
+const COUNTED_BYTES_MAX: usize = 64 << 20;
 
 /// Whether the skipped records follow the offset that the event has replaced or removed.
 fn follows_old_offset(skip: &Skip<'_>) -> bool {
@@ -65,7 +64,7 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
 }
 
 /// Finds out for each of these offsets whether it holds a committed record, and not, for example, the marker
-/// of a transaction. The result lacks the offsets that could not be read in time.
+/// of a transaction. The result lacks the offsets that could not be read.
 ///
 /// # Errors
 /// [`ClientError::Stopped`].
@@ -73,30 +72,25 @@ pub fn are_records(
     cluster: &mut Cluster,
     offsets: BTreeSet<(TopicPartition, Offset)>,
 ) -> Result<BTreeMap<(TopicPartition, Offset), bool>, ClientError> {
-    let deadline = Deadline::after(COUNTING_TIMEOUT);
-    let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
+    let ranges: Vec<_> =
+        offsets.iter().map(|(partition, offset)| (partition.clone(), *offset..offset.plus(1))).collect();
     let mut is_record = BTreeMap::new();
-    for (partition, offset) in offsets {
-        reader.assign([(partition.clone(), offset)]);
-        match count_until(cluster, &mut reader, partition.clone(), offset.plus(1), deadline) {
-            Ok(Some(count)) => {
-                is_record.insert((partition, offset), count > 0);
-            }
-            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Ok(None) | Err(_) => {}
+    for (place, count) in offsets.into_iter().zip(count_records(cluster, &ranges)?) {
+        if let Some(count) = count {
+            is_record.insert(place, count > 0);
         }
     }
     Ok(is_record)
 }
 
 /// Sets `records_left` of each skip to the number of skipped, committed records that the log still has. A
-/// skip that is too long, or cannot be read in time, gets no count.
+/// skip that is too long, or cannot be read, gets no count.
 pub(crate) fn count_records_left(
     cluster: &mut Cluster,
     groups: &mut [GroupFacts],
 ) -> Result<(), ClientError> {
-    let deadline = Deadline::after(COUNTING_TIMEOUT);
-    let mut reader = Reader::new(cluster.options(), Isolation::ReadCommitted);
+    let mut ranges = Vec::new();
+    let mut counted_skips = Vec::new();
     for GroupFacts { skips, partitions, .. } in groups {
         for skip in skips {
             let wanted = (&skip.topic, skip.partition);
@@ -113,47 +107,26 @@ pub(crate) fn count_records_left(
                 continue;
             }
 
-            let partition = TopicPartition::new(skip.topic.as_str(), skip.partition);
-            reader.assign([(partition.clone(), start)]);
-            skip.records_left = match count_until(cluster, &mut reader, partition, end, deadline) {
-                Ok(count) => count,
-                Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-                // Without a count, the finding says "up to" and gives the number of offsets.
-                Err(_) => None,
-            };
+            ranges.push((TopicPartition::new(skip.topic.as_str(), skip.partition), start..end));
+            counted_skips.push(skip);
         }
+    }
+
+    for (skip, count) in counted_skips.into_iter().zip(count_records(cluster, &ranges)?) {
+        skip.records_left = count.and_then(|count| i64::try_from(count).ok());
     }
     Ok(())
 }
 
-/// Counts the records from the reader's position up to `end`. Returns `None` if the deadline passes, or if
-/// the position is no longer in the log.
-fn count_until(
+/// Counts the committed records in each range. Only a stop is an error.
+fn count_records(
     cluster: &mut Cluster,
-    reader: &mut Reader,
-    partition: TopicPartition,
-    end: Offset,
-    deadline: Deadline,
-) -> Result<Option<i64>, ClientError> {
-    let ends = BTreeMap::from([(partition, end)]);
-    let mut count = 0;
-    while !reader.has_reached(&ends) {
-        if deadline.left().is_none() {
-            return Ok(None);
-        }
-        let polled = reader.poll(cluster, FETCH_WAIT)?;
-        if !polled.moved.is_empty() {
-            return Ok(None);
-        }
-
-        for fetched in &polled.fetched {
-            _ = fetched.each::<ClientError>(|record| {
-                if record.offset < end {
-                    count += 1;
-                }
-                Ok(ControlFlow::Continue(()))
-            })?;
-        }
+    ranges: &[(TopicPartition, Range<Offset>)],
+) -> Result<Vec<Option<usize>>, ClientError> {
+    match record_counts::in_ranges(cluster, ranges, COUNTED_BYTES_MAX) {
+        Ok(counts) => Ok(counts),
+        Err(ClientError::Stopped) => Err(ClientError::Stopped),
+        // Without a count, a finding says "up to" and gives the number of offsets.
+        Err(_) => Ok(vec![None; ranges.len()]),
     }
-    Ok(Some(count))
 }

@@ -92,6 +92,9 @@ pub fn capture(
         // Nothing is known about hidden topics, so a restore must not delete their offsets.
         let captured =
             if wants_everything && hidden_note.is_none() { Captured::Group } else { Captured::Partitions };
+        if snapshot.header.cluster_id.is_none() {
+            snapshot.header.cluster_id.clone_from(&metadata.cluster_id);
+        }
         let ids = topic_ids(metadata);
 
         for facts in all_facts() {

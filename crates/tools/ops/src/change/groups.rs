@@ -360,6 +360,9 @@ impl Steps for GroupChange {
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
+        // The plan is over. The write and its checks must see the cluster as it is now.
+        self.cluster.stop_reusing_metadata();
+
         // The offsets of a running group keep changing, so a live move has its own check.
         if let Some(live) = &mut self.live {
             return live.find_running(&mut self.cluster, &mut self.plans);

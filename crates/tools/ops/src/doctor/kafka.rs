@@ -71,7 +71,7 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &offsets_topic.ledger, &recorded)?;
 
     if let Some(watch) = &mut watch {
-        watch.add_suspects(suspects, &pasts)?;
+        watch.add_suspects(cluster, suspects, &pasts)?;
         let first_look = session.clock.instant();
         if let Some(between) = query.between {
             let left = between.saturating_sub(session.clock.since(begun));

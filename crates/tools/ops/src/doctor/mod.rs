@@ -211,7 +211,7 @@ pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
     let pipeline = query.selection.pipeline(session)?;
     let mut parts = match &pipeline {
         Some(pipeline) => pipeline::examine_pipeline(query, pipeline)?,
-        None => vec![examine_cluster(session, &mut session.connect()?, query)?],
+        None => vec![examine_cluster(session, &mut session.connect_reusing_metadata()?, query)?],
     };
 
     let mut ignored_count = 0;

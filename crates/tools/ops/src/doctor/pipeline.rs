@@ -71,7 +71,7 @@ fn examine_kafka_addresses(
     let session = pipeline.kafka_session(addresses[0]);
 
     let scope = Scope { query, session: &session, groups: &groups };
-    match session.connect().and_then(|mut cluster| examine_cluster(&scope, &mut cluster)) {
+    match session.connect_reusing_metadata().and_then(|mut cluster| examine_cluster(&scope, &mut cluster)) {
         // One cluster that fails must not hide the findings of the others.
         Err(failure @ (Error::Unreachable(_) | Error::Failed(_))) => {
             let mut examined = Examined::default();

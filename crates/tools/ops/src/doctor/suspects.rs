@@ -5,10 +5,8 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use milepost_client::offsets::{self, Moment};
-use milepost_client::{ClientError, Cluster, Deadline, TopicPartition};
+use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
 use milepost_doctor::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
 use milepost_history::{History, Place, Tier};
 use milepost_kafka_admin::ledger::Ledger;
@@ -29,7 +27,8 @@ const SAMPLED_MAX: usize = 200;
 const LANES_MAX: usize = 32;
 /// The most logs whose past ends are looked up.
 const LOOKED_UP_MAX: usize = 2_000;
-const LOOKUPS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The most lookups in all logs together. With many logs, the steps between them get longer.
+const LOOKUPS_MAX: usize = 10 * LOOKED_UP_MAX;
 /// The lookups of past ends go back in time by at least this step.
 const LOOKUP_STEP_MIN_MS: i64 = 60_000;
 /// Further back, each step is this part of the distance from the present.
@@ -268,31 +267,41 @@ fn unsampled_times(pasts: &BTreeMap<String, Past>) -> BTreeMap<TopicPartition, U
     by_log
 }
 
+/// Returns at most `count_max` times that cover an unsampled time, the oldest first. The steps between them
+/// grow with the distance from the present.
+fn lookup_times(unsampled: &UnsampledTime, count_max: usize, now: Timestamp) -> Vec<Timestamp> {
+    let mut times = Vec::new();
+    let mut time_ms = now.0;
+    while unsampled.from_ms.max(0) < time_ms {
+        time_ms -= LOOKUP_STEP_MIN_MS.max((now.0 - time_ms) / LOOKUP_STEP_PART);
+        if time_ms < unsampled.until_ms {
+            times.push(Timestamp(time_ms));
+        }
+    }
+    let stride = times.len().div_ceil(count_max).max(1);
+    times.into_iter().rev().step_by(stride).collect()
+}
+
 /// Asks the brokers where the logs ended at the times for which the pasts have no samples. That needs no
-/// permission to read records. It goes back from the present in growing steps, until all those times are
-/// covered or [`LOOKUPS_TIMEOUT`] is over.
+/// permission to read records.
 fn look_up_ends(
     cluster: &mut Cluster,
     pasts: &BTreeMap<String, Past>,
     now: Timestamp,
 ) -> Result<Ends, ClientError> {
-    let mut open = unsampled_times(pasts);
-    let deadline = Deadline::after(LOOKUPS_TIMEOUT);
-    let mut ends = Ends::new();
-    let mut time_ms = now.0;
-    while deadline.left().is_some() {
-        open.retain(|_, unsampled| unsampled.from_ms < time_ms);
-        if open.is_empty() {
-            break;
-        }
-        time_ms -= LOOKUP_STEP_MIN_MS.max((now.0 - time_ms) / LOOKUP_STEP_PART);
+    let by_log = unsampled_times(pasts);
+    let mut asked = BTreeMap::new();
+    for (log, unsampled) in &by_log {
+        asked.insert(log.clone(), lookup_times(unsampled, LOOKUPS_MAX / by_log.len(), now));
+    }
 
-        let logs =
-            open.iter().filter(|(_, unsampled)| time_ms < unsampled.until_ms).map(|(log, _)| log.clone());
-        for (log, answer) in offsets::look_up_all(cluster, logs, Moment::Time(Timestamp(time_ms)))? {
-            // Without an answer, the past of that log is only less exact.
-            let (Ok(found), Some(unsampled)) = (answer, open.get(&log)) else { continue };
-            let samples = ends.entry(log).or_default();
+    let mut ends = Ends::new();
+    for (log, answers) in offsets::look_up_times(cluster, &asked)? {
+        // Without an answer, the past of that log is only less exact.
+        let Ok(answers) = answers else { continue };
+        let unsampled = &by_log[&log];
+        let samples = ends.entry(log.clone()).or_default();
+        for (&Timestamp(time_ms), found) in asked[&log].iter().zip(answers) {
             let Some(found) = found else {
                 // No record has been written since that time.
                 samples.push((time_ms, unsampled.present_end));

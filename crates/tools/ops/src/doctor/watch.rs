@@ -88,6 +88,7 @@ impl Watch {
     /// finding.
     pub(super) fn add_suspects(
         &mut self,
+        cluster: &mut Cluster,
         names: BTreeSet<String>,
         pasts: &BTreeMap<String, Past>,
     ) -> Result<(), Error> {
@@ -99,7 +100,16 @@ impl Watch {
             }
             self.suspects.extend(monitor.memory().unconfirmed().map(str::to_owned));
         });
-        self.look_at_suspects()
+        if self.suspects.is_empty() {
+            return Ok(());
+        }
+
+        // The check has its connections open. The watcher opens its own only for later looks.
+        let names: Vec<&str> = self.suspects.iter().map(String::as_str).collect();
+        self.watcher.with_monitor(|monitor| {
+            monitor.renew_lookups();
+            Ok(monitor.look_at(cluster, &names)?)
+        })
     }
 
     fn look_at_suspects(&self) -> Result<(), Error> {

@@ -7,7 +7,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use milepost_client::{ClientError, Cluster, Stop};
+use milepost_client::{ClientError, Cluster, Options, Stop};
 use milepost_history::History;
 use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::forecast::gather::Depth;
@@ -23,6 +23,7 @@ const GROUPS_MAX: usize = 10;
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How far back a plan looks for the pace of a group. This is longer than the usual retention of offsets.
 const LOOKBACK_MS: i64 = 14 * 86_400_000;
+const UNREADABLE: &str = "the history cannot be read; milepost group forecast says why";
 
 /// What a group has to read after a plan.
 #[derive(Debug)]
@@ -64,13 +65,20 @@ fn forecast_each_group(
     plans: &[&OffsetPlan],
 ) -> Result<Vec<PlanForecast>, ClientError> {
     let names: Vec<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
+    let bootstrap = cluster.bootstrap().to_vec();
+    let options = Options { stop: Stop::default(), ..cluster.options().clone() };
+    // The connection for the history opens while the groups are read.
+    let connecting = std::thread::spawn(move || Cluster::connect(bootstrap, options));
     let groups = collect::groups(cluster, &names, Detail::Members)?;
 
     let mut wanted = wanted_history(&groups, LOOKBACK_MS, session.clock.now());
     for plan in plans {
         wanted.topics.extend(plan.moves.iter().map(|change| change.partition.topic.to_string()));
     }
-    let loaded = load_history_in_time(session.clone(), cluster, wanted);
+    let loaded = match connecting.join() {
+        Ok(Ok(own_connection)) => load_history_in_time(session.clone(), own_connection, wanted),
+        _ => Err(UNREADABLE),
+    };
     let why_no_history = loaded.as_ref().err().copied();
     let history = loaded.unwrap_or_default();
 
@@ -94,14 +102,12 @@ fn forecast_each_group(
 /// not. Another thread reads it, because nothing interrupts the read of a large folder.
 fn load_history_in_time(
     session: Session,
-    cluster: &Cluster,
+    mut own_connection: Cluster,
     wanted: Wanted,
 ) -> Result<History, &'static str> {
-    const UNREADABLE: &str = "the history cannot be read; milepost group forecast says why";
-
-    let stop = Stop::default();
+    own_connection.reuse_metadata();
+    let stop = own_connection.options().stop.clone();
     let (sender, receiver) = mpsc::channel();
-    let mut own_connection = cluster.another(stop.clone()).map_err(|_| UNREADABLE)?;
     std::thread::spawn(move || {
         let found = recorded::load(&session, &mut own_connection, &wanted);
         // The receiver is gone if the plan has stopped waiting.

@@ -11,7 +11,7 @@ use super::{
     CONSUMER, ConnectWorker, ConnectorTasks, DEAD, GROUPS_PER_REQUEST, GroupDescription, MemberDescription,
     Work, sorted,
 };
-use crate::connection::Connection;
+use crate::connection::{Answer, Connection};
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::groups::GroupKind;
@@ -26,21 +26,26 @@ pub(super) fn ask(
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::DescribeGroups)?;
-    let requests = groups
-        .chunks(GROUPS_PER_REQUEST)
-        .map(|part| DescribeGroupsRequest { groups: part.to_vec(), ..DescribeGroupsRequest::default() });
-    connection.pipeline(requests, version, deadline, |answer| {
-        let answer: DescribeGroupsResponse<'_> = answer.decode()?;
-        for group in &answer.groups {
-            let outcome = match group.error_code {
-                ErrorCode::None => Ok(classic(group)),
-                ErrorCode::GroupIdNotFound => Ok(absent()),
-                code => Err(ClientError::refused(group.group_id, code, group.error_message)),
-            };
-            found.insert(group.group_id.to_owned(), outcome);
-        }
-        Ok(())
-    })
+    let requests = groups.chunks(GROUPS_PER_REQUEST).map(request);
+    connection.pipeline(requests, version, deadline, |answer| read(answer, found))
+}
+
+pub(super) fn request<'a>(groups: &[&'a str]) -> DescribeGroupsRequest<'a> {
+    DescribeGroupsRequest { groups: groups.to_vec(), ..DescribeGroupsRequest::default() }
+}
+
+/// Adds the groups of an answer that `found` lacks.
+pub(super) fn read(answer: Answer<'_>, found: &mut PerGroup<GroupDescription>) -> Result<(), ClientError> {
+    let answer: DescribeGroupsResponse<'_> = answer.decode()?;
+    for group in &answer.groups {
+        let outcome = match group.error_code {
+            ErrorCode::None => Ok(classic(group)),
+            ErrorCode::GroupIdNotFound => Ok(absent()),
+            code => Err(ClientError::refused(group.group_id, code, group.error_message)),
+        };
+        found.entry(group.group_id.to_owned()).or_insert(outcome);
+    }
+    Ok(())
 }
 
 /// The description of a group that does not exist.

@@ -11,7 +11,7 @@ use super::{
     Assigned, CONSUMER, GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, record_outcome,
     sorted,
 };
-use crate::connection::Connection;
+use crate::connection::{Answer, Connection};
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::groups::GroupKind;
@@ -26,17 +26,20 @@ pub(super) fn ask(
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::ConsumerGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| ConsumerGroupDescribeRequest {
-        group_ids: part.to_vec(),
-        include_authorized_operations: false,
-    });
-    connection.pipeline(requests, version, deadline, |answer| {
-        let answer: ConsumerGroupDescribeResponse<'_> = answer.decode()?;
-        for group in &answer.groups {
-            record_outcome(found, group.group_id, group.error_code, group.error_message, || consumer(group));
-        }
-        Ok(())
-    })
+    let requests = groups.chunks(GROUPS_PER_REQUEST).map(request);
+    connection.pipeline(requests, version, deadline, |answer| read(answer, found))
+}
+
+pub(super) fn request<'a>(groups: &[&'a str]) -> ConsumerGroupDescribeRequest<'a> {
+    ConsumerGroupDescribeRequest { group_ids: groups.to_vec(), include_authorized_operations: false }
+}
+
+pub(super) fn read(answer: Answer<'_>, found: &mut PerGroup<GroupDescription>) -> Result<(), ClientError> {
+    let answer: ConsumerGroupDescribeResponse<'_> = answer.decode()?;
+    for group in &answer.groups {
+        record_outcome(found, group.group_id, group.error_code, group.error_message, || consumer(group));
+    }
+    Ok(())
 }
 
 fn consumer(group: &DescribedConsumerGroup<'_>) -> GroupDescription {

@@ -156,14 +156,27 @@ impl GroupDescription {
 /// # Errors
 /// If the cluster does not answer. Each group has its own error.
 pub fn describe(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<GroupDescription>, ClientError> {
+    let is_single = groups.len() == 1;
     each_group(cluster, groups, |connection, groups, deadline, found| {
-        if connection.version(ApiKey::ConsumerGroupDescribe).is_ok() {
-            consumer::ask(connection, groups, deadline, found)?;
+        match connection.version(ApiKey::ConsumerGroupDescribe) {
+            // For a single group, a needless request costs less than a second round trip.
+            Ok(version) if is_single => {
+                let classic_version = connection.version(ApiKey::DescribeGroups)?;
+                connection.send(&consumer::request(groups), version, deadline)?;
+                connection.send(&classic::request(groups), classic_version, deadline)?;
+                consumer::read(connection.receive(deadline)?, found)?;
+                classic::read(connection.receive(deadline)?, found)?;
+            }
+            Ok(_) => {
+                consumer::ask(connection, groups, deadline, found)?;
+                let rest: Vec<&str> =
+                    groups.iter().copied().filter(|group| !found.contains_key(*group)).collect();
+                classic::ask(connection, &rest, deadline, found)?;
+            }
+            Err(_) => classic::ask(connection, groups, deadline, found)?,
         }
-        let rest: Vec<&str> = groups.iter().copied().filter(|group| !found.contains_key(*group)).collect();
-        classic::ask(connection, &rest, deadline, found)?;
-        ask_newer(connection, ApiKey::ShareGroupDescribe, share::ask, &rest, deadline, found)?;
-        ask_newer(connection, ApiKey::StreamsGroupDescribe, streams::ask, &rest, deadline, found)
+        ask_newer(connection, ApiKey::ShareGroupDescribe, share::ask, groups, deadline, found)?;
+        ask_newer(connection, ApiKey::StreamsGroupDescribe, streams::ask, groups, deadline, found)
     })
 }
 

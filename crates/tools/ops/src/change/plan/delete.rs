@@ -68,7 +68,7 @@ pub(super) fn plan_offsets(
             "specify which offsets to delete: --topic, --unsubscribed or --gone".to_owned(),
         ));
     }
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group_to_write(&mut cluster, name)??;
     if let Some(absence) = group.absence() {
         return Err(absence.into());

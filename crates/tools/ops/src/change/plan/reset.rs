@@ -117,7 +117,7 @@ fn plan_for_groups(
         ));
     }
 
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let (names, unlisted) = selection.names(session, &mut cluster)?;
     let source = Source::for_target(session, &mut cluster, target, &names)?;
     if let Some(source) = &source
@@ -276,7 +276,7 @@ pub(super) fn plan_create(
         return Err(Error::Usage("specify the topics with --topic".to_owned()));
     }
 
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group(&mut cluster, name)?;
     let source = Source::for_target(session, &mut cluster, &target, std::slice::from_ref(name))?;
     let wanted = Wanted { session, target: &target, source: source.as_ref(), topics: &options.topics };

@@ -126,7 +126,7 @@ pub(super) fn plan_for_groups(
     options: &Options,
 ) -> Result<GroupChange, Error> {
     options.check_for_groups()?;
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
     let groups = chosen_offsets(&snapshot, names, options)?;
     let whole_groups = snapshot.whole_groups();

@@ -77,7 +77,7 @@ fn plan_for_group(
     options.check_for_groups()?;
     let named = offset.map(parse_offset).transpose()?;
     let (session, name) = &resolve_group(session, name)?;
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group_to_write(&mut cluster, name)??;
     if let Some(absence) = group.absence() {
         return Err(absence.into());

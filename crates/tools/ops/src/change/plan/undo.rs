@@ -143,7 +143,7 @@ fn plan_for_group(
     id: Option<EventId>,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group(&mut cluster, name)?;
     if let Some(prepared) = super::undo_share::plan(session, &mut cluster, &group, id, options)? {
         return Ok(prepared);
@@ -404,7 +404,7 @@ pub(super) fn plan_undelete(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let (session, name) = &resolve_group(session, name)?;
-    let mut cluster = session.connect()?;
+    let mut cluster = session.connect_reusing_metadata()?;
     let wanted = past::want_events(name);
     let found = past::load(session, &mut cluster, &wanted)?;
     past::require_last_event(&found, name)?;
