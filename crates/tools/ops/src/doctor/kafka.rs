@@ -1,11 +1,12 @@
 //! Checks one Kafka cluster.
 //!
 //! A [`Checkup`] collects the facts for the rules. What could not be checked is noted there as a *miss*, and
-//! the user sees it as *unseen*. The [`Ledger`] is what `__consumer_offsets` still has. A *suspect* is a
+//! the user sees it as *unseen*. The *ledger* is what `__consumer_offsets` still has. A *suspect* is a
 //! group that may be stuck or stopped. A *renewal* is a commit that milepost repeats for a *kept* group, so
 //! that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
@@ -15,7 +16,6 @@ use milepost_doctor::{
 };
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
-use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
 use milepost_model::Timestamp;
@@ -36,6 +36,8 @@ use crate::{Error, Session};
 /// From this number of groups on, a note says that the check takes a while. Only a terminal shows a progress
 /// bar.
 const MANY_GROUPS: usize = 10_000;
+/// After a reading of the log that took this long, a check collects its other facts again.
+const FACTS_AGE_MAX: Duration = Duration::from_secs(30);
 /// The most groups with a line about offsets that they may not have read.
 const UNVERIFIED_MAX: usize = 5;
 /// For how long a line names the groups whose advance around a stop was unusual.
@@ -51,6 +53,14 @@ pub(super) struct Scope<'a> {
 
 /// Collects the facts about the groups of one cluster, watches the suspect ones, and applies the rules.
 pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Examined, Error> {
+    examine_with_facts_within(scope, cluster, FACTS_AGE_MAX)
+}
+
+fn examine_with_facts_within(
+    scope: &Scope<'_>,
+    cluster: &mut Cluster,
+    age_max: Duration,
+) -> Result<Examined, Error> {
     let Scope { query, groups, session } = *scope;
     let mut names = groups.to_vec();
     let mut listing_errors = Vec::new();
@@ -69,9 +79,14 @@ pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Resul
     } else {
         request.read(session, cluster, query.history)?
     };
-    let Logs { offsets_topic, recorded, is_interrupted } = &logs;
+    let Logs { offsets_topic, recorded, is_interrupted, .. } = &logs;
+    if logs.took > age_max && logs.unread().is_none() && !is_interrupted {
+        // The second reading gets only what is new.
+        drop((checkup, logs, watch));
+        return examine_with_facts_within(scope, cluster, Duration::MAX);
+    }
     checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
-    let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &offsets_topic.ledger, recorded)?;
+    let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &logs)?;
 
     if let Some(watch) = &mut watch {
         watch.add_suspects(cluster, suspects, &pasts)?;
@@ -274,11 +289,9 @@ fn find_suspects(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
     checkup: &mut Checkup,
-    ledger: &Ledger,
-    recorded: &Found,
+    logs: &Logs,
 ) -> Result<(BTreeSet<String>, BTreeMap<String, Past>), Error> {
-    let now = scope.session.clock.now();
-    let mut suspects = suspects::find(&checkup.facts, now);
+    let mut suspects = suspects::find(&checkup.facts, logs.began);
     if let Judge::Monitor { well_known, .. } = &scope.query.judge {
         suspects.retain(|group| !well_known.contains(&group.group));
     }
@@ -292,7 +305,11 @@ fn find_suspects(
         names.extend(checkup.facts.groups.iter().take(room).map(|group| group.group.clone()));
     }
 
-    let sources = ReadLogs { ledger, read_at: now, has_history: !recorded.sources.is_empty() };
+    let sources = ReadLogs {
+        ledger: &logs.offsets_topic.ledger,
+        read_at: logs.began,
+        has_history: !logs.recorded.sources.is_empty(),
+    };
     let pasts = match suspects::pasts(scope.session, cluster, &suspects, &sources) {
         Ok(pasts) => pasts,
         Err(Error::Stopped) => return Err(Error::Stopped),

@@ -8,7 +8,7 @@ use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::checkup::Checkup;
 use milepost_kafka_admin::log_reader::{LedgerRead, Turn};
 use milepost_kafka_admin::offsets_topic::TOPIC;
-use milepost_model::PartitionIndex;
+use milepost_model::{PartitionIndex, Timestamp};
 
 use crate::recorded::{self, Found, OffsetsLog, Wanted};
 use crate::{Error, Session, ledger};
@@ -45,6 +45,10 @@ pub(super) struct Logs {
     pub(super) recorded: Found,
     /// Whether a signal has ended the reading.
     pub(super) is_interrupted: bool,
+    /// When the reading began. The finished partitions have every commit until then.
+    pub(super) began: Timestamp,
+    /// How long it has taken to read `__consumer_offsets`, and the history before it.
+    pub(super) took: Duration,
 }
 
 impl LogRequest {
@@ -85,12 +89,20 @@ impl LogRequest {
         cluster: &mut Cluster,
         time: LogTime,
     ) -> Result<Logs, Error> {
+        let began = session.clock.now();
+        let start = session.clock.instant();
         let limit = if let LogTime::AtMost(limit) = time { Some(limit) } else { None };
         let offsets_log = if time == LogTime::Off { OffsetsLog::Never } else { OffsetsLog::AfterKept(limit) };
         let wanted = Wanted { groups: self.groups.clone(), offsets_log, ..Wanted::default() };
         let mut recorded = recorded::load(session, cluster, &wanted)?;
         if time == LogTime::Off {
-            return Ok(Logs { offsets_topic: LedgerRead::default(), recorded, is_interrupted: false });
+            return Ok(Logs {
+                offsets_topic: LedgerRead::default(),
+                recorded,
+                is_interrupted: false,
+                began,
+                took: Duration::ZERO,
+            });
         }
 
         // Without a recorded history, only the topic tells of the groups that are gone, and those may be in
@@ -114,7 +126,7 @@ impl LogRequest {
                 offsets_topic.unseen.push((TOPIC.to_owned(), reason));
             }
         }
-        Ok(Logs { offsets_topic, recorded, is_interrupted: false })
+        Ok(Logs { offsets_topic, recorded, is_interrupted: false, began, took: session.clock.since(start) })
     }
 }
 

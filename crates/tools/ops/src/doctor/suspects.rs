@@ -21,14 +21,12 @@ use crate::{Error, Session};
 const MOVED_RECENTLY_MS: i64 = 30_000;
 /// The most groups that get a closer look.
 pub(super) const SUSPECTS_MAX: usize = 2_000;
-/// The most groups whose samples are read from the history.
-const SAMPLED_MAX: usize = 200;
+/// For how many groups the samples are read from the history together.
+const SAMPLED_AT_ONCE: usize = 200;
 /// The most partitions of one group whose past is replayed.
 const LANES_MAX: usize = 32;
-/// The most logs whose past ends are looked up.
-const LOOKED_UP_MAX: usize = 2_000;
-/// The most lookups in all logs together. With many logs, the steps between them get longer.
-const LOOKUPS_MAX: usize = 10 * LOOKED_UP_MAX;
+/// About the most lookups in all logs together. With many logs, the steps between them get longer.
+const LOOKUPS_MAX: usize = 20_000;
 /// The lookups of past ends go back in time by at least this step.
 const LOOKUP_STEP_MIN_MS: i64 = 60_000;
 /// Further back, each step is this part of the distance from the present.
@@ -63,6 +61,10 @@ pub(super) fn has_lag(partition: &PartitionFacts) -> bool {
 
 pub(super) fn is_running(group: &GroupFacts) -> bool {
     group.members.is_some_and(|members| members > 0)
+}
+
+fn has_committed_since(group: &GroupFacts, time: Timestamp) -> bool {
+    group.partitions.iter().filter_map(|partition| partition.commits).any(|commits| commits.last >= time)
 }
 
 /// Returns the groups with a partition that has lag and has not just moved. The running ones come first, and
@@ -100,16 +102,19 @@ pub(super) fn pasts(
     groups: &[&GroupFacts],
     sources: &ReadLogs<'_>,
 ) -> Result<BTreeMap<String, Past>, Error> {
-    if groups.is_empty() {
-        return Ok(BTreeMap::new());
+    let sampled_since = sources.read_at.plus_ms(-Tier::Fine.default_retention_ms());
+    let mut pasts = BTreeMap::new();
+    for part in groups.chunks(SAMPLED_AT_ONCE) {
+        // An old cluster has many groups that stopped before the oldest sample. They come last.
+        let needs_samples = pasts.is_empty()
+            || part.iter().any(|group| is_running(group) || has_committed_since(group, sampled_since));
+        let history = if sources.has_history && needs_samples {
+            load_samples(session, cluster, part, sources.read_at)?
+        } else {
+            History::default()
+        };
+        pasts.extend(part.iter().map(|group| (group.group.clone(), group_past(group, &history, sources))));
     }
-    let history = if sources.has_history {
-        load_samples(session, cluster, groups, sources.read_at)?
-    } else {
-        History::default()
-    };
-    let mut pasts: BTreeMap<String, Past> =
-        groups.iter().map(|group| (group.group.clone(), group_past(group, &history, sources))).collect();
     pasts.retain(|_, past| !past.lanes.is_empty());
 
     let looked_up = look_up_ends(cluster, &pasts, sources.read_at)?;
@@ -136,14 +141,13 @@ fn add_earlier_ends(lane: &mut LanePast, looked_up: &[(i64, u64)]) {
     }
 }
 
-/// Reads from the history the fine samples of the first groups, and of the logs that they read.
+/// Reads from the history the fine samples of these groups, and of the logs that they read.
 fn load_samples(
     session: &Session,
     cluster: &mut Cluster,
     groups: &[&GroupFacts],
     now: Timestamp,
 ) -> Result<History, Error> {
-    let groups = &groups[..groups.len().min(SAMPLED_MAX)];
     let wanted = Wanted {
         groups: Some(groups.iter().map(|group| group.group.clone()).collect()),
         topics: groups
@@ -258,7 +262,7 @@ fn unsampled_times(pasts: &BTreeMap<String, Past>) -> BTreeMap<TopicPartition, U
         };
         let from_ms = first_position.time_ms;
 
-        if from_ms < until_ms && by_log.len() < LOOKED_UP_MAX {
+        if from_ms < until_ms {
             let log = TopicPartition::new(lane.topic.as_str(), lane.partition);
             let unsampled = by_log.entry(log).or_insert(UnsampledTime { from_ms, until_ms, present_end });
             unsampled.from_ms = unsampled.from_ms.min(from_ms);
@@ -292,7 +296,7 @@ fn look_up_ends(
     let by_log = unsampled_times(pasts);
     let mut asked = BTreeMap::new();
     for (log, unsampled) in &by_log {
-        asked.insert(log.clone(), lookup_times(unsampled, LOOKUPS_MAX / by_log.len(), now));
+        asked.insert(log.clone(), lookup_times(unsampled, LOOKUPS_MAX.div_ceil(by_log.len()), now));
     }
 
     let mut ends = Ends::new();
