@@ -86,7 +86,11 @@ fn the_cache_ends_with_a_truncation_a_compaction_a_new_topic_id_or_the_retention
 #[test]
 fn a_doctor_without_the_time_for_the_log_is_not_clean() {
     let server = server_with_offsets([(0, committed("old", 5, ago(156 * HOUR_MS), None))]);
-    let doctor = |flags: &[&str]| server.run(&[&["doctor", "--fail-on", "warning"], flags].concat());
+    let doctor = |flags: &[&str]| {
+        server.run(
+            &[&["doctor", "--fail-on=warning", "--ignore=offsets-topic-partitions-changed"], flags].concat(),
+        )
+    };
     assert!(doctor(&[]).stdout.contains("near-expiry"));
 
     let hurried = doctor(&["--history", "0.000001"]);

@@ -11,7 +11,9 @@ use std::time::Duration;
 use milepost_client::{Cluster, Options, groups};
 use milepost_history::{GapReason, History, NoContext, Query, Reader, Recorder, Settings, Tier};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Limits, Location};
-use milepost_kafka_admin::history::load::{self, OffsetsLogTail, Wanted};
+use milepost_kafka_admin::history::load::{self, Wanted};
+use milepost_kafka_admin::history::tail::{TailRequest, Tails};
+use milepost_kafka_admin::log_reader::Summarize;
 use milepost_model::{Budget, ClockWatch, Instant, Now};
 use serde_json::Value;
 
@@ -208,6 +210,7 @@ fn the_offsets_log_adds_only_what_a_kept_history_lacks() {
     let compacted = server_of(&[(0, "g"), (2, "other")]);
     commit(&compacted, "g", &[(0, 1, None, "")]);
 
+    let (log, tails) = (Default::default(), Tails::default());
     let load = |kept: Option<&Location>| {
         let (mut cluster, wanted) =
             (connect(&compacted), Wanted { groups: Some(["g".into()].into()), ..Wanted::default() });
@@ -221,15 +224,25 @@ fn the_offsets_log_adds_only_what_a_kept_history_lacks() {
                     .is_some()
             );
         }
-        let mut log_tail =
-            OffsetsLogTail::open(&mut cluster, logs.as_deref_mut(), &wanted, ago(0), 1).unwrap();
-        assert!(log_tail.read(&mut cluster, &mut reader, None, &|_| {}).unwrap());
+        let request = TailRequest {
+            wanted: &wanted,
+            kept: kept.zip(logs.as_deref_mut().map(|logs| logs as _)),
+            summarize: Summarize::Never,
+            limit: None,
+            began: ago(0),
+            seed: 1,
+            on_progress: &|_| {},
+        };
+        assert!(tails.read(&log, &mut cluster, request, &mut reader).unwrap().has_reached_end.unwrap());
         let history = reader.finish();
         assert_eq!(changes(&history), [("g".into(), None, Some(5)), ("g".into(), Some(5), Some(1))]);
         (history.gaps.len(), history.events[1].is_exact)
     };
-    assert_eq!(load(Some(&location)), (0, true));
-    assert_eq!(load(None), (1, false));
+    // The second time, the tails continue.
+    for _ in 0..2 {
+        assert_eq!(load(Some(&location)), (0, true));
+        assert_eq!(load(None), (1, false));
+    }
 }
 
 fn content(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

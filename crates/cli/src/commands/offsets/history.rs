@@ -12,7 +12,7 @@ use milepost_kafka_admin::target::{parse_time, write_time};
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_ops::offsets_log::{Part, Sink, Until, read_cluster};
-use milepost_ops::{Session, quote};
+use milepost_ops::quote;
 
 use super::log::{self, Newest};
 use crate::cluster_flags::ClusterFlags;
@@ -74,21 +74,21 @@ pub(super) fn run(flags: &OffsetsHistory) -> Result<(), Failure> {
     let only = flags.partition.map(PartitionIndex);
     let (group, paths) = flags.subject()?;
     let mut is_unfinished = false;
-    let history = if paths.is_empty() {
-        read_from_cluster(&flags.cluster.session()?, group, only)?
-    } else {
-        let mut reading = Reading { history: History::new(group) };
-        if log::read_files(&paths, only, &mut reading)? == Newest::MayBeMissing {
-            reading.history.note_unread_end();
-            is_unfinished = true;
-        }
-        reading.history
-    };
+    let mut reading = Reading { history: History::new(group), has_batches: false };
+    if paths.is_empty() {
+        let part = only.map_or(Part::Group(group), Part::Partition);
+        read_cluster(&flags.cluster.session()?, part, Start::Earliest, Until::End, &mut reading)?;
+    } else if log::read_files(&paths, only, &mut reading)? == Newest::MayBeMissing {
+        reading.history.note_unread_end();
+        is_unfinished = true;
+    }
+    let is_log_empty = paths.is_empty() && !reading.has_batches;
+    let history = reading.history;
 
     // `read_files` has warned of files that lack their end. And without any commits, "the history is
     // complete" would be misleading, because the name of the group may be wrong.
     let is_nothing = history.events().next().is_none();
-    let is_complete_but_empty = is_nothing && history.reach() == Reach::Everything;
+    let is_complete_but_empty = is_log_empty || (is_nothing && history.reach() == Reach::Everything);
     if !is_unfinished && !is_complete_but_empty {
         say(&format!("{}: {}", shown_name(group), reach_in_words(history.reach(), flags.at)));
     }
@@ -132,25 +132,9 @@ impl OffsetsHistory {
     }
 }
 
-/// The history of a group, from a cluster's log.
-fn read_from_cluster(
-    session: &Session,
-    group: &str,
-    only: Option<PartitionIndex>,
-) -> Result<History, Failure> {
-    let mut reading = Reading { history: History::new(group) };
-    read_cluster(
-        session,
-        only.map_or(Part::Group(group), Part::Partition),
-        Start::Earliest,
-        Until::End,
-        &mut reading,
-    )?;
-    Ok(reading.history)
-}
-
 struct Reading {
     history: History,
+    has_batches: bool,
 }
 
 impl Sink for Reading {
@@ -164,6 +148,7 @@ impl Sink for Reading {
     ) -> Result<(), Failure> {
         // The partition of a single file is not known, and does not matter.
         let log = log.unwrap_or_default();
+        self.has_batches = true;
         match self.history.take(log, batch) {
             Ok(()) => Ok(()),
             Err(error) => self.damaged(Some(log), &format!("the batch at {}: {error}", batch.base_offset())),
