@@ -15,7 +15,8 @@ use milepost_wire::messages::describe_configs::DescribeConfigsRequest;
 use milepost_wire::messages::fetch::{FetchRequest, FetchResponse};
 use milepost_wire::messages::find_coordinator::FindCoordinatorRequest;
 use milepost_wire::{
-    ApiKey, Message, Reader, Response, decode_header, decode_response, encode_request, encode_response,
+    ADVERTISED, ApiKey, KNOWN, Message, Reader, Response, decode_header, decode_response, encode_request,
+    encode_response,
 };
 
 use super::OFFSETS_TOPIC;
@@ -115,12 +116,30 @@ impl Proxy {
 
 /// A request that has no response yet.
 struct Pending<'a> {
-    api: ApiKey,
+    api: Option<ApiKey>,
     version: i16,
     correlation_id: i32,
     /// The single key of a FindCoordinator.
     group: String,
     log_fetch: Option<InFlight<'a>>,
+}
+
+impl Pending<'_> {
+    fn from_frame(frame: &[u8]) -> Result<Self, BenchError> {
+        let Some(&[key_high, key_low, version_high, version_low, ref id @ ..]) =
+            frame[LENGTH_BYTES..].first_chunk::<8>()
+        else {
+            return Err(BenchError::Unexpected("a request has no header".to_owned()));
+        };
+        let key = i16::from_be_bytes([key_high, key_low]);
+        Ok(Self {
+            api: ADVERTISED.iter().chain(KNOWN).map(|range| range.key).find(|api| api.code() == key),
+            version: i16::from_be_bytes([version_high, version_low]),
+            correlation_id: i32::from_be_bytes(*id),
+            group: String::new(),
+            log_fetch: None,
+        })
+    }
 }
 
 /// A response on its way to the client.
@@ -220,17 +239,17 @@ impl Broker {
     }
 
     fn handle_request(&self, frame: &mut Vec<u8>) -> Result<Pending<'_>, BenchError> {
-        let mut body = Reader::new(&frame[LENGTH_BYTES..]);
-        let header = decode_header(&mut body).map_err(|error| BenchError::Unexpected(error.to_string()))?;
-        let api = header.api_key;
-        let version = header.api_version;
-        let correlation_id = header.correlation_id;
-        *self.proxy.traffic().requests.entry(format!("{api:?}")).or_default() += 1;
+        let mut pending = Pending::from_frame(frame)?;
+        let name = pending.api.map_or_else(|| "unknown".to_owned(), |api| format!("{api:?}"));
+        *self.proxy.traffic().requests.entry(name).or_default() += 1;
 
-        let mut pending = Pending { api, version, correlation_id, group: String::new(), log_fetch: None };
-        match api {
+        // `decode_header` refuses the APIs that only Kafka serves. The broker judges such requests.
+        let mut body = Reader::new(&frame[LENGTH_BYTES..]);
+        let Ok(header) = decode_header(&mut body) else { return Ok(pending) };
+        let Pending { version, correlation_id, .. } = pending;
+        match header.api_key {
             ApiKey::Fetch => {
-                pending.log_fetch = self.count_log_fetch(&FetchRequest::decode(&mut body, version)?)
+                pending.log_fetch = self.count_log_fetch(&FetchRequest::decode(&mut body, version)?);
             }
             ApiKey::FindCoordinator => {
                 pending.group = FindCoordinatorRequest::decode(&mut body, version)?.key.to_owned();
@@ -251,7 +270,8 @@ impl Broker {
         let body = &frame[LENGTH_BYTES..];
         let version = request.version;
         let shown = &self.proxy.brokers;
-        match request.api {
+        let Some(api) = request.api else { return Ok(frame) };
+        match api {
             ApiKey::Metadata => rewrite(body, version, |response| shown.spread_partitions(response)),
             ApiKey::ListGroups => rewrite(body, version, |response| shown.keep_groups_of(self.id, response)),
             ApiKey::FindCoordinator => {
@@ -395,5 +415,20 @@ mod tests {
         let traffic = proxy.take_traffic();
         assert_eq!(traffic.log_fetches, 2);
         assert_eq!(traffic.most_log_fetches_in_flight, [(1, 1)].into());
+    }
+
+    #[test]
+    fn requests_that_only_kafka_serves_pass() {
+        let listener = TcpListener::bind((HOST, 0)).unwrap();
+        let proxy = Proxy::start(&listener.local_addr().unwrap().to_string(), LOG, Route::NEAR).unwrap();
+        let mut client = TcpStream::connect(proxy.address()).unwrap();
+        let (server, _) = listener.accept().unwrap();
+
+        for key in [77, 250] {
+            let frame = vec![0, 0, 0, 8, 0, key, 0, 1, 0, 0, 0, 1];
+            client.write_all(&frame).unwrap();
+            assert_eq!(read_frame(&server).unwrap(), Some(frame));
+        }
+        assert!(proxy.take_traffic().requests.keys().eq(["ShareGroupDescribe", "unknown"]));
     }
 }
