@@ -22,6 +22,7 @@ jobs:
           - clusters
           - commands
           - history
+          - busy
           - fixes
           - monitoring
           - live

@@ -7,7 +7,7 @@ use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
 
 use crate::prerequisites::{GO, JAVA, LIBRDKAFKA_TOOLS, NODE, Need};
-use crate::process::TaskError;
+use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
 use crate::{java, javascript, programs, python};
 
@@ -26,7 +26,7 @@ impl Kit {
     /// Downloads and builds whatever is missing or outdated. The parts run side by side, because each waits
     /// for downloads.
     pub(crate) fn set_up(workspace: &Workspace, needs: &[Need]) -> Result<Self, TaskError> {
-        let parts: [(&str, bool, SetUp); 5] = [
+        let parts: [(&str, bool, SetUp); 6] = [
             ("the Java clients", JAVA.is_met(), set_up_java),
             ("the JavaScript clients", needs.contains(&Need::JsClients) && NODE.is_met(), set_up_javascript),
             ("the Go clients", needs.contains(&Need::GoClients) && GO.is_met(), set_up_go),
@@ -36,6 +36,7 @@ impl Kit {
                 set_up_rust,
             ),
             ("the S3 server", needs.contains(&Need::S3) && GO.is_met(), set_up_s3),
+            ("the program bench", needs.contains(&Need::Bench), set_up_bench),
         ];
         thread::scope(|scope| {
             let threads: Vec<_> = (parts.into_iter().filter(|(_, is_wanted, _)| *is_wanted))
@@ -92,6 +93,12 @@ fn set_up_go(workspace: &Workspace, needs: &[Need]) -> Result<Options, TaskError
 
 fn set_up_rust(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {
     Ok(vec![("--rust", programs::build_rust(workspace)?)])
+}
+
+fn set_up_bench(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {
+    // Examples turn on the features of the tests, so cargo reuses the build of `cargo test`.
+    process::run(workspace.cargo().args(["build", "--package", "bench", "--bins", "--examples"]))?;
+    Ok(Vec::new())
 }
 
 fn set_up_s3(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {

@@ -146,6 +146,8 @@ const VALGRIND: Prerequisite = Prerequisite::package("Valgrind (valgrind)", "val
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Need {
+    /// The development build of `bench`, for a suite that tests the release build.
+    Bench,
     Browser,
     /// Confluent's client for JavaScript, and the Rust clients. Both builds compile librdkafka.
     CompiledClients,
@@ -171,6 +173,7 @@ pub(crate) enum Need {
 impl Need {
     fn prerequisites(self) -> &'static [Prerequisite] {
         match self {
+            Self::Bench => &[],
             // npm downloads the checker of accessibility.
             Self::Browser => &[CHROMIUM, NGINX, NODE],
             Self::CompiledClients => &[LIBRDKAFKA_TOOLS],
