@@ -18,6 +18,7 @@ from harness.live import MODES, QUICK_SERVER, LiveGroup, wait_for_note
 from harness.member import Refused
 from harness.patience import wait_until
 from harness.programs import PROGRAMS
+from harness.proxy import Proxy
 from harness.record_check import UpTo, said
 from harness.streams import Counted, WordCount
 from harness.web import Web
@@ -198,6 +199,26 @@ def test_nobody_is_removed_without_the_right_to_commit(new_server, pytestconfig,
     assert moved.code == 1 and "a commit needs Read" in moved.err, moved
     assert group.ask(wire.heartbeat, member, generation) == wire.NO_ERROR
     server.end()
+
+
+@pytest.mark.own_binary
+def test_a_join_that_times_out_is_not_repeated(new_server, pytestconfig, name, request):
+    server = new_server(settings=QUICK_SERVER)
+    proxy = Proxy(lambda: ("127.0.0.1", server.port))
+    request.addfinalizer(proxy.close)
+    server.settings["advertised.listeners"] = f"PLAINTEXT://127.0.0.1:{proxy.port}"
+    group = LiveGroup(server.start(), Cli(pytestconfig.getoption("--cli"), server), name)
+    request.addfinalizer(group.stop)
+    with_a_silent_member(group)
+
+    proxy.lost = wire.i16(wire.SYNC_GROUP) + wire.i16(5)
+    moved = group.move("reset", "20", "--all-topics", "--timeout", "10s")
+    assert moved.code != 0 and "did not answer" in moved.err, moved
+    assert proxy.sent.count(proxy.lost) == 1 and group.members() == []
+
+    proxy.lost = None
+    group.consume()
+    group.judge()
 
 
 def test_kafka_streams_is_evicted_and_goes_on(group, pytestconfig, tmp_path):

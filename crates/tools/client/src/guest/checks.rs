@@ -4,7 +4,7 @@ use milepost_wire::messages::join_group::JoinGroupResponse;
 use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use super::classic::{JOIN_VERSION, join_request};
+use super::classic::join_request;
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
 use crate::groups::remove_members;
@@ -61,9 +61,9 @@ pub fn common_assignor<'a>(
 ) -> Result<Option<&'a str>, ClientError> {
     let deadline = cluster.deadline();
     cluster.with(Target::Coordinator(group), deadline, |connection| {
+        let version = connection.version(ApiKey::JoinGroup)?;
         let mut is_supported = |assignor| {
-            let answer =
-                connection.call(&join_request(group, UNUSED_NAME, assignor), JOIN_VERSION, deadline)?;
+            let answer = connection.call(&join_request(group, UNUSED_NAME, assignor), version, deadline)?;
             match answer.decode::<JoinGroupResponse<'_>>()?.error_code {
                 ErrorCode::UnknownMemberId => Ok(true),
                 ErrorCode::InconsistentGroupProtocol => Ok(false),

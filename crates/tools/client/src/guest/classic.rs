@@ -17,8 +17,6 @@ use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::groups::remove::{Removal, call_after};
 
-/// The last version in which a new member joins with its first request.
-pub(super) const JOIN_VERSION: i16 = 3;
 const PROTOCOL_TYPE: &str = "consumer";
 const SESSION_TIMEOUT_MS: i32 = 10_000;
 /// A rebalance waits for the slowest member. Nobody has a partition meanwhile.
@@ -55,6 +53,20 @@ impl<'a> Leader<'a> {
         Self { group, assignor, topics, membership: Membership::default() }
     }
 
+    /// Asks for a member id, which starts no rebalance. With it, a single request behind the removal joins.
+    ///
+    /// JoinGroup 3 needs no id, but Kafka before 3.3.2 never answers a leader in that version if the group
+    /// has a static member (KAFKA-14422).
+    fn new_member_id(&self, connection: &mut Connection, deadline: Deadline) -> Result<String, ClientError> {
+        let version = connection.version(ApiKey::JoinGroup)?;
+        let request = join_request(self.group, "", self.assignor);
+        let answer: JoinGroupResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
+        if answer.error_code != ErrorCode::MemberIdRequired {
+            ClientError::check_code("JoinGroup", answer.error_code, None)?;
+        }
+        Ok(answer.member_id.to_owned())
+    }
+
     /// Joins and syncs until a generation is complete. Returns `None` if another member has become the
     /// leader. Only the first JoinGroup is sent behind the removal.
     fn rebalance(
@@ -68,9 +80,9 @@ impl<'a> Leader<'a> {
         loop {
             let mut request = join_request(self.group, &self.membership.member_id, self.assignor);
             request.protocols[0].metadata = &subscription;
+            let version = connection.version(ApiKey::JoinGroup)?;
             let joined: JoinGroupResponse<'_> =
-                call_after(connection, self.group, removal.take(), &request, JOIN_VERSION, deadline)?
-                    .decode()?;
+                call_after(connection, self.group, removal.take(), &request, version, deadline)?.decode()?;
             ClientError::check_code("JoinGroup", joined.error_code, None)?;
             if joined.leader != joined.member_id {
                 return Ok(None);
@@ -110,8 +122,8 @@ impl Member for Leader<'_> {
         removal: &Removal<'_>,
     ) -> Result<Option<Membership>, ClientError> {
         let deadline = cluster.deadline();
-        self.membership = Membership::default();
         let connection = cluster.connection(Target::Coordinator(self.group), deadline)?;
+        self.membership.member_id = self.new_member_id(connection, deadline)?;
         self.rebalance(connection, Some(removal), deadline)
     }
 

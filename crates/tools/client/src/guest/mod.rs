@@ -224,6 +224,11 @@ fn enter(cluster: &mut Cluster, group: &str, member: &mut dyn Member) -> Result<
                     return Err(error);
                 }
             }
+            // The consumers may have stood still for the whole timeout, and a retry would repeat that.
+            Err(error @ ClientError::TimedOut { .. }) => {
+                cluster.forget(Target::Coordinator(group));
+                return Err(error);
+            }
             Err(error) if error.is_transient() || commit::is_fenced(&error) => {
                 cluster.forget(Target::Coordinator(group));
                 last_error = error;
