@@ -33,7 +33,7 @@ pub struct ListFilter {
 pub struct GroupListing {
     /// The group id.
     pub group: String,
-    /// Its type, if the broker reports it.
+    /// Its type, if the broker reports it or has only one.
     pub kind: Option<GroupKind>,
     /// The protocol type of its members: `consumer`, `connect`, …; empty for a group with committed offsets
     /// alone.
@@ -60,7 +60,7 @@ pub struct Listed {
 /// If the cluster does not answer at all.
 pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, ClientError> {
     let deadline = cluster.deadline();
-    let brokers = cluster.metadata(Some(&[]))?.brokers;
+    let brokers = await_brokers(cluster, deadline)?;
     let is_milepost_cluster =
         cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))?;
     let listed = if is_milepost_cluster {
@@ -73,6 +73,21 @@ pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, Client
         cluster.remember_coordinator(&group.group, &group.coordinator);
     }
     Ok(listed)
+}
+
+/// Returns the brokers. A starting broker with ZooKeeper names none until its controller has reached it,
+/// which must not look like a cluster without groups.
+fn await_brokers(cluster: &mut Cluster, deadline: Deadline) -> Result<Vec<Broker>, ClientError> {
+    let mut backoff = Backoff::default();
+    loop {
+        let brokers = cluster.metadata(Some(&[]))?.brokers;
+        if !brokers.is_empty() {
+            return Ok(brokers);
+        }
+        cluster.forget(Target::Any);
+        let error = ClientError::refused("the cluster is starting", ErrorCode::BrokerNotAvailable, None);
+        backoff.wait(deadline, cluster.options(), error)?;
+    }
 }
 
 /// Asks the owner of a milepost cluster's journal, which the metadata names as the controller.
@@ -170,6 +185,9 @@ fn ask(
     if version < TYPES_FROM && !filter.kinds.is_empty() {
         return too_old("type");
     }
+    // The other types of groups all came with ConsumerGroupHeartbeat or after it.
+    let only_kind =
+        if connection.has(ApiKey::ConsumerGroupHeartbeat) { None } else { Some(GroupKind::Classic) };
     let request = ListGroupsRequest {
         states_filter: filter.states.iter().map(String::as_str).collect(),
         types_filter: filter.kinds.iter().map(String::as_str).collect(),
@@ -180,7 +198,11 @@ fn ask(
     }
     let groups = answer.groups.iter().map(|listing| GroupListing {
         group: listing.group_id.to_owned(),
-        kind: (version >= TYPES_FROM).then(|| GroupKind::from_name(listing.group_type)),
+        kind: if version >= TYPES_FROM {
+            Some(GroupKind::from_name(listing.group_type))
+        } else {
+            only_kind.clone()
+        },
         protocol_type: listing.protocol_type.to_owned(),
         state: (version >= STATES_FROM).then(|| listing.group_state.to_owned()),
         coordinator: address.clone(),

@@ -72,7 +72,10 @@ fn create_once(
 }
 
 /// Waits for the leaders, because brokers learn of a new topic a moment after the controller has created it.
-fn await_leaders(cluster: &mut Cluster, name: &str, deadline: Deadline) -> Result<(), ClientError> {
+///
+/// # Errors
+/// If the topic is still unknown at the deadline, or the cluster refuses or does not answer.
+pub fn await_leaders(cluster: &mut Cluster, name: &str, deadline: Deadline) -> Result<(), ClientError> {
     let mut backoff = Backoff::default();
     loop {
         let error = match cluster.topics_with_leaders(&[name]) {

@@ -287,8 +287,11 @@ fn create(cluster: &mut Cluster, mut topic: NewTopic) -> Result<Option<String>, 
     let mut optional = OPTIONAL.iter();
     let mut costs = Vec::new();
     while let Err(error) = topics::create(cluster, &topic) {
-        // Somebody else has created the topic since it was looked up.
+        // Somebody else has created the topic since it was looked up, or a starting broker has not heard of
+        // it yet.
         if error.is_existing_topic() {
+            let deadline = cluster.deadline();
+            topics::await_leaders(cluster, &topic.name, deadline)?;
             break;
         }
         let has_refused_settings =

@@ -29,6 +29,8 @@ use polling::Polling;
 
 /// The pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How many such pauses a starting broker gets to learn the topics.
+const START_PAUSES_MAX: usize = 10;
 /// The time between two removals of old chunks.
 const THIN_INTERVAL_MS: u64 = 600_000;
 /// The most notes that are remembered, so that each is given once.
@@ -232,6 +234,18 @@ fn probe(cluster: &mut Cluster) -> Result<Probe, ClientError> {
     Ok(Probe { cluster_id: offsets_log::cluster_id(&metadata).to_owned(), access })
 }
 
+/// Whether `__consumer_offsets` stays missing. A starting broker with ZooKeeper learns of the brokers before
+/// it learns of any topic.
+fn stays_missing(cluster: &mut Cluster) -> Result<bool, ClientError> {
+    for _ in 0..START_PAUSES_MAX {
+        if !cluster.metadata(None)?.topics.is_empty() {
+            break;
+        }
+        cluster.pause(RETRY_PAUSE)?;
+    }
+    Ok(matches!(probe(cluster)?.access, Access::NoTopic | Access::Refused(_)))
+}
+
 impl Session {
     /// Decides between following and polling, and restores a recorder from the history.
     fn open(cluster: &mut Cluster, options: &Options, host: &mut dyn Host) -> Result<Self, HistoryError> {
@@ -257,7 +271,10 @@ impl Session {
         let mut recorder = kept::restore(&mut *logs, settings(reason_to_poll.is_some()))?;
         // The cluster has had offsets, so it hides the topic. Only a poll can show that its last offsets are
         // gone.
-        if reason_to_poll.is_none() && matches!(access, Access::NoTopic) && recorder.groups().next().is_some()
+        if reason_to_poll.is_none()
+            && matches!(access, Access::NoTopic)
+            && recorder.groups().next().is_some()
+            && stays_missing(cluster)?
         {
             reason_to_poll = Some(format!("the cluster hides {TOPIC}"));
             recorder = kept::restore(&mut *logs, settings(true))?;
