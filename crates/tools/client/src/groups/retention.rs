@@ -19,6 +19,8 @@ const SETTING: &str = "offsets.retention.minutes";
 /// The resource type of groups, and the config source of a value that was set for the group itself.
 const GROUP: i8 = 32;
 const SET_ON_THE_GROUP: i8 = 8;
+/// The first version of ListConfigResources that knows groups. Every milepost server has it.
+const LISTS_GROUPS_FROM: i16 = 1;
 /// The most groups in one request.
 const GROUPS_PER_REQUEST: usize = 500;
 
@@ -94,6 +96,14 @@ pub fn retention(
         };
         let deadline = cluster.deadline();
         cluster.with(Target::Any, deadline, |connection| {
+            // Kafka before 4.0 would log an error with a stack trace.
+            let listing_version = connection.version(ApiKey::ListConfigResources);
+            let knows_groups = listing_version.is_ok_and(|version| version >= LISTS_GROUPS_FROM);
+            if !knows_groups {
+                found.extend(part.iter().map(|&name| (name.to_owned(), Ok(None))));
+                return Ok(());
+            }
+
             let version = connection.version(ApiKey::DescribeConfigs)?;
             let answer: DescribeConfigsResponse<'_> =
                 connection.call(&request, version, deadline)?.decode()?;
@@ -111,7 +121,7 @@ pub fn retention(
 }
 
 fn read(result: &DescribeConfigsResult<'_>) -> Result<Option<GroupRetention>, ClientError> {
-    // Kafka before 4.0 does not know settings of groups.
+    // This broker does not know settings of groups.
     if result.error_code == ErrorCode::InvalidRequest {
         return Ok(None);
     }
