@@ -1,10 +1,11 @@
 """On a busy cluster, the tools find every incident, read the log once, and say so if they did not finish. No story changes a group."""
 
+import contextlib
+import http.client
 import json
 import pathlib
 import re
 import shutil
-import urllib.request
 
 import pytest
 
@@ -61,7 +62,9 @@ def complete_findings(user):
     assert has_all_incidents(found), f"missed {sorted(INCIDENTS - found)}\n{ran.err}"
     assert ran.code == CRITICAL and "not checked" not in ran.err, ran.err
     fields = ("group", "rule", "severity", "topic", "partition", "fix", "read")
-    return {tuple(finding[field] for field in fields) for finding in json.loads(ran.out)["findings"]}
+    # A group becomes `stopped` 15 minutes after its reset, which can be between two runs.
+    lasting = [finding for finding in json.loads(ran.out)["findings"] if finding["rule"] != "stopped" or "reset" not in finding["group"]]
+    return {tuple(finding[field] for field in fields) for finding in lasting}
 
 
 def start_exporter(user):
@@ -69,7 +72,11 @@ def start_exporter(user):
     address = user.start("exporter", "--listen=0").line().split("listen=")[1]
 
     def scrape():
-        with urllib.request.urlopen(f"http://{address}/metrics", timeout=PATIENCE_SECONDS) as response:
+        with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE_SECONDS)) as connection:
+            connection.request("GET", "/metrics")
+            response = connection.getresponse()
+            # The status is 503 until the first poll has ended.
+            assert response.status in (200, 503)
             return response.read().decode()
 
     return scrape
