@@ -7,6 +7,9 @@ mod api_of_0_1_3;
 #[path = "../../../tests/released/0.1.4/consumer.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_0_1_4;
+#[path = "../../../tests/released/0.1.5/consumer.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_0_1_5;
 #[path = "../../../tests/released/66985419/consumer.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_66985419;

@@ -1,5 +1,7 @@
 //! Positions in SQLite. The stories run the same statements on PostgreSQL.
 
+use std::fs;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use milepost_consumer::sql::{Batch, CREATE_LAST_RECORDS, CREATE_TABLE, MARK, Parameter};
@@ -201,6 +203,52 @@ fn each_start_notices_another_last_record_until_an_operator_moves_the_row() {
     database.0.execute("UPDATE milepost_offsets SET next_offset = 8", ()).unwrap();
     database.run_to(&start(&kafka, options().check_last_record()), 12);
     assert_eq!(database.orders(), Vec::from_iter((0..10).chain(8..12)));
+}
+
+/// Both tables as SQL, after ten records.
+fn dump_checked_database(kafka: &Kafka) -> String {
+    let database = checked_database(kafka, 10);
+    let mut dump = format!("{CREATE_TABLE};\n{CREATE_LAST_RECORDS};\n");
+    for (table, columns) in
+        [("milepost_offsets", "claim"), ("milepost_last_records", "record_offset, checksum")]
+    {
+        let columns = format!("quote(group_id), quote(topic), partition_id, next_offset, {columns}");
+        let query = format!("SELECT concat_ws(', ', {columns}) FROM {table}");
+        let values: String = database.0.query_row(&query, (), |row| row.get(0)).unwrap();
+        dump.push_str(&format!("INSERT INTO {table} VALUES ({values});\n"));
+    }
+    dump
+}
+
+#[test]
+fn a_released_last_record_tells_the_same_log_from_another() {
+    const TIME_MS: i64 = 1_700_000_000_000;
+    let with_records_at = |time_ms| {
+        let kafka = Kafka::start(milepost_testing::Options::default().set("log.retention.ms", -1), 1, 0);
+        kafka.produce(10, Some(time_ms));
+        kafka
+    };
+    let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
+    if let Ok(release) = std::env::var("RECORD_RELEASE") {
+        let dump = dump_checked_database(&with_records_at(TIME_MS));
+        fs::write(releases.join(release).join("consumer-table.sql"), dump).unwrap();
+    }
+    let dump = fs::read_to_string(releases.join("0.1.5/consumer-table.sql")).unwrap();
+    let mut database = Database(Connection::open_in_memory().unwrap());
+    database.0.execute_batch(&format!("{dump} CREATE TABLE orders (number INTEGER)")).unwrap();
+
+    let other = with_records_at(TIME_MS + 1);
+    other.produce(2, None);
+    let consumer = start(&other, options().check_last_record());
+    while let Ok(batch) = consumer.recv() {
+        assert_eq!(database.write(batch.unwrap(), Ending::Commit), Some(0));
+    }
+    assert!(matches!(consumer.recv(), Err(Error::Truncated { .. })));
+
+    let same = with_records_at(TIME_MS);
+    same.produce(2, None);
+    database.run_to(&start(&same, options().check_last_record()), 12);
+    assert_eq!(database.orders(), [10, 11]);
 }
 
 #[test]

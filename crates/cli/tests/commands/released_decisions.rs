@@ -3,11 +3,14 @@
 //!
 //! `tests/released/make_team_data.py` says what the data contains.
 
+use milepost_kafka_admin::snapshot::Store;
+use milepost_ops::log::{Log, State};
+
 use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_interfaces::releases;
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 2] = ["0.1.3", "0.1.4"];
+const RELEASES: [&str; 3] = ["0.1.3", "0.1.4", "0.1.5"];
 const FOLDER: &str = "folder-level-5";
 /// A time before all releases, so that commands show their events at any age.
 const SINCE: &str = "--since 2020-01-01T00:00:00Z";
@@ -130,4 +133,23 @@ fn a_snapshot_shows_the_start_offsets_of_a_share_group() {
 
     let shown = rows(&server, "group snapshot show released", "GROUP,TOPIC,PARTITION,COMMITTED");
     assert_eq!(shown, ["workers,workers,0,4", "workers,workers,1,2"]);
+}
+
+/// `tests/released/make_deadline_data.py` says what these operations did.
+#[test]
+fn operations_of_version_2_keep_their_deadlines_and_known_results() {
+    const YEAR_MS: i64 = 365 * 86_400_000;
+    let folder = tempfile::tempdir().unwrap();
+    let operations = folder.path().join("operations");
+    unpack("0.1.5", "operations-2", &operations);
+    let log = Log::read_folder(&Store::at(operations), None).unwrap();
+    assert!(log.unreadable.is_empty(), "{log:?}");
+    let [_, retention, _, reset] = &log.operations[..] else { panic!("{log:?}") };
+
+    let expires_ms = retention.subjects[0].lanes[0].expires_ms.unwrap();
+    assert_eq!((expires_ms - retention.time_ms) / YEAR_MS, 100);
+
+    let partial = &reset.subjects[0];
+    assert_eq!(partial.state, State::Incomplete);
+    assert_eq!(Vec::from_iter(partial.lanes.iter().map(|lane| lane.has_known_result)), [true, true]);
 }

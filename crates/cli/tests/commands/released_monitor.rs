@@ -16,13 +16,13 @@ use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_page::{Page, request};
 use crate::commands::support::{Server, eventually};
 
-const RELEASE: &str = "0.1.4";
+const RELEASES: [&str; 2] = ["0.1.4", "0.1.5"];
 const DAY_MS: i64 = 86_400_000;
 
 /// The server that the released page has watched, with the state of that page beside it.
-fn monitored_server() -> Server {
-    let server = open(RELEASE, "folder-monitored");
-    unpack(RELEASE, "monitor", &state_folder(&server));
+fn monitored_server(release: &str) -> Server {
+    let server = open(release, "folder-monitored");
+    unpack(release, "monitor", &state_folder(&server));
     server
 }
 
@@ -58,7 +58,13 @@ fn assert_contains(today: &Value, released: &Value, path: &str) {
 
 #[test]
 fn silences_cover_the_same_readers_and_rules() {
-    let server = monitored_server();
+    for release in RELEASES {
+        check_silences(release);
+    }
+}
+
+fn check_silences(release: &str) {
+    let server = monitored_server(release);
     let mut released = Vec::new();
     // A silence names the address of its cluster and has an end, so it gets this server's address and another
     // day.
@@ -96,7 +102,13 @@ fn silences_cover_the_same_readers_and_rules() {
 
 #[test]
 fn rhythms_are_read_whole_and_need_not_be_learned_again() {
-    let server = monitored_server();
+    for release in RELEASES {
+        check_rhythms(release);
+    }
+}
+
+fn check_rhythms(release: &str) {
+    let server = monitored_server(release);
     // The file is named after the address of its cluster, which each silence has too.
     let file_of = |address: &str| {
         state_folder(&server).join(format!("groups-{:016x}.behaviour", stable_hash([address])))
@@ -128,9 +140,15 @@ fn rhythms_are_read_whole_and_need_not_be_learned_again() {
 /// same.
 #[test]
 fn offsets_of_a_kept_group_that_have_expired_during_the_upgrade_are_restored() {
+    for release in RELEASES {
+        check_kept_group(release);
+    }
+}
+
+fn check_kept_group(release: &str) {
     let settings = ["offsets.retention.minutes=1", "log.cleaner.backoff.ms=86400000"];
-    let server = restart(open(RELEASE, "folder-expired"), &settings);
-    unpack(RELEASE, "monitor", &state_folder(&server));
+    let server = restart(open(release, "folder-expired"), &settings);
+    unpack(release, "monitor", &state_folder(&server));
     let has_group = || rows(&server, "group list", "GROUP").contains(&"kept".to_owned());
     assert!(!has_group());
 
