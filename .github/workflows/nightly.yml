@@ -26,6 +26,7 @@ jobs:
           - fixes
           - monitoring
           - live
+          - older-kafka
           - systems
           - pulsar
           - other-systems
