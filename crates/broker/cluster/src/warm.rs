@@ -92,6 +92,7 @@ fn follow(standby: &Standby, store: &mut dyn Store, is_warm: &AtomicBool, droppe
         }
         pause = match standby.follow(store) {
             Ok(_) if is_ahead => PAUSE_MAX,
+            Ok(Followed::Paused) => PAUSE_MAX,
             Ok(Followed::Behind) => Duration::ZERO,
             Ok(Followed::Warm { new_objects }) => {
                 failures = 0;

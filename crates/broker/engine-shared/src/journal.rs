@@ -116,6 +116,10 @@ impl Journal for VolumeJournal {
         locked(&self.0).trim(below);
     }
 
+    fn is_storing_trim(&self) -> bool {
+        locked(&self.0).is_storing_trim()
+    }
+
     fn untrimmed_bytes(&self) -> u64 {
         locked(&self.0).untrimmed_bytes()
     }

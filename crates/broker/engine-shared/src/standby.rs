@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use milepost_engine::{AcquireError, Engine, RoundNumber, SegmentStore};
 use milepost_shared_store::Store;
@@ -43,6 +44,8 @@ pub struct Standby {
     files: Mutex<Option<FileCopies>>,
     /// The files of the last checkpoint that it has followed; `None` during and after a takeover.
     manifest: Mutex<Option<Manifest>>,
+    /// Set during and after a takeover. [`Standby::follow`] would read the same rounds, and halve its speed.
+    is_taking_over: AtomicBool,
 }
 
 #[derive(Default)]
@@ -71,6 +74,8 @@ struct Needs {
 pub enum Followed {
     /// There is more to copy.
     Behind,
+    /// A takeover reads what is missing.
+    Paused,
     /// The copies were complete a moment ago.
     Warm {
         /// How many objects the owner has written since the call before.
@@ -90,6 +95,7 @@ impl Standby {
             objects,
             files,
             manifest: Mutex::new(Some(Manifest::default())),
+            is_taking_over: AtomicBool::new(false),
         }
     }
 
@@ -104,7 +110,11 @@ impl Standby {
             return Ok(Followed::Warm { new_objects: 0 });
         };
         locked(&self.position).pace = new_objects;
-        self.complete_objects(store, &head)?;
+        let completed = self.complete_objects(store, &head);
+        if completed.is_err() && self.is_taking_over.load(Ordering::Relaxed) {
+            return Ok(Followed::Paused);
+        }
+        completed?;
         locked(&self.files).as_mut().map_or(Ok(()), FileCopies::shrink).map_err(cache_failed)?;
         let wanted = locked(&self.files).as_ref().map(FileCopies::wanted).unwrap_or_default();
         if wanted.is_empty() {
@@ -170,12 +180,14 @@ impl Standby {
         contender: &Contender,
         told: Option<JournalEnd>,
     ) -> Result<(Engine, Progress), AcquireError> {
+        self.is_taking_over.store(true, Ordering::Relaxed);
         let mut store = connect();
         let mut manifest = locked(&self.manifest).take().unwrap_or_default();
         let (taken, document) = match self.open_volume(&mut *store, connect, contender, told, &mut manifest) {
             Ok(opened) => opened,
             Err(error) => {
                 *locked(&self.manifest) = Some(manifest);
+                self.is_taking_over.store(false, Ordering::Relaxed);
                 return Err(error);
             }
         };
@@ -302,7 +314,7 @@ impl Standby {
         let Some(last) = objects.checked_sub(1) else { return Ok(()) };
         let volume = head.volume;
         let last_key = keys::object(head.volume, last);
-        let mut copying = Copying::new(store, &self.objects);
+        let mut copying = Copying::pausable(store, &self.objects, &self.is_taking_over);
         let last = Requests(&mut copying).get(&last_key)?;
         let needs = Needs { volume, checkpoint: last.checkpoint, trimmed_below: last.trimmed_below };
         let mut position = locked(&self.position);

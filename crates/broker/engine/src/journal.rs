@@ -137,6 +137,12 @@ pub trait Journal: Send {
     /// keep more than it must.
     fn trim(&mut self, below: RoundNumber);
 
+    /// Whether the engine still stores the last trim, without which the next start would read many covered
+    /// rounds. The waker is called when that ends.
+    fn is_storing_trim(&self) -> bool {
+        false
+    }
+
     /// The size in bytes of the rounds since the last trim, which bounds the duration of a recovery.
     fn untrimmed_bytes(&self) -> u64;
 

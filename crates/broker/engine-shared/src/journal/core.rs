@@ -22,6 +22,9 @@ mod bugs;
 /// No further round begins above this size, which three full rounds reach. On a slow store, more of them
 /// would all miss their time limit.
 const IN_FLIGHT_BYTES_MAX: usize = 10 << 20;
+/// A trim of at most this many rounds waits for the next object. A successor reads them all at once, which is
+/// as quick as a write for the trim.
+const UNSTORED_TRIM_ROUNDS_MAX: u64 = 32;
 
 /// An object on its way into the volume.
 struct Write {
@@ -292,10 +295,19 @@ impl JournalCore {
             // Rounds are only deleted in closed volumes.
             self.to_close = self.volume;
             self.begin_due();
+        } else if self.is_storing_trim() {
+            self.begin_due();
         }
         while let Some((_, bytes)) = self.sizes.pop_front_if(|(round, _)| *round < below) {
             self.untrimmed_bytes -= bytes;
         }
+    }
+
+    /// Whether a successor would still read many rounds that a checkpoint covers. The object that names a
+    /// checkpoint is older than its trim, so an owner that is idle or stops writes an empty round for the
+    /// trim.
+    pub(crate) fn is_storing_trim(&self) -> bool {
+        self.trim_wanted.0 > self.settled.trimmed_below.0 + UNSTORED_TRIM_ROUNDS_MAX
     }
 
     pub(crate) fn request_proof(&mut self) -> ProofNumber {
@@ -591,7 +603,7 @@ impl JournalCore {
         if self.is_volume_full() {
             let Contender { node, about, .. } = self.contender.clone();
             self.write(Kind::Seal, Body::Seal { node, about });
-        } else if self.manifest != self.settled.checkpoint {
+        } else if self.manifest != self.settled.checkpoint || self.is_storing_trim() {
             self.write_round(Vec::new());
         } else if let Some(proof) = self.proofs.wanted()
             && !self.is_looking

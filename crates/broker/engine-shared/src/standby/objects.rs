@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use milepost_shared_store::{Ended, Key, Reply, Request, RequestId, Store, Waker};
+use milepost_shared_store::{Ended, Failure, Key, Reply, Request, RequestId, Store, Waker};
 
 use crate::{codec, keys, locked};
 
@@ -47,12 +48,31 @@ pub(super) struct Copying<'s> {
     answered: Vec<Ended>,
     /// Counts down, away from the ids of the store.
     last_id: u64,
+    /// While this is set, reads of objects without a copy fail.
+    is_paused: Option<&'s AtomicBool>,
 }
 
 impl<'s> Copying<'s> {
     pub(super) fn new(store: &'s mut dyn Store, copies: &'s Mutex<ObjectCopies>) -> Self {
         let (read, in_flight, ahead, answered) = Default::default();
-        Self { store, copies, read, in_flight, ahead, answered, last_id: u64::MAX }
+        Self { store, copies, read, in_flight, ahead, answered, last_id: u64::MAX, is_paused: None }
+    }
+
+    /// A connection that reads no object from the store while `is_paused` is set.
+    pub(super) fn pausable(
+        store: &'s mut dyn Store,
+        copies: &'s Mutex<ObjectCopies>,
+        is_paused: &'s AtomicBool,
+    ) -> Self {
+        Self { is_paused: Some(is_paused), ..Self::new(store, copies) }
+    }
+
+    /// Ends a request without the store.
+    fn answer(&mut self, result: Result<Reply, Failure>) -> RequestId {
+        self.last_id -= 1;
+        let id = RequestId(self.last_id);
+        self.answered.push(Ended { id, result });
+        id
     }
 
     /// Begins to copy an object that was written before. A later read of it shares this request.
@@ -75,14 +95,15 @@ impl Store for Copying<'_> {
         let Request::Get { key, part: None } = request.clone() else { return self.store.begin(request) };
         self.read.insert(key.clone());
         let copy = locked(self.copies).objects.get(&key).cloned();
-        let Some(bytes) = copy else {
-            let id = self.ahead.remove(&key).unwrap_or_else(|| self.store.begin(request));
-            self.in_flight.insert(id, key);
-            return id;
-        };
-        self.last_id -= 1;
-        let id = RequestId(self.last_id);
-        self.answered.push(Ended { id, result: Ok(Reply::Found(bytes)) });
+        if let Some(bytes) = copy {
+            return self.answer(Ok(Reply::Found(bytes)));
+        }
+        if self.is_paused.is_some_and(|is_paused| is_paused.load(Ordering::Relaxed)) {
+            return self.answer(Err(Failure { reason: "a takeover reads the same objects".to_owned() }));
+        }
+
+        let id = self.ahead.remove(&key).unwrap_or_else(|| self.store.begin(request));
+        self.in_flight.insert(id, key);
         id
     }
 

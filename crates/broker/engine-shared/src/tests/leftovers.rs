@@ -51,7 +51,8 @@ fn an_owner_deletes_what_only_checkpoints_of_earlier_owners_needed() {
 #[test]
 fn an_owner_deletes_the_rounds_that_earlier_owners_trimmed_and_left() {
     let mut storage = Clocked::new(StoreFaults::default(), VolumeSettings::default());
-    for (rounds, below) in [(1_100, 1_100), (3, 1_103)] {
+    // The first trim is so large that the owner writes an empty round for it.
+    for (rounds, below) in [(1_100, 1_100), (3, 1_104)] {
         let mut owner = storage.open().unwrap();
         (1..rounds).for_each(|_| write_round(&mut storage, &mut owner));
         owner.journal.trim(RoundNumber(below));
@@ -65,7 +66,7 @@ fn an_owner_deletes_the_rounds_that_earlier_owners_trimmed_and_left() {
     let left: Vec<_> = listed(&storage, "journal/").iter().filter_map(keys::parse).collect();
     assert_eq!(
         left,
-        [(1, 0), (1, 1_101), (2, 0), (2, 3), (2, 4), (3, 0)],
+        [(1, 0), (1, 1_102), (2, 0), (2, 3), (2, 4), (3, 0)],
         "openings, seals and the last round"
     );
 }

@@ -191,3 +191,24 @@ fn readers_of_old_files_stay_within_the_cache_without_any_checkpoint() {
     let local = names.iter().filter(|name| read_local(&mut engine, name, 100).is_some());
     assert_eq!(local.count(), 20);
 }
+
+#[test]
+fn a_standby_leaves_the_rounds_to_its_takeover() {
+    const ROUNDS: u64 = 500;
+    // Without room for copies, neither reader gains from the other, as when both read a round at once.
+    let (mut storage, mut owner, standby) =
+        fresh(VolumeSettings { copies_bytes_max: 0, ..VolumeSettings::default() });
+    write_rounds(&mut storage, &mut owner, ROUNDS as usize);
+    let before = storage.store.requests();
+
+    let once = std::sync::Once::new();
+    let follow_and_connect = || {
+        once.call_once(|| _ = standby.follow(&mut *storage.store.connect()).unwrap());
+        storage.store.connect()
+    };
+    let contender = Contender { node: "standby".to_owned(), about: Bytes::new(), attempt: 99 };
+    standby.take_over(&follow_and_connect, &contender, None).unwrap();
+
+    let requests = storage.store.requests() - before;
+    assert!((ROUNDS..ROUNDS * 3 / 2).contains(&requests), "{requests} requests");
+}

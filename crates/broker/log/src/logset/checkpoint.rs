@@ -142,6 +142,7 @@ impl LogSet {
             && !self.upkeep.removals.has_work()
             && !checkpointing.is_running()
             && checkpointing.covered >= self.rounds.last_change
+            && !self.rounds.journal.is_storing_trim()
     }
 
     /// Whether a durable round has changed a partition since the last finished checkpoint.

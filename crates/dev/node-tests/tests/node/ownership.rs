@@ -338,3 +338,26 @@ fn take_over_under_load(seed: u64) {
 fn a_second_instance_takes_over_under_load() {
     (1..=6).for_each(take_over_under_load);
 }
+
+#[test]
+fn a_start_after_a_stop_reads_no_round_that_the_last_checkpoint_covers() {
+    let mut far = FarStore::start(1, StoreFaults::default());
+    create_topic(&mut far, "t");
+    for offset in 1..=300 {
+        assert_eq!(commit_code(&far.ask(0, 8, &commit("g", offset))), ErrorCode::None);
+    }
+    far.brokers[0].begin_stop();
+    let deadline_ms = far.now_ms() + TIMEOUT_MS;
+    while far.brokers[0].phase() != milepost_node::Phase::Stopped {
+        assert!(far.now_ms() < deadline_ms, "the node does not stop");
+        far.pass_ms(1);
+    }
+    far.brokers.clear();
+
+    let before = far.store.requests();
+    let successor = far.start_another();
+    let requests = far.store.requests() - before;
+    assert!(requests < 100, "{requests} requests");
+    far.pass_ms(2_000);
+    assert_eq!(offset_or_code(&far.ask(successor, 5, &committed("g"))), Ok(300));
+}
