@@ -25,6 +25,13 @@ impl PartitionLog {
         self.uncleaned_from = from;
     }
 
+    /// Whether [`crate::LogSet::keep_uncleaned`] keeps the cleaner from a sealed segment.
+    #[must_use]
+    pub fn keeps_sealed_segment_uncleaned(&self) -> bool {
+        let Some(from) = self.uncleaned_from else { return false };
+        self.segments.len() > 1 && self.segments.back().is_some_and(|last| from < last.base_offset())
+    }
+
     /// Above this offset, transactions may still be aborted, or a follower has not read the records.
     pub(crate) fn cleanable_end(&self) -> Offset {
         self.last_stable_offset().min(self.uncleaned_from.unwrap_or(self.log_end))

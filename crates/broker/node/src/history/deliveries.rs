@@ -45,21 +45,16 @@ use milepost_metadata::MetadataImage;
 use milepost_model::{Instant, Offset, Timestamp, TopicPartition};
 
 use super::causes::Client;
+use super::client_groups::{self, CLIENT_GROUPS_MAX, ClientGroups, NameHash};
 
 /// The most spans of one partition.
 const PARTITION_SPANS_MAX: usize = 64;
-/// The most spans of all partitions together, about 4 MB.
-const SPANS_MAX: usize = 131_072;
-/// The most refusals of one partition. They count against [`SPANS_MAX`].
+/// All partitions together may have this many spans on the smallest machine, about 4 MB.
+const SPANS_MIN: usize = 131_072;
+/// They may have one span for this much of the history's memory.
+const HISTORY_BYTES_PER_SPAN: usize = 512;
+/// The most refusals of one partition. They count as spans.
 const REFUSALS_MAX: usize = 16;
-/// The most clients whose groups are known, about 2 MB.
-const CLIENTS_MAX: usize = 16_384;
-/// A client with more groups counts as a client without any.
-const CLIENT_GROUPS_MAX: usize = 8;
-
-/// The hash of a client or of a group. If two have the same hash, they share their deliveries.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct NameHash(u64);
 
 /// Why the server cannot tell whether a group was given the offsets that its commit passes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,20 +119,24 @@ pub(super) struct Deliveries {
     partitions: HashMap<TopicPartition, Partition, RandomState>,
     /// The number of spans and refusals in all partitions.
     spans: usize,
-    /// The groups of each client.
-    groups: HashMap<NameHash, Vec<NameHash>, RandomState>,
+    spans_max: usize,
+    /// Whether the server's log has said that there are `spans_max` spans.
+    has_warned_of_spans: bool,
+    groups: ClientGroups,
     /// Whether a topic was deleted since [`Deliveries::forget_deleted`] last ran.
     has_deleted_topics: bool,
 }
 
 impl Deliveries {
     /// Begins to track logs with these ends. Nobody knows who was given the records before them.
-    pub(super) fn new(ends: impl Iterator<Item = (TopicPartition, Offset)>) -> Self {
+    pub(super) fn new(ends: impl Iterator<Item = (TopicPartition, Offset)>, history_bytes: usize) -> Self {
         let partitions = ends
             .filter(|(_, end)| *end > Offset::ZERO)
             .map(|(id, end)| (id, Partition { known_from: end, end, ..Partition::default() }))
             .collect();
-        Self { partitions, ..Self::default() }
+        let spans_max = (history_bytes / HISTORY_BYTES_PER_SPAN).max(SPANS_MIN);
+        let groups = ClientGroups::new(client_groups::clients_max(history_bytes));
+        Self { partitions, spans_max, groups, ..Self::default() }
     }
 
     #[inline]
@@ -177,19 +176,15 @@ impl Deliveries {
         }
     }
 
-    /// Notes that a client has asked for the offsets of a group, and so belongs to it.
-    pub(super) fn note_group(&mut self, client: NameHash, group: &str) {
-        // Forgetting is safe, because a client without a group may read for any.
-        if self.groups.len() >= CLIENTS_MAX {
-            self.groups.clear();
-        }
+    /// Notes that a client has asked for the offsets of a group, and so belongs to it. Returns whether other
+    /// clients were forgotten to make room.
+    pub(super) fn note_group(&mut self, client: NameHash, group: &str) -> bool {
+        self.groups.add(client, self.hash_group(group))
+    }
 
-        let group = self.hash_group(group);
-        let groups = self.groups.entry(client).or_default();
-        // One group beyond the limit is kept, which marks the client as having too many.
-        if groups.len() <= CLIENT_GROUPS_MAX && !groups.contains(&group) {
-            groups.push(group);
-        }
+    /// Notes that a client is given records, so that its groups are not forgotten.
+    pub(super) fn note_active(&mut self, client: NameHash) {
+        self.groups.note_active(client);
     }
 
     /// Notes that an answer to a Fetch gives these offsets to a client.
@@ -217,11 +212,20 @@ impl Deliveries {
         }
 
         let new_span = Span { client, offsets, used: now };
-        if spans.len() < PARTITION_SPANS_MAX && self.spans < SPANS_MAX {
+        if spans.len() < PARTITION_SPANS_MAX && self.spans < self.spans_max {
             self.spans += 1;
             spans.reserve_exact(1);
             spans.push(new_span);
             return;
+        }
+
+        if self.spans >= self.spans_max && !self.has_warned_of_spans {
+            self.has_warned_of_spans = true;
+            tracing::warn!(
+                "the evidence of skips has reached its limit of {} ranges of delivered offsets, so some skips may go \
+                 unnoticed; the limit grows with milepost.memory.max.bytes",
+                self.spans_max
+            );
         }
 
         // There is no room, so a span is dropped. That must not look like a skip later, so all offsets up to
@@ -235,7 +239,7 @@ impl Deliveries {
 
     /// Notes that a client was told that this offset is out of range.
     pub(super) fn note_out_of_range(&mut self, client: NameHash, id: TopicPartition, offset: Offset) {
-        if self.spans >= SPANS_MAX {
+        if self.spans >= self.spans_max {
             return;
         }
         let Some(Partition { refusals, .. }) = self.partitions.get_mut(&id) else { return };
@@ -317,17 +321,17 @@ impl Deliveries {
     }
 
     pub(super) fn has_one_group(&self, client: NameHash) -> bool {
-        self.groups.get(&client).is_some_and(|groups| groups.len() == 1)
+        self.groups.get(client).is_some_and(|groups| groups.len() == 1)
     }
 
     #[inline]
     fn has_several_groups(&self, client: NameHash) -> bool {
-        self.groups.get(&client).is_some_and(|groups| groups.len() > 1)
+        self.groups.get(client).is_some_and(|groups| groups.len() > 1)
     }
 
     /// The groups of a client; `None` if it may read for any.
-    fn groups_of(&self, client: NameHash) -> Option<&Vec<NameHash>> {
-        self.groups.get(&client).filter(|groups| groups.len() <= CLIENT_GROUPS_MAX)
+    fn groups_of(&self, client: NameHash) -> Option<&[NameHash]> {
+        self.groups.get(client).filter(|groups| groups.len() <= CLIENT_GROUPS_MAX)
     }
 
     /// Whether a client is known to belong to a group.
@@ -418,13 +422,9 @@ impl Deliveries {
         has_own_reader.then(|| Judgement::miss(Delivery::ToOthers, began))
     }
 
-    /// About how much memory the deliveries take. A client's list of groups counts with the room that a `Vec`
-    /// first allocates.
+    /// About how much memory the deliveries take.
     pub(super) fn size_bytes(&self) -> usize {
-        self.partitions.allocation_size()
-            + self.spans * size_of::<Span>()
-            + self.groups.allocation_size()
-            + self.groups.len() * size_of::<[NameHash; 4]>()
+        self.partitions.allocation_size() + self.spans * size_of::<Span>() + self.groups.size_bytes()
     }
 }
 

@@ -13,12 +13,14 @@ use milepost_log::{LogSet, PartitionConfig, PartitionLog, Progress, Space};
 use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex};
 
+use super::client_groups;
 use super::deliveries::Deliveries;
 use super::inputs::{Known, RETRY_MS, Sources};
 use super::lines;
 use super::recorder_context::Notes;
 use super::recording::Recording;
 use super::restoring::Restoring;
+use super::starts::Starts;
 use crate::audit::notices::Notice;
 use crate::request::RequestKey;
 
@@ -146,10 +148,10 @@ impl History {
             .topics()
             .flat_map(|topic| (0..).map_while(|index| crate::topics::partition(topic, index)))
             .filter_map(|id| Some((id, logs.log(id)?.log_end_offset())));
-        self.notes.deliveries = Deliveries::new(log_ends);
+        self.notes.deliveries = Deliveries::new(log_ends, memory_bytes);
+        self.notes.starts = Starts::new(client_groups::clients_max(memory_bytes));
 
-        // Until the restore shows where the recorder continues, the cleaner must leave all of
-        // `__consumer_offsets`.
+        // Until the first samples are durable, the cleaner must leave all of `__consumer_offsets`.
         for id in self.sources.all() {
             logs.keep_uncleaned(id, Some(Offset::ZERO));
         }
@@ -337,8 +339,8 @@ impl History {
 
     /// Takes the last samples, when the node stops and writes no further commit. The node calls this until it
     /// returns true: when the history has all commits, when the time is up, or when the disk has no room.
-    /// Without those samples, the next start would read the last commits again, and compaction may have
-    /// removed some of them.
+    /// Without those samples, the next start would read the last commits again. The library, or a server
+    /// without a history, may have compacted them by then.
     pub(crate) fn finish(&mut self, logs: &LogSet, now: Instant) -> bool {
         if !self.has_stopped
             && let State::Recording(recording) = &mut self.state

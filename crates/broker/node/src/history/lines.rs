@@ -99,6 +99,12 @@ pub(super) fn gap_notice() -> Notice {
     Notice::new("the history of positions has a new gap".to_owned(), why.to_owned()).warning()
 }
 
+pub(super) fn forgotten_clients_notice() -> Notice {
+    let what = "the evidence of skips has reached its limit of clients, and forgets the idlest ones";
+    let why = "if they still run, skips in their partitions may go unnoticed; the limit grows with milepost.memory.max.bytes";
+    Notice::new(what.to_owned(), why.to_owned()).warning()
+}
+
 pub(super) fn damaged_chunks_message(tier: Tier) -> String {
     format!(
         "{} has chunks that are damaged or lost; the history of positions leaves them out and goes on; check the disk",

@@ -1,7 +1,7 @@
 //! The history of positions (`milepost-history`), kept in three logs of the journal.
 //!
 //! The history follows `__consumer_offsets`: it reads durable batches in bulk, in steps with a budget of
-//! their own, so no commit waits for it. The cleaner leaves the records that the history has not read yet.
+//! their own, so no commit waits for it. The cleaner leaves the records that a restore would read again.
 //! Requests tell the history only what records do not: who asked (`causes`), and what consumers were given
 //! (`deliveries`, which explains the evidence of skips).
 //!
@@ -9,6 +9,8 @@
 //! requests call.
 
 mod causes;
+mod cleaner_limits;
+mod client_groups;
 pub(crate) mod counts;
 pub(crate) mod deliveries;
 pub(crate) mod follower;

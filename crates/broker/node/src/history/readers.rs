@@ -116,6 +116,7 @@ impl History {
             return;
         }
         let client_hash = self.notes.deliveries.hash_client(&client);
+        self.notes.deliveries.note_active(client_hash);
         for (id, offsets) in delivered {
             self.notes.deliveries.note_delivered(client_hash, id, offsets, key.admitted);
         }
@@ -137,7 +138,10 @@ impl History {
         let notes = &mut self.notes;
         let client = Client::from_request(key);
         let client_hash = notes.deliveries.hash_client(&client);
-        notes.deliveries.note_group(client_hash, group);
+        let has_forgotten_clients = notes.deliveries.note_group(client_hash, group);
+        if has_forgotten_clients {
+            known.audit.log(lines::forgotten_clients_notice());
+        }
 
         // The Fetch of a client with several groups may be for any of them.
         let is_only_for_group = client.is_tracked() && notes.deliveries.has_one_group(client_hash);

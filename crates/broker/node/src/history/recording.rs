@@ -16,6 +16,7 @@ use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Budget, Instant, Now, Offset, TopicPartition};
 
+use super::cleaner_limits::CleanerLimits;
 use super::inputs::{RETRY_MS, Sources};
 use super::lines;
 use super::recorder_context::RecorderContext;
@@ -42,6 +43,7 @@ pub(super) struct Recording {
     has_records: bool,
     sampling: Sampling,
     writer: Writer,
+    cleaner_limits: CleanerLimits,
     /// The damage that the restore has found.
     damage: Vec<Damage>,
     /// The number of gaps that the server's log has reported.
@@ -57,7 +59,7 @@ struct Reading {
     source: i32,
 }
 
-/// The stages that lead to the samples once they are due. A sweep follows each of the first two.
+/// The stages that lead to the samples once they are due. A sweep follows each of them.
 enum Sampling {
     /// The first sweep is still needed, so that the topics of the groups are known.
     NotBegun,
@@ -75,6 +77,7 @@ struct ReadOutcome {
     next: Offset,
     /// The cost of the read, counted in records.
     records: usize,
+    bytes: usize,
 }
 
 impl Recording {
@@ -97,6 +100,7 @@ impl Recording {
             has_records: false,
             sampling: Sampling::NotBegun,
             writer: Writer::new(&damage),
+            cleaner_limits: CleanerLimits::new(sources),
             damage,
             logged_gaps: 0,
         }
@@ -181,6 +185,11 @@ impl Recording {
         }
         self.writer.write(logs, &mut self.recorder, self.swept, &context.known.settings.history, now)?;
 
+        self.cleaner_limits.apply(logs, self.durable().map_or(0, |sweep| sweep.number));
+        if !self.recorder.is_sampling() && self.cleaner_limits.needs_early_samples(logs, &self.recorder) {
+            self.recorder.sample_now();
+        }
+
         let gap_count = self.recorder.gap_count();
         if gap_count > self.logged_gaps {
             context.known.audit.log(lines::gap_notice());
@@ -234,6 +243,7 @@ impl Recording {
 
                 let outcome = read_batches(logs, id, next..end, &mut self.recorder, context)?;
                 next = outcome.next;
+                self.cleaner_limits.note_read(outcome.bytes);
                 // A read without records takes time too.
                 unpaid_records += outcome.records.max(1);
                 if outcome.records >= RECORDS_PER_ENTRY {
@@ -241,8 +251,6 @@ impl Recording {
                 }
             }
 
-            // The cleaner may compact what the recorder has read.
-            logs.keep_uncleaned(id, Some(next));
             if next >= end {
                 reading.source += 1;
             }
@@ -281,6 +289,8 @@ impl Recording {
                 self.recorder.sample(now, budget, context);
                 if self.recorder.next_deadline() > now.monotonic {
                     self.sampling = Sampling::NotBegun;
+                    self.cleaner_limits.note_sampled(&self.recorder, self.next_sweep());
+                    self.follow_by(now.monotonic);
                 }
             }
         }
@@ -330,7 +340,7 @@ fn read_batches(
     let next = recorder.next_offset(source);
     context.causes.forget_before(source, next);
     // A few large records take longer than their number says, so their bytes set a minimum for the cost.
-    Ok(ReadOutcome { next, records: records.max(bytes.len() / RECORD_BYTES) })
+    Ok(ReadOutcome { next, records: records.max(bytes.len() / RECORD_BYTES), bytes: bytes.len() })
 }
 
 /// Continues to note the starts and ends of the logs in which groups have offsets. `next` is the topic that

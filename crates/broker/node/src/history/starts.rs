@@ -10,10 +10,9 @@ use std::sync::Arc;
 
 use milepost_model::{Offset, TopicPartition};
 
-use super::deliveries::NameHash;
+use super::client_groups::NameHash;
 
-/// The most starts that are kept, in all and for one partition. Further ones go unchecked.
-const STARTS_MAX: usize = 20_000;
+/// The most starts that are kept for one partition.
 const STARTS_PER_PARTITION_MAX: usize = 32;
 /// The longest name of a group that is kept. Any client can choose it.
 const NAME_BYTES_MAX: usize = 255;
@@ -33,11 +32,16 @@ pub(super) struct Starts {
     by_partition: BTreeMap<TopicPartition, Vec<Start>>,
     /// The number of starts in all lists.
     count: usize,
+    count_max: usize,
     /// The number of starts that wait for a Fetch.
     due_count: usize,
 }
 
 impl Starts {
+    pub(super) fn new(count_max: usize) -> Self {
+        Self { count_max, ..Self::default() }
+    }
+
     /// Whether any Fetch may be the first of its consumer.
     pub(super) fn awaits_fetch(&self) -> bool {
         self.due_count > 0
@@ -50,18 +54,7 @@ impl Starts {
             return;
         }
         let earlier = self.remove(partition, |start| start.client == client && *start.group == *group);
-        // Throw-away groups never commit, so the oldest starts must make room.
-        if let Some(starts) = self.by_partition.get(&partition)
-            && starts.len() >= STARTS_PER_PARTITION_MAX
-        {
-            let oldest_client = starts[0].client;
-            let oldest_group = Arc::clone(&starts[0].group);
-            self.remove(partition, |start| start.client == oldest_client && start.group == oldest_group);
-        }
-        // Forgetting all starts can hide a skip, but never invents one.
-        if self.count >= STARTS_MAX {
-            *self = Self::default();
-        }
+        self.make_room(partition);
 
         let offset = earlier.and_then(|start| start.offset);
         self.by_partition.entry(partition).or_default().push(Start {
@@ -72,6 +65,22 @@ impl Starts {
         });
         self.count += 1;
         self.due_count += 1;
+    }
+
+    /// Forgets an old start if a new one in this partition would exceed a limit, because throw-away groups
+    /// never commit. That can hide a skip, but never invents one.
+    fn make_room(&mut self, partition: TopicPartition) {
+        let partition_count = self.by_partition.get(&partition).map_or(0, Vec::len);
+        if partition_count < STARTS_PER_PARTITION_MAX && self.count < self.count_max {
+            return;
+        }
+
+        // If the partition has no start, the next one that has any gives its oldest.
+        let mut lists = self.by_partition.range(partition..).chain(&self.by_partition);
+        let Some((&partition, starts)) = lists.next() else { return };
+        let oldest_client = starts[0].client;
+        let oldest_group = Arc::clone(&starts[0].group);
+        self.remove(partition, |start| start.client == oldest_client && start.group == oldest_group);
     }
 
     /// Notes a Fetch. If the client starts later than last time, it returns the group and the offsets between
@@ -106,5 +115,25 @@ impl Starts {
         self.count -= removed.len();
         self.due_count -= removed.iter().filter(|start| start.is_due).count();
         removed.pop()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_metadata::METADATA_PARTITION;
+    use milepost_model::PartitionIndex;
+
+    use super::*;
+
+    #[test]
+    fn a_start_beyond_the_limit_replaces_only_one() {
+        let mut starts = Starts::new(3);
+        let mut start = |index, offset| {
+            let partition = TopicPartition { partition: PartitionIndex(index), ..METADATA_PARTITION };
+            starts.note_told(NameHash(1), "g", partition);
+            starts.note_fetch(NameHash(1), partition, Offset(offset)).is_some()
+        };
+        assert_eq!([0, 1, 2, 3].map(|index| start(index, 10)), [false; 4]);
+        assert_eq!([1, 2, 3, 0].map(|index| start(index, 20)), [true, true, true, false]);
     }
 }

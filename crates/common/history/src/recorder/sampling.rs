@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use milepost_model::{Budget, Instant, Now, Offset, Timestamp};
+use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex, Timestamp};
 
 use super::groups::Group;
 use super::{Context, Recorder};
@@ -90,6 +90,15 @@ impl Recorder {
                 sampler.written = pass.cursor.sources;
             }
         }
+    }
+
+    /// The offset from which a restored recorder reads a partition of `__consumer_offsets` again, once the
+    /// last complete pass of fine samples is durable.
+    #[must_use]
+    pub fn resume_offset(&self, source: PartitionIndex) -> Offset {
+        let written = &self.samplers[Rate::Fine as usize].written;
+        let found = written.binary_search_by_key(&source, |cursor| cursor.source);
+        found.map_or(Offset::ZERO, |index| written[index].resume)
     }
 
     /// Begins a pass, with a cursor that says how far the recorder has read by this time.

@@ -83,6 +83,20 @@ fn compaction_waits_for_the_history_and_a_clean_stop_leaves_no_gap() {
 }
 
 #[test]
+fn a_takeover_right_after_a_compaction_leaves_no_gap() {
+    let mut broker = founded(6, SMALL_SEGMENTS);
+    set(&mut broker, "g", 50);
+    for _ in 0..3 {
+        broker.pass_ms(1_000);
+        fill(&mut broker, "g");
+        compact(&mut broker);
+        broker.resign("s2");
+        broker.replace_with(me(6), SMALL_SEGMENTS).unwrap();
+        assert_eq!(history(&mut broker).gaps, []);
+    }
+}
+
+#[test]
 fn what_was_compacted_while_the_history_was_off_is_a_gap() {
     let mut broker = started(SMALL_SEGMENTS);
     set(&mut broker, "g", 50);

@@ -1,5 +1,6 @@
 //! The history of positions, and ReadHistory.
 
+mod crowd;
 mod events;
 mod judge;
 mod lasting;
