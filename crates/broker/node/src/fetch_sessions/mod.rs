@@ -66,6 +66,8 @@ pub(crate) struct FetchSessions {
     max_bytes: usize,
     sessions: BTreeMap<SessionId, Session>,
     by_use: BTreeSet<(Instant, SessionId)>,
+    /// By the number of partitions, and then by the time of creation.
+    by_size: BTreeSet<(usize, Instant, SessionId)>,
     /// The approximate size of all sessions.
     size_bytes: usize,
 }
@@ -73,7 +75,14 @@ pub(crate) struct FetchSessions {
 impl FetchSessions {
     /// Creates an empty set for at most `slots_max` sessions, which take at most `max_bytes` together.
     pub(crate) fn new(slots_max: usize, max_bytes: usize) -> Self {
-        Self { slots_max, max_bytes, sessions: BTreeMap::new(), by_use: BTreeSet::new(), size_bytes: 0 }
+        Self {
+            slots_max,
+            max_bytes,
+            sessions: BTreeMap::new(),
+            by_use: BTreeSet::new(),
+            by_size: BTreeSet::new(),
+            size_bytes: 0,
+        }
     }
 
     /// Begins a session with the result of its first request, if there is room. `numbers` returns random
@@ -98,6 +107,7 @@ impl FetchSessions {
         };
         self.size_bytes += session.size_bytes();
         self.by_use.insert((now, id));
+        self.by_size.insert((session.len(), session.created, id));
         self.sessions.insert(id, session);
         Some(id)
     }
@@ -123,7 +133,12 @@ impl FetchSessions {
         session.last_used = now;
         session.epoch = next_epoch(update.epoch);
         let before = session.size_bytes();
+        let partitions_before = session.len();
         session.change(&update.partitions, &update.forgotten);
+        if session.len() != partitions_before {
+            self.by_size.remove(&(partitions_before, session.created, update.id));
+            self.by_size.insert((session.len(), session.created, update.id));
+        }
         let is_empty = session.len() == 0;
         let after = session.size_bytes();
         self.by_use.insert((now, update.id));
@@ -166,6 +181,7 @@ impl FetchSessions {
     pub(crate) fn remove(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.remove(&id) {
             self.by_use.remove(&(session.last_used, id));
+            self.by_size.remove(&(session.len(), session.created, id));
             self.size_bytes -= session.size_bytes();
         }
     }
@@ -186,8 +202,20 @@ impl FetchSessions {
         if last_used.plus_ms(EVICTION_MS) < now {
             return Some(*oldest);
         }
-        let lived = self.sessions.iter().filter(|(_, session)| session.created.plus_ms(EVICTION_MS) < now);
-        let (smallest, id) = lived.map(|(id, session)| (session.len(), *id)).min()?;
-        (smallest < size).then_some(id)
+
+        // A Java consumer without a session asks for one with each Fetch. So this visits only the oldest
+        // session of each smaller size.
+        let mut least_size = 0;
+        loop {
+            let (other_size, created, id) =
+                *self.by_size.range((least_size, Instant(0), SessionId(0))..).next()?;
+            if other_size >= size {
+                return None;
+            }
+            if created.plus_ms(EVICTION_MS) < now {
+                return Some(id);
+            }
+            least_size = other_size + 1;
+        }
     }
 }

@@ -101,6 +101,19 @@ fn who_makes_room() {
 }
 
 #[test]
+fn an_old_session_makes_room_by_its_present_size_and_behind_smaller_young_ones() {
+    let mut sessions = FetchSessions::new(2, ALL_BYTES_MAX);
+    let old = create(&mut sessions, 0, 3).expect("there is room");
+    let young = create(&mut sessions, 100_000, 1).expect("there is room");
+    let shrink = Update { forgotten: vec![(topic(0), 2)], ..update(old, 1) };
+    assert_eq!(sessions.update(Instant(0).plus_ms(100_000), &shrink), Ok(Updated::Continues));
+
+    assert_eq!(create(&mut sessions, 130_000, 2), None);
+    assert!(create(&mut sessions, 130_000, 3).is_some());
+    assert_eq!((sessions.partitions(young).count(), sessions.by_size.len()), (1, 2));
+}
+
+#[test]
 fn a_session_is_bounded_when_it_begins_and_while_it_grows() {
     let mut sessions = FetchSessions::new(10, ALL_BYTES_MAX);
     let max = i32::try_from(SESSION_BYTES_MAX / SIZE_BYTES).unwrap();
