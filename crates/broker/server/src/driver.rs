@@ -7,7 +7,9 @@ use std::rc::Rc;
 use milepost_node::Phase;
 use tokio::time::Sleep;
 
+use super::clock::processor_time;
 use super::long_steps::StepParts;
+use super::thread_load::ThreadLoad;
 use super::{ServeError, Shared, audit, cleaning, jobs, monitoring};
 
 /// How long a stop waits for clients to read their last responses, in milliseconds.
@@ -28,6 +30,7 @@ pub(super) async fn run(shared: Rc<Shared>) -> Result<(), ServeError> {
 async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
     let mut was_open = false;
     let mut timer = pin!(tokio::time::sleep(std::time::Duration::ZERO));
+    let mut load = ThreadLoad::new(shared.clock.monotonic(), processor_time());
     loop {
         // The scheduler runs the tasks of all ready connections. Their requests then share one write to the
         // disk.
@@ -47,6 +50,9 @@ async fn drive(shared: &Rc<Shared>) -> Result<(), ServeError> {
             }
         }
         deliver(shared);
+        if let Some(warning) = load.check(shared.clock.monotonic(), processor_time) {
+            tracing::warn!("{warning}");
+        }
         let is_open = shared.node.borrow().is_open();
         if !std::mem::replace(&mut was_open, is_open) && is_open {
             // Clients that connected before the first metadata was durable, or during a pause, are still

@@ -31,6 +31,7 @@ mod relay;
 mod sending;
 mod socket;
 mod takeover;
+mod thread_load;
 mod tls;
 mod tokens;
 mod transport;
