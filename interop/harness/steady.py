@@ -9,7 +9,10 @@ a new group begins at the earliest record. Each 50 ms it produces a record whose
     failed WHY       a record expired or was refused
     revoked WHAT     a member lost its partitions
     aborted WHY      a transaction had to be repeated
-    hung CALL        a call did not return, and the program replaced its producer
+    assigned GROUP   an idle member of franz-go got its partitions
+
+Further settings may come before the two arguments: NAME=VALUE for Java and librdkafka, and flags for franz-go. The transactional
+producer of librdkafka always has the setting that docs/clusters-failures.md demands.
 """
 
 import itertools

@@ -1,5 +1,6 @@
 import java.time.Duration;
 import java.util.Collection;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
@@ -17,18 +18,22 @@ public final class Steady {
     private Steady() {}
 
     public static void main(String[] arguments) throws InterruptedException {
-        String bootstrap = arguments[0];
-        String topic = arguments[1];
+        Map<String, Object> settings = new HashMap<>();
+        for (String setting : List.of(arguments).subList(0, arguments.length - 2)) {
+            String[] parts = setting.split("=", 2);
+            settings.put(parts[0], parts[1]);
+        }
+        settings.put("bootstrap.servers", arguments[arguments.length - 2]);
+        String topic = arguments[arguments.length - 1];
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
             Runtime.getRuntime().halt(1);
         });
-        new Thread(() -> consume(bootstrap, topic)).start();
-        produce(bootstrap, topic);
+        new Thread(() -> consume(settings, topic)).start();
+        produce(settings, topic);
     }
 
-    private static void produce(String bootstrap, String topic) throws InterruptedException {
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap);
+    private static void produce(Map<String, Object> settings, String topic) throws InterruptedException {
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
             while (true) {
                 String value = Long.toString(System.currentTimeMillis());
@@ -40,9 +45,9 @@ public final class Steady {
         }
     }
 
-    private static void consume(String bootstrap, String topic) {
-        Map<String, Object> settings =
-                Map.of("bootstrap.servers", bootstrap, "group.id", topic, "auto.offset.reset", "earliest");
+    private static void consume(Map<String, Object> common, String topic) {
+        Map<String, Object> settings = new HashMap<>(common);
+        settings.putAll(Map.of("group.id", topic, "auto.offset.reset", "earliest"));
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
             consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
                 @Override

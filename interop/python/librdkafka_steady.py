@@ -1,4 +1,4 @@
-"""A producer, a group consumer and a transactional copy of librdkafka with default settings.
+"""A producer, a group consumer and a transactional copy of librdkafka.
 
 harness/steady.py describes the arguments and the output.
 """
@@ -9,7 +9,6 @@ import threading
 import time
 import traceback
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
@@ -22,8 +21,9 @@ from confluent_kafka import (
 )
 
 PAUSE_SECONDS = 0.05
-# A call that lasts this long has met librdkafka#5511. The copy then needs a new producer, and has time left to start one.
-HUNG_SECONDS = 20
+SETTINGS = dict(setting.split("=") for setting in sys.argv[1:-2])
+# Otherwise send_offsets_to_transaction can hang for ever after a failover (librdkafka#5511).
+TRANSACTION_SETTINGS = {**SETTINGS, "metadata.recovery.strategy": "none"}
 
 
 def say(event: str, detail: object) -> None:
@@ -41,7 +41,7 @@ def produce(bootstrap: str, topic: str) -> None:
         else:
             say("produced", value(message))
 
-    producer = Producer({"bootstrap.servers": bootstrap})
+    producer = Producer({"bootstrap.servers": bootstrap, **SETTINGS})
     while True:
         producer.produce(topic, str(time.time_ns() // 1_000_000), on_delivery=report)
         time.sleep(PAUSE_SECONDS)
@@ -49,7 +49,7 @@ def produce(bootstrap: str, topic: str) -> None:
 
 
 def subscribed(bootstrap: str, topic: str, group: str, settings: dict[str, str]) -> Consumer:
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", **settings})
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", **SETTINGS, **settings})
     consumer.subscribe([topic], on_revoke=lambda _, partitions: say("revoked", partitions))
     return consumer
 
@@ -87,15 +87,10 @@ class Copy:
     """Copies a topic exactly once."""
 
     def __init__(self, bootstrap: str, topic: str) -> None:
-        self.bootstrap, self.target = bootstrap, f"{topic}-copy"
+        self.target = f"{topic}-copy"
         self.consumer = subscribed(bootstrap, topic, self.target, {"enable.auto.commit": "false"})
-        self.calls = ThreadPoolExecutor(max_workers=1000)
-        self.producer = self.new_producer()
-
-    def new_producer(self) -> Producer:
-        producer = Producer({"bootstrap.servers": self.bootstrap, "transactional.id": self.target})
-        insist(producer.init_transactions)
-        return producer
+        self.producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": self.target, **TRANSACTION_SETTINGS})
+        insist(self.producer.init_transactions)
 
     def transact(self, values: list[str]) -> None:
         producer = self.producer
@@ -103,7 +98,7 @@ class Copy:
         for one in values:
             producer.produce(self.target, one)
         positions, group = self.consumer.position(self.consumer.assignment()), self.consumer.consumer_group_metadata()
-        self.calls.submit(insist, lambda: producer.send_offsets_to_transaction(positions, group)).result(HUNG_SECONDS)
+        insist(lambda: producer.send_offsets_to_transaction(positions, group))
         insist(producer.commit_transaction)
 
     def rewind(self) -> None:
@@ -119,10 +114,6 @@ class Copy:
                 continue
             try:
                 self.transact(values)
-            except TimeoutError:
-                say("hung", "send_offsets_to_transaction")
-                self.producer = self.new_producer()
-                self.rewind()
             except KafkaException as error:
                 if not error.args[0].txn_requires_abort():
                     raise
@@ -142,9 +133,7 @@ def end_program(failure: threading.ExceptHookArgs) -> None:
 def main() -> None:
     threading.excepthook = end_program
     for work in (produce, consume, lambda bootstrap, topic: Copy(bootstrap, topic).run()):
-        threading.Thread(target=work, args=sys.argv[1:]).start()
-    # The pool of threads takes no calls once the first thread has ended.
-    threading.Event().wait()
+        threading.Thread(target=work, args=sys.argv[-2:]).start()
 
 
 if __name__ == "__main__":

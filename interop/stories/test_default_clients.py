@@ -1,5 +1,7 @@
 """Clients with their default settings survive the failovers of a cluster and of its database.
 
+Only the transactional producer of librdkafka needs a setting; see harness/steady.py.
+
 FAILOVER_FAULTS sets the number of faults, and FAILOVER_SEED their order. With `-s`, the story prints the pauses.
 """
 
@@ -110,7 +112,6 @@ def report(programs: list[Steady], pauses: Pauses) -> None:
     for program in programs:
         counts = (f"{len(program.events[event])} {event}" for event in ("produced", "failed", "revoked", "aborted"))
         print(f"{program.name}: {', '.join(counts)}")
-    print(f"librdkafka hung in send_offsets_to_transaction {sum(len(program.events['hung']) for program in programs)} times")
 
 
 def stored(cluster: Failovers, topic: str) -> list[str]:

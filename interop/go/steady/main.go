@@ -3,9 +3,9 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -15,9 +15,24 @@ import (
 
 const pause = 50 * time.Millisecond
 
+var (
+	idleMembers        = flag.Int("idle-members", 0, "further consumers of TOPIC-idle, each in a group of its own")
+	serverSideBalancer = flag.Bool("server-side-balancer", false, "consumers use the protocol of KIP-848")
+)
+
 func main() {
-	seeds, topic := kgo.SeedBrokers(strings.Split(os.Args[1], ",")...), os.Args[2]
-	go consume(seeds, topic)
+	flag.Parse()
+	seeds, topic := kgo.SeedBrokers(strings.Split(flag.Arg(0), ",")...), flag.Arg(1)
+	for number := range *idleMembers {
+		group := fmt.Sprint(topic, "-idle-", number)
+		assigned := kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+			if len(partitions) > 0 {
+				fmt.Println("assigned", group)
+			}
+		})
+		go consume(group, topic+"-idle", seeds, assigned)
+	}
+	go consume(topic, topic, seeds)
 	produce(seeds, topic)
 }
 
@@ -44,12 +59,16 @@ func produce(seeds kgo.Opt, topic string) {
 	}
 }
 
-func consume(seeds kgo.Opt, topic string) {
+func consume(group, topic string, options ...kgo.Opt) {
 	// A callback for revoked partitions would replace the default one, which commits.
 	lost := kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
 		fmt.Println("revoked", partitions)
 	})
-	client := connect(seeds, kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic), lost)
+	options = append(options, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), lost)
+	if *serverSideBalancer {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	client := connect(options...)
 	for {
 		fetches := client.PollFetches(context.Background())
 		fetches.EachError(func(_ string, _ int32, err error) { log.Print(err) })
