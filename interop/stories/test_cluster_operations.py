@@ -351,9 +351,9 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     assert cluster.servers["c"].stop() == 0
     operator.wait_for_warm(1)
     assert "the server c is absent" in operator.run("upgrade", "--yes").err
-    assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 6\n"
-    assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 6\n"
-    is_refused(cluster.servers["c"], "the cluster has format level 6")
+    assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 7\n"
+    assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 7\n"
+    is_refused(cluster.servers["c"], "the cluster has format level 7")
     assert operator.run("hand-over").ok() == "handed the journal over from a to b\n"
     check("b", 6)
     # The history is there from this level on, also through a server that does not own the journal.

@@ -318,7 +318,7 @@ KAFKA_RULES_WITHOUT_ROW = """
     stopped too-slow held-back near-loss behind-limit uncertain-start poll-failed poll-incomplete check-failed check-refused loss-unknown
     recorder-behind renewal-failed offsets-topic-one-replica store-without-standby commits-refused records-refused server-memory-full
     stalled-task checkpoint-near-limit offsets-topic-below-min-in-sync offsets-topic-under-replicated offsets-topic-not-compacted
-    offsets-topic-partitions-changed offsets-topic-not-cleaned undecodable-records hot-offsets-partition
+    server-absent offsets-topic-partitions-changed offsets-topic-not-cleaned undecodable-records hot-offsets-partition
     offset-retention-below-topic-retention explicit-expiry partition-offline blind-history hold-near-limit shrinking-margin topic-gone
     unread-topic commit-without-epoch paused stuck-rebalance member-behind connector-not-running rewinds foreign-commit member-rewind
     commits-without-progress rebalances-without-progress rare-commits unmoved-between-looks commit-storm reader-without-membership

@@ -45,7 +45,7 @@ pub fn new_transactions_topic(id: TopicId, settings: &BrokerSettings) -> Topic {
         id,
         name: TRANSACTIONS_TOPIC.to_owned(),
         partition_count: settings.transactions_partitions,
-        replication_factor: 1,
+        replication_factor: None,
         is_internal: true,
         configs,
     }

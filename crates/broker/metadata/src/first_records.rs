@@ -39,7 +39,7 @@ pub fn new_offsets_topic(id: TopicId, partition_count: i32, segment_bytes: &str)
         id,
         name: OFFSETS_TOPIC.to_owned(),
         partition_count,
-        replication_factor: 1,
+        replication_factor: None,
         is_internal: true,
         configs,
     }

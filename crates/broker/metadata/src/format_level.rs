@@ -9,6 +9,7 @@
 //! | 4 | the settings `offsets.retention.minutes` and `milepost.commit.guard.enable` of groups; the logs of the history of positions |
 //! | 5 | jumps, deliveries and acknowledgements in the history of positions; protected groups |
 //! | 6 | version 3 of manifests: pieces, and chains of changes; jumps without a commit in the history of positions |
+//! | 7 | the requested replication factor of a topic |
 
 /// The level of data without a record of its level.
 pub const FORMAT_LEVEL_MIN: i16 = 1;
@@ -28,5 +29,8 @@ pub const HOLDS_FROM_LEVEL: i16 = 5;
 /// The first level at which the history has jumps without a commit. An older server would take their offsets
 /// for committed ones.
 pub const UNCOMMITTED_JUMPS_FROM_LEVEL: i16 = 6;
+/// The first level at which a topic has a replication factor. An older server would drop the factor when it
+/// changes the topic.
+pub const REPLICATION_FACTOR_FROM_LEVEL: i16 = 7;
 /// The newest level that this version understands.
-pub const FORMAT_LEVEL_MAX: i16 = 6;
+pub const FORMAT_LEVEL_MAX: i16 = 7;

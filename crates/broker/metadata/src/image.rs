@@ -32,8 +32,8 @@ pub struct Topic {
     pub name: String,
     /// The number of its partitions; it never shrinks.
     pub partition_count: i32,
-    /// The requested number of replicas. One node always has exactly one.
-    pub replication_factor: i16,
+    /// The number of replicas that a client of a cluster has requested. It changes only what clients see.
+    pub replication_factor: Option<i16>,
     /// Whether only the server writes to it.
     pub is_internal: bool,
     /// The settings of this topic, by Kafka's names.
@@ -159,7 +159,8 @@ impl MetadataRecord {
                 id: topic.id,
                 name: &topic.name,
                 partition_count: topic.partition_count,
-                replication_factor: topic.replication_factor,
+                replication_factor: topic.replication_factor.unwrap_or(1),
+                is_factor_requested: topic.replication_factor.is_some(),
                 is_internal: topic.is_internal,
                 configs: topic.configs.iter().map(|(key, value)| Config { key, value }).collect(),
             }),
@@ -214,7 +215,7 @@ impl MetadataRecord {
                 id: topic.id,
                 name: topic.name.to_owned(),
                 partition_count: topic.partition_count,
-                replication_factor: topic.replication_factor,
+                replication_factor: topic.is_factor_requested.then_some(topic.replication_factor),
                 is_internal: topic.is_internal,
                 configs: owned(&topic.configs),
             })),

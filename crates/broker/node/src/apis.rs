@@ -137,6 +137,6 @@ apis! {
     DescribeLogDirs: describe_log_dirs, Reads, Needed, [topic: DESCRIBE_CLUSTER, cluster: DESCRIBE_CLUSTER], nothing;
     ElectLeaders: elect_leaders, Describes, Exempt, [topic: ALTER_CLUSTER, cluster: ALTER_CLUSTER], nothing;
     AlterReplicaLogDirs: alter_replica_log_dirs, Describes, Exempt, [topic: ALTER_CLUSTER, cluster: ALTER_CLUSTER], nothing;
-    AlterPartitionReassignments: alter_partition_reassignments, Describes, Exempt, [topic: ALTER_CLUSTER, cluster: ALTER_CLUSTER], nothing;
+    AlterPartitionReassignments: alter_partition_reassignments, Nothing, ByWrite, [topic: ALTER_CLUSTER, cluster: ALTER_CLUSTER], nothing;
     ListPartitionReassignments: list_partition_reassignments, Describes, Exempt, [cluster: DESCRIBE_CLUSTER], nothing;
 }

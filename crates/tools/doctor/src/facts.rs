@@ -66,6 +66,8 @@ pub struct ClusterFacts {
     pub offsets_topic: Option<TopicFacts>,
     /// For a milepost cluster on a database: whether commits of that database wait for a standby.
     pub store_has_standby: Option<bool>,
+    /// The names of the servers of a milepost cluster that are not connected to its owner.
+    pub absent_servers: Vec<String>,
     /// Whether the owner of a milepost cluster says that its store does not answer.
     pub is_store_unreachable: bool,
     /// Whether a milepost server has no space for commits.

@@ -42,6 +42,7 @@ pub(crate) fn well() -> Facts {
             offsets_partitions: Some(2),
             offsets_topic: Some(topic("compact", 2)),
             store_has_standby: None,
+            absent_servers: Vec::new(),
             is_store_unreachable: false,
             server: crate::ServerFacts::default(),
         },

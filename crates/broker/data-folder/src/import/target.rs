@@ -104,7 +104,7 @@ fn new_topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Rando
         id: id_of(topic),
         name: topic.name.clone(),
         partition_count: count(topic),
-        replication_factor: 1,
+        replication_factor: None,
         is_internal: false,
         // The folders of partitions do not contain the settings of the topic, so nothing may be deleted by
         // its age.

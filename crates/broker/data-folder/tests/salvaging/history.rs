@@ -163,7 +163,7 @@ fn files_of_checkpoint(disk: &MemoryDisk) -> BTreeMap<FileName, Bytes> {
 
 fn topic(id: TopicId, name: &str, partition_count: i32) -> Topic {
     let (name, configs) = (name.to_owned(), BTreeMap::new());
-    Topic { id, name, partition_count, replication_factor: 1, is_internal: false, configs }
+    Topic { id, name, partition_count, replication_factor: None, is_internal: false, configs }
 }
 
 /// Creates, enlarges, deletes and creates `orders`, which a group reads.

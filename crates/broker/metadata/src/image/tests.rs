@@ -14,7 +14,7 @@ fn topic(id: u8, name: &str, partition_count: i32) -> Arc<Topic> {
         id: TopicId([id; 16]),
         name: name.to_owned(),
         partition_count,
-        replication_factor: 1,
+        replication_factor: None,
         is_internal: false,
         configs: BTreeMap::from([("retention.ms".to_owned(), "5".to_owned())]),
     })

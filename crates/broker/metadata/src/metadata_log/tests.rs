@@ -30,7 +30,7 @@ fn topic(id: u8, name: &str) -> Arc<Topic> {
         id: TopicId([id; 16]),
         name: name.to_owned(),
         partition_count: 1,
-        replication_factor: 1,
+        replication_factor: None,
         is_internal: false,
         configs: BTreeMap::new(),
     })

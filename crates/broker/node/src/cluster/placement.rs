@@ -7,11 +7,14 @@
 
 use milepost_config::{BrokerSettings, Endpoint, Listener, ListenerId};
 use milepost_log::{LogSet, PartitionLog};
-use milepost_metadata::Topic;
+use milepost_metadata::{MetadataImage, Topic};
 use milepost_model::{LeaderEpoch, TopicPartition};
 use milepost_wire::ErrorCode;
 
 use crate::topics;
+
+/// The setting in the record of a server that a person has told the cluster to forget.
+pub(super) const FORGOTTEN: &str = "forgotten";
 
 /// A broker, as clients of one listener reach it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,16 +162,32 @@ impl Placement {
         &self.listeners
     }
 
-    /// Whether a client may choose these replicas for a partition. The choice has no effect.
+    /// Whether a client may choose these replicas for a partition. Only their number has an effect.
     pub(crate) fn accepts_replicas(&self, ids: &[i32]) -> bool {
         let is_valid = |(index, id): (usize, &i32)| self.answers_for(*id) && !ids[..index].contains(id);
         !ids.is_empty() && ids.iter().enumerate().all(is_valid)
     }
 
-    /// This broker, and the other servers in one of these states.
-    fn ids(&self, states: &[ServerState]) -> Vec<i32> {
-        let others = self.servers.iter().filter(|server| states.contains(&server.state));
-        std::iter::once(self.broker_id).chain(others.map(|server| server.id)).collect()
+    /// The servers beside this one that clients see as replicas of a topic. Without a replication factor,
+    /// these are the running standbys. With one, absent servers fill the places for which no standby runs.
+    fn followers<'a>(
+        &'a self,
+        image: &'a MetadataImage,
+        replication_factor: Option<i16>,
+    ) -> impl Iterator<Item = &'a Server> {
+        let running = self.servers.iter().filter(|server| ServerState::STANDBY.contains(&server.state));
+        let absent = self.servers.iter().skip(1).filter(move |server| {
+            replication_factor.is_some()
+                && server.state == ServerState::Absent
+                && !is_forgotten(image, server)
+        });
+        let places = replication_factor.map_or(usize::MAX, |factor| factor.unsigned_abs().into());
+        running.chain(absent).take(places.saturating_sub(1))
+    }
+
+    /// How many replicas clients see of a topic with this replication factor.
+    pub(crate) fn replica_count(&self, image: &MetadataImage, replication_factor: Option<i16>) -> usize {
+        1 + self.followers(image, replication_factor).count()
     }
 
     /// The broker that leads a partition, if there is one. `logs` is `None` while another server owns them.
@@ -181,28 +200,35 @@ impl Placement {
     pub(crate) fn replicas(
         &self,
         logs: Option<&LogSet>,
+        image: &MetadataImage,
         leader_epoch: LeaderEpoch,
         topic: &Topic,
         index: i32,
     ) -> Replicas {
         let log = topics::partition(topic, index).and_then(|id| logs?.log(id));
-        let own = self.ids(&ServerState::STANDBY);
-        let leader_epoch = leader_epoch.0;
+        let mut replicas = Replicas {
+            leader_id: self.broker_id,
+            leader_epoch: leader_epoch.0,
+            all: vec![self.broker_id],
+            in_sync: vec![self.broker_id],
+            offline: Vec::new(),
+        };
+        for follower in self.followers(image, topic.replication_factor) {
+            replicas.all.push(follower.id);
+            match follower.state {
+                ServerState::Warm => replicas.in_sync.push(follower.id),
+                ServerState::Absent => replicas.offline.push(follower.id),
+                ServerState::Owner | ServerState::Cold => {}
+            }
+        }
+
         match log.map(PartitionLog::offline) {
-            Some(None) => Replicas {
-                leader_id: self.broker_id,
-                leader_epoch,
-                all: own,
-                in_sync: self.ids(&[ServerState::Warm]),
-                offline: Vec::new(),
-            },
+            Some(None) => replicas,
             Some(Some(_)) => {
-                Replicas { leader_id: -1, leader_epoch, all: own.clone(), in_sync: Vec::new(), offline: own }
+                Replicas { leader_id: -1, in_sync: Vec::new(), offline: replicas.all.clone(), ..replicas }
             }
             // There was no room for its log yet, and the node tries again soon; or the new owner has it.
-            None => {
-                Replicas { leader_id: -1, leader_epoch, all: own, in_sync: Vec::new(), offline: Vec::new() }
-            }
+            None => Replicas { leader_id: -1, in_sync: Vec::new(), ..replicas },
         }
     }
 
@@ -226,9 +252,15 @@ impl Placement {
     }
 
     /// A topic and its partitions, for metrics.
-    pub(crate) fn measure(&self, logs: &LogSet, topic: &Topic) -> milepost_metrics::Topic {
-        let replicas = self.ids(&ServerState::STANDBY).len();
-        let in_sync = self.ids(&[ServerState::Warm]).len();
+    pub(crate) fn measure(
+        &self,
+        logs: &LogSet,
+        image: &MetadataImage,
+        topic: &Topic,
+    ) -> milepost_metrics::Topic {
+        let replicas = self.replica_count(image, topic.replication_factor);
+        let followers = self.followers(image, topic.replication_factor);
+        let in_sync = 1 + followers.filter(|server| server.state == ServerState::Warm).count();
         let partitions = (0..topic.partition_count).map(|partition| {
             let log = topics::partition(topic, partition).and_then(|id| online(logs, id).ok());
             milepost_metrics::TopicPartition {
@@ -249,6 +281,19 @@ impl Replicas {
     pub(crate) fn has_leader(&self) -> bool {
         self.leader_id >= 0
     }
+}
+
+/// The key of a server's record among the settings of brokers; see `roster`.
+pub(super) fn record_key(name: &str) -> String {
+    format!("server {name}")
+}
+
+pub(super) fn is_forgotten(image: &MetadataImage, server: &Server) -> bool {
+    if server.state != ServerState::Absent {
+        return false;
+    }
+    let record = image.configs_of_broker(&record_key(&server.name));
+    record.is_some_and(|record| record.configs.contains_key(FORGOTTEN))
 }
 
 /// The log of a partition that can be read and written.

@@ -16,7 +16,9 @@ use milepost_log::LogSet;
 use milepost_metadata::{BrokerConfigs, MetadataImage, MetadataLog, MetadataRecord};
 use milepost_model::{Instant, Now};
 
-use crate::cluster::placement::{Broker, Placement, Server, ServerState};
+use crate::cluster::placement::{
+    Broker, FORGOTTEN, Placement, Server, ServerState, is_forgotten, record_key,
+};
 
 /// How long clients are told of an absent server, in milliseconds. Each address that is gone for good slows
 /// their search for an owner.
@@ -31,7 +33,6 @@ const COMPARE_MS: u64 = 1_000;
 
 const CLAIM: &str = "claim";
 const RACK: &str = "rack";
-const FORGOTTEN: &str = "forgotten";
 
 type Settings = BTreeMap<String, String>;
 
@@ -86,7 +87,7 @@ impl Roster {
         let changes = placement.servers().iter().filter_map(|server| {
             let wanted = self.wanted(placement, image, server, now.monotonic)?;
             let is_due = wanted != *stored(image, server).unwrap_or(&none)
-                && !metadata.is_broker_pending(&key(&server.name));
+                && !metadata.is_broker_pending(&record_key(&server.name));
             is_due.then(|| record(&server.name, wanted))
         });
         let records: Vec<_> = changes.collect();
@@ -162,26 +163,17 @@ impl Roster {
     }
 }
 
-fn key(name: &str) -> String {
-    format!("server {name}")
-}
-
 fn address_keys(listener: &str) -> [String; 2] {
     [format!("host.{listener}"), format!("port.{listener}")]
 }
 
 /// Without settings, it removes the record.
 fn record(name: &str, configs: Settings) -> MetadataRecord {
-    MetadataRecord::BrokerConfigs(Arc::new(BrokerConfigs { broker: key(name), configs }))
+    MetadataRecord::BrokerConfigs(Arc::new(BrokerConfigs { broker: record_key(name), configs }))
 }
 
 fn stored<'i>(image: &'i MetadataImage, server: &Server) -> Option<&'i Settings> {
-    image.configs_of_broker(&key(&server.name)).map(|set| &set.configs)
-}
-
-pub(super) fn is_forgotten(image: &MetadataImage, server: &Server) -> bool {
-    server.state == ServerState::Absent
-        && stored(image, server).is_some_and(|set| set.contains_key(FORGOTTEN))
+    image.configs_of_broker(&record_key(&server.name)).map(|set| &set.configs)
 }
 
 fn described(placement: &Placement, server: &Server, claim: String) -> Settings {

@@ -2,12 +2,11 @@
 
 use milepost_config::ListenerId;
 use milepost_log::LogSet;
-use milepost_metadata::{MetadataImage, Takeover};
+use milepost_metadata::{MetadataImage, REPLICATION_FACTOR_FROM_LEVEL, Takeover};
 use milepost_model::Instant;
 use milepost_wire::ErrorCode;
 
-use super::placement::Broker;
-use super::roster::is_forgotten;
+use super::placement::{Broker, is_forgotten};
 use crate::access::ClusterPermit;
 use crate::cluster::membership::{HandOver, Membership};
 use crate::cluster::placement::{Placement, Server, ServerState};
@@ -64,6 +63,16 @@ impl<'a> ClusterView<'a> {
 
     pub(crate) fn is_store_reachable(self) -> bool {
         self.membership.is_store_reachable(self.logs, self.now)
+    }
+
+    /// Whether topics keep the replication factor that a client requests.
+    pub(crate) fn stores_replication_factors(self) -> bool {
+        self.placement.me().is_some() && self.image.format_level() >= REPLICATION_FACTOR_FROM_LEVEL
+    }
+
+    /// How many replicas clients see of a topic with this replication factor.
+    pub(crate) fn replica_count(self, replication_factor: Option<i16>) -> i16 {
+        i16::try_from(self.placement.replica_count(self.image, replication_factor)).unwrap_or(i16::MAX)
     }
 
     /// The id of the server to which a client has asked this one to hand over.

@@ -38,6 +38,7 @@ impl ChangeResult for Created {
 struct Topic {
     id: TopicId,
     partitions: i32,
+    replicas: i16,
     configs: BTreeMap<String, String>,
 }
 
@@ -93,17 +94,33 @@ fn create(
 ) -> Result<Topic, Refusal> {
     let configs = configs(&node.settings().values, topic)?;
     let partitions = partition_count(node, topic)?;
-    let new = NewTopic { partition_count: partitions, configs: configs.clone() };
+    let replication_factor = factor_to_store(node, topic);
+    let replicas = node.cluster().replica_count(replication_factor);
+    let new = NewTopic { partition_count: partitions, replication_factor, configs: configs.clone() };
     if validate_only {
         return Ok(Topic {
             id: node.controller().plan_topic(&name, new, context.now)?.id,
             partitions,
+            replicas,
             configs,
         });
     }
     let (id, position) = node.controller().create_topic(&name, new, context.now)?;
     written.push((TopicPartition { topic: id, partition: PartitionIndex(partitions - 1) }, position));
-    Ok(Topic { id, partitions, configs })
+    Ok(Topic { id, partitions, replicas, configs })
+}
+
+/// The replication factor of a checked topic. `None` if the client leaves it to the server, or if the server
+/// stores none.
+fn factor_to_store(node: &Node, topic: &CreatableTopic<'_>) -> Option<i16> {
+    if !node.cluster().stores_replication_factors() {
+        return None;
+    }
+    if topic.replication_factor > 0 {
+        return Some(topic.replication_factor);
+    }
+    let assigned = topic.assignments.iter().map(|assignment| assignment.broker_ids.len()).max()?;
+    i16::try_from(assigned).ok()
 }
 
 /// Whether the client may create a topic of this name, and the name can be used.
@@ -206,7 +223,7 @@ fn result<'a>(access: &Access<'_, '_>, values: &'a Values, created: &'a Created)
             name: &created.name,
             topic_id: topic.id,
             num_partitions: topic.partitions,
-            replication_factor: 1,
+            replication_factor: topic.replicas,
             configs: Some(effective_configs(values, &topic.configs)),
             ..CreatableTopicResult::default()
         },

@@ -200,7 +200,7 @@ fn create_missing<'k>(
         return reasons;
     }
     for permit in missing {
-        let new = NewTopic { partition_count, configs: BTreeMap::new() };
+        let new = NewTopic { partition_count, replication_factor: None, configs: BTreeMap::new() };
         match node.controller().create_topic(&permit, new, context.now) {
             Ok((topic, record)) => {
                 written

@@ -151,7 +151,7 @@ impl Collecting {
             Next::Topics(last) => match sources.image.topic_after(last.as_ref().map(|last| &*last.name)) {
                 Some(topic) => {
                     spend(budget, topic);
-                    collected.add_topic(sources.placement.measure(sources.logs, topic));
+                    collected.add_topic(sources.placement.measure(sources.logs, sources.image, topic));
                     *last = Some(Arc::clone(topic));
                 }
                 None => {

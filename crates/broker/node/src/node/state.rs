@@ -295,7 +295,7 @@ impl Node {
     }
 
     pub(crate) fn partitions(&self) -> Partitions<'_> {
-        Partitions::new(self.logs(), &self.last_known, &self.placement)
+        Partitions::new(self.logs(), self.image(), &self.last_known, &self.placement)
     }
 
     pub(crate) fn holds(&self) -> Option<HoldsView<'_>> {

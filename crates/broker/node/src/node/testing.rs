@@ -57,7 +57,7 @@ pub(crate) fn topic(name: &str, partition_count: i32) -> MetadataRecord {
         id: TOPIC,
         name: name.to_owned(),
         partition_count,
-        replication_factor: 1,
+        replication_factor: None,
         is_internal: false,
         configs: BTreeMap::new(),
     };

@@ -25,6 +25,7 @@ use crate::topics::{self, TRANSACTIONS_TOPIC};
 #[derive(Clone, Debug)]
 pub(crate) struct NewTopic {
     pub(crate) partition_count: i32,
+    pub(crate) replication_factor: Option<i16>,
     pub(crate) configs: BTreeMap<String, String>,
 }
 
@@ -81,7 +82,7 @@ impl<'a> Controller<'a> {
             id: random::uuid(self.random),
             name: permit.name().to_owned(),
             partition_count: new.partition_count,
-            replication_factor: 1,
+            replication_factor: new.replication_factor,
             is_internal: false,
             configs: new.configs,
         };

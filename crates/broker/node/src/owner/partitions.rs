@@ -43,13 +43,19 @@ impl LastKnown {
 #[derive(Clone, Copy)]
 pub(crate) struct Partitions<'a> {
     logs: Option<&'a LogSet>,
+    image: &'a MetadataImage,
     last_known: &'a LastKnown,
     placement: &'a Placement,
 }
 
 impl<'a> Partitions<'a> {
-    pub(crate) fn new(logs: Option<&'a LogSet>, last_known: &'a LastKnown, placement: &'a Placement) -> Self {
-        Self { logs, last_known, placement }
+    pub(crate) fn new(
+        logs: Option<&'a LogSet>,
+        image: &'a MetadataImage,
+        last_known: &'a LastKnown,
+        placement: &'a Placement,
+    ) -> Self {
+        Self { logs, image, last_known, placement }
     }
 
     /// The epoch in which this node leads its partitions.
@@ -78,7 +84,7 @@ impl<'a> Partitions<'a> {
 
     /// The leader and the replicas of a partition.
     pub(crate) fn replicas(self, topic: &PermittedTopic<'_>, index: i32) -> Replicas {
-        self.placement.replicas(self.logs, self.leader_epoch(), topic, index)
+        self.placement.replicas(self.logs, self.image, self.leader_epoch(), topic, index)
     }
 
     /// The leader of a partition, as the client of a request reaches it. `None`: the partition has no leader,

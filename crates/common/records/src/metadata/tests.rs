@@ -36,6 +36,7 @@ fn topic() -> Record<'static> {
         name: "orders",
         partition_count: 3,
         replication_factor: -1,
+        is_factor_requested: false,
         is_internal: false,
         configs: vec![
             Config { key: "cleanup.policy", value: "compact" },
@@ -52,6 +53,10 @@ fn golden_bytes() {
         &topic_key,
         Some(b"\0\0\x07orders\0\0\0\x03\xff\xff\0\x03\x0fcleanup.policy\x08compact\0\x0dretention.ms\x03-1\0\0"),
     );
+    let Record::Topic(plain) = topic() else { unreachable!() };
+    let with_factor =
+        Topic { replication_factor: 2, is_factor_requested: true, configs: Vec::new(), ..plain };
+    is_golden(&Record::Topic(with_factor), &topic_key, Some(b"\0\0\x07orders\0\0\0\x03\0\x02\0\x01\x01\0\0"));
     is_golden(&Record::TopicDeletion(ID), &topic_key, None);
     is_golden(&Record::ClusterId("milepost"), &[0, 2], Some(b"\0\0\x09milepost\0"));
     is_golden(

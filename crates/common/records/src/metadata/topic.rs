@@ -3,15 +3,17 @@
 use milepost_model::TopicId;
 
 use super::{Config, VERSION, configs, read_version};
-use crate::bytes::{Format, Reader, put_i16, put_i32, put_string, put_unsigned_varint};
+use crate::bytes::{Format, Reader, Tag, put_i16, put_i32, put_string, put_unsigned_varint};
 use crate::{DecodeError, EncodeError};
 
 pub(super) const TYPE: i16 = 1;
+const FACTOR_REQUESTED_TAG: u32 = 0;
 
 /// A topic.
 ///
 /// Key: id (16 bytes). Value version 0: name (string), partition count (`i32`), replication factor (`i16`),
-/// internal (`i8`, 0 or 1), configs (array of key (string), value (string)).
+/// internal (`i8`, 0 or 1), configs (array of key (string), value (string)). The empty tagged field 0 says
+/// that a client has requested the factor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic<'a> {
     /// Its identity.
@@ -20,8 +22,10 @@ pub struct Topic<'a> {
     pub name: &'a str,
     /// The number of its partitions, at least 1.
     pub partition_count: i32,
-    /// The requested number of replicas, so that clients can read it back. One node always has exactly one.
+    /// The number of replicas. It means nothing unless a client has requested it.
     pub replication_factor: i16,
+    /// Whether a client has requested the factor. Before format level 7, servers stored 1 for every topic.
+    pub is_factor_requested: bool,
     /// Whether only the server writes to it (`__consumer_offsets`).
     pub is_internal: bool,
     /// The settings of this topic, ordered by name.
@@ -44,9 +48,16 @@ impl<'a> Topic<'a> {
             _ => return Err(DecodeError::InvalidValue("internal")),
         };
         let configs = configs::read(&mut reader)?;
-        reader.unknown_tagged_fields()?;
+        let mut is_factor_requested = false;
+        reader.tagged_fields(|tag, _| {
+            if tag != FACTOR_REQUESTED_TAG {
+                return Ok(Tag::Unknown);
+            }
+            is_factor_requested = true;
+            Ok(Tag::Known)
+        })?;
         reader.finish()?;
-        Ok(Self { id, name, partition_count, replication_factor, is_internal, configs })
+        Ok(Self { id, name, partition_count, replication_factor, is_factor_requested, is_internal, configs })
     }
 
     pub(super) fn encode_value(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -56,6 +67,13 @@ impl<'a> Topic<'a> {
         put_i16(out, self.replication_factor);
         out.push(u8::from(self.is_internal));
         configs::put(out, &self.configs)?;
+        if self.is_factor_requested {
+            // One tagged field follows, with a size of 0.
+            put_unsigned_varint(out, 1);
+            put_unsigned_varint(out, FACTOR_REQUESTED_TAG);
+            put_unsigned_varint(out, 0);
+            return Ok(());
+        }
         put_unsigned_varint(out, 0);
         Ok(())
     }

@@ -53,6 +53,7 @@ mod producing;
 mod proofs;
 mod protected_data;
 mod quotas;
+mod replicas;
 mod request_memory;
 mod roster;
 mod slow_store;

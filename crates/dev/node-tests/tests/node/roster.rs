@@ -22,16 +22,16 @@ use crate::node::membership::{founded, me};
 use crate::node::ownership::commit;
 use crate::node::topics::metadata_of;
 
-fn absent(id: i32) -> Server {
+pub(crate) fn absent(id: i32) -> Server {
     Server { id, name: format!("s{id}"), ..Server::default() }
 }
 
-fn warm(id: i32) -> Server {
+pub(crate) fn warm(id: i32) -> Server {
     Server { state: ServerState::Warm, rack: Some(format!("r{id}")), format_level_max: Some(2), ..absent(id) }
 }
 
 /// Tells the node of the other servers, as its driver does.
-fn tell(broker: &mut Broker, others: &[Server], port: u16) {
+pub(crate) fn tell(broker: &mut Broker, others: &[Server], port: u16) {
     let running = others.iter().filter(|server| server.state != ServerState::Absent).map(|server| {
         let address = Endpoint { host: server.name.clone(), port };
         OtherBroker { id: server.id, addresses: vec![("PLAINTEXT".to_owned(), address)] }
@@ -146,7 +146,7 @@ fn alter(broker: &mut Broker, request: &AlterClusterRequest<'_>) -> Result<(), S
     }
 }
 
-fn forget(broker: &mut Broker, server: &str) -> Result<(), String> {
+pub(crate) fn forget(broker: &mut Broker, server: &str) -> Result<(), String> {
     alter(broker, &AlterClusterRequest { action: FORGET, server, ..AlterClusterRequest::default() })
 }
 

@@ -43,6 +43,7 @@ mod reader_without_membership;
 mod rebalances_without_progress;
 mod records_refused;
 mod rewinds;
+mod server_absent;
 mod server_memory_full;
 mod shrinking_margin;
 mod skipped_records;
@@ -85,6 +86,7 @@ pub struct Rule {
 pub const RULES: &[Rule] = &[
     offsets_topic_one_replica::RULE,
     store_without_standby::RULE,
+    server_absent::RULE,
     commits_refused::RULE,
     records_refused::RULE,
     server_memory_full::RULE,

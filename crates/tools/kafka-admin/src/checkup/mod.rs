@@ -243,12 +243,14 @@ impl Checkup {
         }
     }
 
-    /// Collects facts about the store that the servers of a milepost cluster share.
+    /// Collects facts about the servers of a milepost cluster, and the store that they share.
     fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         match servers::status(cluster) {
             Ok(status) => {
                 self.facts.cluster.store_has_standby = status.store_has_standby;
                 self.facts.cluster.is_store_unreachable = !status.is_store_reachable;
+                let absent = status.servers.into_iter().filter(|server| server.state == "absent");
+                self.facts.cluster.absent_servers = absent.map(|server| server.name).collect();
             }
             // Only a milepost cluster has a store.
             Err(ClientError::NoVersion { .. }) => {}

@@ -201,7 +201,7 @@ impl Topics {
         // The settings of the topic are unknown, so nothing may be deleted by its age.
         let configs = BTreeMap::from([("retention.ms".to_owned(), "-1".to_owned())]);
         let partition_count = traces.partition_count;
-        Topic { id, name, partition_count, replication_factor: 1, is_internal: false, configs }
+        Topic { id, name, partition_count, replication_factor: None, is_internal: false, configs }
     }
 }
 
