@@ -28,7 +28,7 @@ const ROUND_BYTES_MIN: usize = 128 << 10;
 const ROUND_BYTES_MAX: usize = 32 << 20;
 /// The most records in the answer of one broker. Only its first batch may be larger.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
-/// A full round that is quicker than this doubles the next one.
+/// A full round that is quicker than this doubles the next one. After any other, the size grows slowly.
 const QUICK_ROUND: Duration = Duration::from_millis(600);
 /// A round that is slower than this halves the next one.
 const SLOW_ROUND: Duration = Duration::from_millis(1_500);
@@ -109,8 +109,9 @@ impl BulkFetcher {
         let is_throttled = self.throttled().len() > throttled_before;
         if is_throttled || took > SLOW_ROUND {
             self.round_bytes = (self.round_bytes / 2).max(ROUND_BYTES_MIN);
-        } else if took < QUICK_ROUND && bytes >= self.round_bytes / PARTITIONS_PER_ANSWER / 2 {
-            self.round_bytes = (self.round_bytes * 2).min(ROUND_BYTES_MAX);
+        } else if bytes >= self.round_bytes / PARTITIONS_PER_ANSWER / 2 {
+            let growth = if took < QUICK_ROUND { self.round_bytes } else { self.round_bytes / 8 };
+            self.round_bytes = (self.round_bytes + growth).min(ROUND_BYTES_MAX);
         }
 
         // A broker ignores a throttled connection, which would delay the caller's other requests.

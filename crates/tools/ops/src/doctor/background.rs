@@ -2,12 +2,16 @@
 
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::Duration;
 
 use milepost_client::Cluster;
 
 use super::logs::{LogRequest, LogTime};
 use crate::watcher::lock;
 use crate::{Error, KeptConnection, ledger};
+
+/// The pause after a reading that has failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
@@ -26,7 +30,7 @@ impl BackgroundReading {
         *lock(&self.0) == State::Reading
     }
 
-    /// Returns true once after each reading that has succeeded.
+    /// Returns true once after each reading.
     pub(super) fn take_has_ended(&self) -> bool {
         let mut state = lock(&self.0);
         if *state != State::Ended {
@@ -47,8 +51,11 @@ impl BackgroundReading {
                 ledger::shared(&session, cluster).reader.wait_for_recorder(cluster)?;
                 request.read(&session, cluster, LogTime::ToEnd).map(drop)
             });
-            // The next check meets the same error, and reports it.
-            *lock(&shared_state) = if result.is_ok() { State::Ended } else { State::Idle };
+            // The next check reports the error if it lasts, and otherwise continues the reading.
+            if result.is_err() {
+                session.clock.pause(RETRY_PAUSE, &session.stop);
+            }
+            *lock(&shared_state) = State::Ended;
         };
         thread::Builder::new()
             .name("read-offsets".to_owned())

@@ -155,7 +155,9 @@ fn examine_with_facts_within(
             &cluster.options().stated,
             !recorded.sources.is_empty() && recorded.stopped.is_none(),
         ),
-        has_read_offsets_topic: query.history != LogTime::Off && logs.unread().is_none(),
+        has_read_offsets_topic: query.history != LogTime::Off
+            && logs.unread().is_none()
+            && offsets_topic.failed == 0,
         unfinished: logs.unread().and(Some(request)),
         lacks_history,
         checked: checkup.facts.groups.iter().filter(|group| is_seen(group)).count(),

@@ -96,7 +96,7 @@ pub struct Examined {
     pub unseen: Vec<Reason>,
     /// Which checks are off for lack of a right or a setting.
     pub coverage: Coverage,
-    /// Whether `__consumer_offsets` was to be read, and the time has sufficed.
+    /// Whether `__consumer_offsets` was to be read, and neither a limit nor a failure was in the way.
     pub has_read_offsets_topic: bool,
     /// The reading for which the time has not sufficed.
     unfinished: Option<logs::LogRequest>,
