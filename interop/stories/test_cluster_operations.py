@@ -355,7 +355,7 @@ def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name
     assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 7\n"
     is_refused(cluster.servers["c"], "the cluster has format level 7")
     assert operator.run("hand-over").ok() == "handed the journal over from a to b\n"
-    check("b", 6)
+    check("b", 7)
     # The history is there from this level on, also through a server that does not own the journal.
     history = operator.cli.run("group", "history", name, "--bootstrap", cluster.servers["a"].bootstrap, "--format", "json").json()
     assert (history["sources"], history["is_current"], history["events"][0]["kind"]) == (["the server"], True, "start")

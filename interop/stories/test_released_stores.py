@@ -142,5 +142,5 @@ def opens_whole(stores, address, level):  # noqa: F811
     asked(server, lambda line: wire.commit(line, "billing", {("orders", 0): (18, "")})["orders", 0])
     server.kill()
     server.join()
-    check(6, 18)
+    check(7, 18)
     server.kill()
