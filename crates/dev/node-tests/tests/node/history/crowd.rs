@@ -62,7 +62,7 @@ fn ask_all<'a, R: Request<'a>>(
     }
     broker.settle();
     let each_us = began.elapsed().as_micros() / consumers.len() as u128;
-    println!("{each_us:>5} µs for each {}", std::any::type_name::<R>());
+    eprintln!("{each_us:>5} µs for each {}", std::any::type_name::<R>());
     clients.into_iter().map(|client| broker.answer(client).expect("an answer")).collect()
 }
 
@@ -152,7 +152,7 @@ fn the_skips_of_the_first_and_the_last_consumer_of_a_crowd_are_found() {
         broker.disconnect(consumer.coordinator);
         broker.disconnect(consumer.leader);
     }
-    println!("{:>5} µs for each consumer that disconnects", began.elapsed().as_micros() / count as u128);
+    eprintln!("{:>5} µs for each consumer that disconnects", began.elapsed().as_micros() / count as u128);
     let groups: Vec<_> = skipped(&mut broker).into_iter().map(|(group, ..)| group).collect();
     assert_eq!(groups, [&*consumers[0].group, &*consumers[count - 1].group]);
     assert_eq!(broker.counters().history.unwrap().gaps, 0);
