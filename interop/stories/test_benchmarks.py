@@ -15,12 +15,13 @@ pytestmark = pytest.mark.own_binary
 @pytest.mark.parametrize(
     ("server", "workloads"),
     [
-        ("bare", "commits-1,offset-fetch,members,rebalance-classic,tail-1"),
+        ("bare", "commits-1,offset-fetch,members,consumers,rebalance-classic,tail-1"),
         ("bare-appending", "tail-1"),
         ("large", "commits-1"),
         ("milepost", "stall-produce,stall-produce-wide,stall-fetch,stall-list-offsets"),
         ("milepost", "stall-list-groups,stall-describe-groups,stall-offset-fetch,stall-regex"),
         ("milepost", "steady"),
+        ("milepost", "consumers,consumers-doubled"),
         ("threaded", "commits-64-tls,tail-16-tls,produce-zstd"),
         ("unsynced", "tail-1"),
     ],

@@ -184,6 +184,11 @@ impl<T: Traffic> Load<T> {
         &mut self.traffic
     }
 
+    /// Closes the connections.
+    pub(crate) fn into_traffic(self) -> T {
+        self.traffic
+    }
+
     /// Runs for a while.
     pub(crate) fn run(&mut self, time: Duration) -> Result<Measured, BenchError> {
         let measured = self.measure(time, Until::Time)?;

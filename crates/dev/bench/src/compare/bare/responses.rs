@@ -1,8 +1,8 @@
 //! The responses of the bare server: copies of the real server's response to the first request of the same
 //! API and size.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -21,8 +21,6 @@ use super::rebalance::Rebalance;
 /// The most bytes of a partition that wait for a consumer. There are more only in workloads without
 /// consumers.
 const UNREAD_BYTES_MAX: usize = 1 << 20;
-/// How long a fetch waits for records, whatever it asks for.
-const FETCH_WAIT: Duration = Duration::from_millis(500);
 
 /// Known responses, and the records on their way from producers to consumers.
 pub(super) struct Responses {
@@ -30,6 +28,11 @@ pub(super) struct Responses {
     known: BTreeMap<(i16, usize), Vec<u8>>,
     /// Workloads have one topic.
     partitions: BTreeMap<i32, Partition>,
+    /// The partitions that may have both records and a fetch.
+    changed: VecDeque<i32>,
+    /// The deadlines of fetches, also of answered ones, with their partitions. All fetches of a workload wait
+    /// equally long, so these are in order.
+    deadlines: VecDeque<(Instant, i32)>,
     pub(super) rebalance: Rebalance,
 }
 
@@ -44,7 +47,7 @@ struct Partition {
 pub(super) struct Fetch {
     pub(super) asker: Asker,
     partition: i32,
-    since: Instant,
+    deadline: Instant,
 }
 
 impl Responses {
@@ -53,6 +56,8 @@ impl Responses {
             behind: TcpStream::connect(behind)?,
             known: BTreeMap::new(),
             partitions: BTreeMap::new(),
+            changed: VecDeque::new(),
+            deadlines: VecDeque::new(),
             rebalance: Rebalance::default(),
         })
     }
@@ -110,12 +115,16 @@ impl Responses {
         if let RequestBody::Produce(request) = &body {
             for data in request.topic_data.iter().flat_map(|topic| &topic.partition_data) {
                 self.partitions.entry(data.index).or_default().append(data.records.unwrap_or_default())?;
+                self.changed.push_back(data.index);
             }
         }
         if let RequestBody::Fetch(request) = &body {
             let asked = request.topics.first().and_then(|topic| topic.partitions.first());
             let partition = asked.ok_or_else(|| invalid("a fetch without partitions"))?.partition;
-            let fetch = Fetch { asker, partition, since: Instant::now() };
+            let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms.unsigned_abs().into());
+            self.changed.push_back(partition);
+            self.deadlines.push_back((deadline, partition));
+            let fetch = Fetch { asker, partition, deadline };
             self.partitions.entry(partition).or_default().fetch = Some(fetch);
         }
         Ok(())
@@ -123,14 +132,26 @@ impl Responses {
 
     /// How long the server may wait for requests. A timer costs time, so it runs only for fetches.
     pub(super) fn timeout(&self) -> Option<Duration> {
-        self.partitions.values().any(|partition| partition.fetch.is_some()).then_some(FETCH_WAIT)
+        self.deadlines.front().map(|(deadline, _)| deadline.saturating_duration_since(Instant::now()))
     }
 
     /// A fetch that has records, or has waited long enough.
     pub(super) fn take_ready_fetch(&mut self) -> Option<Fetch> {
-        self.partitions.values_mut().find_map(|Partition { fetch, unread, .. }| {
-            fetch.take_if(|fetch| !unread.is_empty() || fetch.since.elapsed() >= FETCH_WAIT)
-        })
+        while let Some(index) = self.changed.pop_front() {
+            let partition = self.partitions.entry(index).or_default();
+            if !partition.unread.is_empty() && partition.fetch.is_some() {
+                return partition.fetch.take();
+            }
+        }
+
+        while let Some(&(deadline, index)) = self.deadlines.front() {
+            let fetch = &mut self.partitions.entry(index).or_default().fetch;
+            if fetch.as_ref().is_some_and(|fetch| fetch.deadline == deadline) {
+                return if deadline <= Instant::now() { fetch.take() } else { None };
+            }
+            self.deadlines.pop_front();
+        }
+        None
     }
 
     /// Appends the response with all unread records to `out`.

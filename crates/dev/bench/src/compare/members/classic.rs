@@ -31,6 +31,11 @@ const PROTOCOL_NAME: &str = "range";
 pub(crate) struct Classic {
     group: Rc<str>,
     topic: Rc<str>,
+    client_id: String,
+    /// The partition that the leader gives to the member with the lowest id.
+    first_partition: i32,
+    /// The partition and the offset that it commits.
+    position: (i32, i64),
     /// Empty until the coordinator has given one.
     id: String,
     generation: i32,
@@ -42,7 +47,28 @@ pub(crate) struct Classic {
 impl Classic {
     /// A member that has not joined yet.
     pub(crate) fn new(group: Rc<str>, topic: Rc<str>) -> Self {
-        Self { group, topic, id: String::new(), generation: -1, followers: Vec::new(), has_assignment: false }
+        Self {
+            group,
+            topic,
+            client_id: CLIENT_ID.to_owned(),
+            first_partition: 0,
+            position: (0, 1),
+            id: String::new(),
+            generation: -1,
+            followers: Vec::new(),
+            has_assignment: false,
+        }
+    }
+
+    /// A member with a client id of its own. Member ids begin with the client id, so the members of its group
+    /// get the partitions from `first_partition` on in the order of their client ids.
+    pub(crate) fn named(group: Rc<str>, topic: Rc<str>, client_id: String, first_partition: i32) -> Self {
+        Self { client_id, first_partition, ..Self::new(group, topic) }
+    }
+
+    /// Its next commits have this partition and offset.
+    pub(crate) fn set_position(&mut self, partition: i32, offset: i64) {
+        self.position = (partition, offset);
     }
 
     fn encode_join(&self, correlation_id: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -57,7 +83,7 @@ impl Classic {
             protocols: vec![protocol],
             ..JoinGroupRequest::default()
         };
-        encode_request(out, &request, JOIN_VERSION, correlation_id, Some(CLIENT_ID))
+        encode_request(out, &request, JOIN_VERSION, correlation_id, Some(&self.client_id))
     }
 
     fn encode_sync(&self, correlation_id: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -66,7 +92,8 @@ impl Classic {
                 vec![AssignedTopic { topic: &self.topic, partitions: vec![PartitionIndex(index)] }];
             Assignment { partitions, user_data: None }.encode().expect("one short name fits")
         };
-        let assignments: Vec<Vec<u8>> = (0..).take(self.followers.len()).map(partition).collect();
+        let assignments: Vec<Vec<u8>> =
+            (self.first_partition..).take(self.followers.len()).map(partition).collect();
         let assigned = |(member, assignment)| SyncGroupRequestAssignment { member_id: member, assignment };
         let request = SyncGroupRequest {
             group_id: &self.group,
@@ -83,12 +110,14 @@ impl Classic {
                 .collect(),
             ..SyncGroupRequest::default()
         };
-        encode_request(out, &request, SYNC_VERSION, correlation_id, Some(CLIENT_ID))
+        encode_request(out, &request, SYNC_VERSION, correlation_id, Some(&self.client_id))
     }
 
     fn encode_commit(&self, correlation_id: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+        let (partition_index, committed_offset) = self.position;
         let partition = OffsetCommitRequestPartition {
-            committed_offset: 1,
+            partition_index,
+            committed_offset,
             committed_leader_epoch: -1,
             committed_metadata: Some(""),
             ..OffsetCommitRequestPartition::default()
@@ -105,7 +134,7 @@ impl Classic {
             topics: vec![topic],
             ..OffsetCommitRequest::default()
         };
-        encode_request(out, &request, COMMIT_VERSION, correlation_id, Some(CLIENT_ID))
+        encode_request(out, &request, COMMIT_VERSION, correlation_id, Some(&self.client_id))
     }
 
     fn joined(&mut self, response: &JoinGroupResponse<'_>) -> Reply {
@@ -114,6 +143,7 @@ impl Classic {
                 response.member_id.clone_into(&mut self.id);
                 self.generation = response.generation_id;
                 self.followers = response.members.iter().map(|member| member.member_id.to_owned()).collect();
+                self.followers.sort_unstable();
                 Reply::Then(Action::Sync)
             }
             ErrorCode::MemberIdRequired => {
@@ -148,14 +178,14 @@ impl Member for Classic {
                     member_id: &self.id,
                     group_instance_id: None,
                 };
-                encode_request(out, &request, HEARTBEAT_VERSION, correlation_id, Some(CLIENT_ID))
+                encode_request(out, &request, HEARTBEAT_VERSION, correlation_id, Some(&self.client_id))
             }
             Action::Leave => {
                 let member = MemberIdentity { member_id: &self.id, ..MemberIdentity::default() };
                 let members = vec![member];
                 let request =
                     LeaveGroupRequest { group_id: &self.group, members, ..LeaveGroupRequest::default() };
-                encode_request(out, &request, LEAVE_VERSION, correlation_id, Some(CLIENT_ID))
+                encode_request(out, &request, LEAVE_VERSION, correlation_id, Some(&self.client_id))
             }
         }
     }

@@ -22,9 +22,9 @@ pub(crate) const REBALANCING_GROUP: &str = "bench-rebalance";
 /// members takes longer, so no server waits for this pause.
 const JOINING_PAUSE: Duration = Duration::from_millis(10);
 /// The pause between two heartbeats of a member at work: the default of Kafka's consumers.
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 /// The pause between two commits of a member at work: the default of Kafka's consumers.
-const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// The session timeout. Members stay in their groups while another server is measured.
 const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 /// How long a rebalance waits for a member.
@@ -108,6 +108,10 @@ impl<M: Member> Members<M> {
     /// What the members do from the next run on.
     pub(crate) fn enter(&mut self, phase: Phase) {
         self.phase = phase;
+    }
+
+    pub(crate) fn into_members(self) -> Vec<M> {
+        self.members
     }
 
     fn schedule(&mut self, time: Instant, member: usize, action: Action) {

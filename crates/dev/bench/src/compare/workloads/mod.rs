@@ -1,6 +1,7 @@
 //! The workloads of `compare`, one in a file.
 
 pub(super) mod commits;
+mod consumers;
 mod members;
 mod memory;
 pub(super) mod offset_fetch;
@@ -30,6 +31,8 @@ pub(crate) const ALL: &[Workload] = &[
     commits::MOST_PARTITIONS,
     offset_fetch::WORKLOAD,
     members::WORKLOAD,
+    consumers::WORKLOAD,
+    consumers::DOUBLED,
     rebalance::CLASSIC,
     rebalance::CONSUMER,
     tail::ONE_PARTITION,

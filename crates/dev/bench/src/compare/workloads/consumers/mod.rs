@@ -1,0 +1,117 @@
+//! Thousands of mostly idle consumers, which send the requests of Java's consumer.
+
+mod crowd;
+mod fetcher;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use milepost_batch::Codec;
+use milepost_measure::{Metric, Sample};
+
+use crate::client::Client;
+use crate::compare::members::classic::Classic;
+use crate::compare::members::{Members, REBALANCING_GROUP};
+use crate::compare::sample::{measure_run, refuse_errors};
+use crate::compare::server::{Protocol, Server};
+use crate::compare::workloads::{Measure, Prepared, Rounds, Workload};
+use crate::error::BenchError;
+use crate::load::Load;
+use crate::produce::{self, Producing};
+use crowd::{Consumer, Crowd};
+use fetcher::Fetcher;
+
+const TOPIC: &str = "bench-consumers";
+const GROUP_MEMBERS: u32 = 10;
+const RECORD_BYTES: u32 = 100;
+/// The most requests in flight on a connection. Only producers come near it.
+const IN_FLIGHT: usize = 100;
+/// How long a group may take to join, and the last records of a run to arrive.
+const WAIT_LIMIT: Duration = Duration::from_secs(120);
+/// How long new connections are used before they are measured.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+
+pub(super) const WORKLOAD: Workload = Workload {
+    name: "consumers",
+    description: "3,000 consumers in groups of ten have a partition and two connections each. Each sends a heartbeat every 3 s, lets \
+                  its fetches wait 500 ms, and gets a record and commits every 5 s. Latencies are from producer to consumer.",
+    protocol: Protocol::Plaintext,
+    rounds: Rounds::Warm,
+    // With Kafka's default of 50, many attempts to connect would be repeated after a second.
+    settings: &["socket.listen.backlog.size=4096"],
+    prepare: |server, scale| prepare(server, scale.apply(3_000), 1),
+};
+
+pub(super) const DOUBLED: Workload = Workload {
+    name: "consumers-doubled",
+    description: "5,000 such consumers do everything twice as often, and so send the requests of 10,000.",
+    prepare: |server, scale| prepare(server, scale.apply(5_000), 2),
+    ..WORKLOAD
+};
+
+/// Each of `count` consumers sends the requests of `speed` real ones.
+fn prepare(server: &Server, count: u32, speed: u32) -> Prepared {
+    let partitions = count.next_multiple_of(GROUP_MEMBERS);
+    let mut client = Client::connect(server.address())?;
+    let batch = produce::batch(1, RECORD_BYTES, Codec::None);
+    let (producing, _) = Producing::prepare(&mut client, TOPIC.to_owned(), partitions, batch)?;
+    // Kafka names the leaders of thousands of partitions long before it has created their logs.
+    server.wait_until_idle()?;
+
+    let mut consumers = Vec::new();
+    for first_partition in (0..partitions.cast_signed()).step_by(GROUP_MEMBERS as usize) {
+        consumers.extend(join_group(server, first_partition)?);
+    }
+    Ok(Box::new(Disconnected(Some(Crowd::new(consumers, producing, speed)))))
+}
+
+/// Forms the group that reads the partitions from `first_partition` on.
+fn join_group(server: &Server, first_partition: i32) -> Result<Vec<Consumer>, BenchError> {
+    // The bare server lets several members join only groups with this prefix.
+    let group: Rc<str> = format!("{REBALANCING_GROUP}-consumers-{first_partition}").into();
+    let partitions = first_partition..first_partition + GROUP_MEMBERS.cast_signed();
+    let client_id = |partition: i32| format!("consumer-{partition:05}");
+    let member =
+        |partition| Classic::named(Rc::clone(&group), TOPIC.into(), client_id(partition), first_partition);
+
+    let addresses = vec![server.address().to_owned(); partitions.len()];
+    let members = Members::new(partitions.clone().map(member).collect(), addresses.len());
+    let mut load = Load::open(&addresses, 1, members)?;
+    refuse_errors(&load.finish(WAIT_LIMIT)?.tally)?;
+
+    let members = load.into_traffic().into_members();
+    let consumer = |(partition, member)| {
+        Consumer::new(member, Fetcher::new(client_id(partition), Rc::clone(&group), TOPIC, partition))
+    };
+    Ok(partitions.zip(members).map(consumer).collect())
+}
+
+/// The consumers have connections only while their server is measured. Those of all servers together would
+/// exceed the limit of open files.
+struct Disconnected(Option<Crowd>);
+
+impl Measure for Disconnected {
+    fn measure(&mut self, server: &mut Server, time: Duration) -> Result<Sample, BenchError> {
+        let crowd = self.0.take().expect("a workload ends at its first error");
+        let addresses = vec![server.address().to_owned(); crowd.connection_count()];
+        let mut load = Load::open(&addresses, IN_FLIGHT, crowd)?;
+        load.traffic().set_run_time(SETTLING_TIME);
+        refuse_errors(&load.finish(SETTLING_TIME + WAIT_LIMIT)?.tally)?;
+
+        load.traffic().set_run_time(time);
+        let mut sample = measure_run(server, Metric::RequestsPerSecond, || load.finish(time + WAIT_LIMIT))?;
+        let crowd = self.0.insert(load.into_traffic());
+
+        let figures = &mut sample.figures;
+        let cpu_us_per_second = figures[&Metric::ServerCpuUsPerRequest] * figures[&Metric::RequestsPerSecond];
+        figures.extend([
+            (Metric::ServerCpuPercent, cpu_us_per_second / 1e4),
+            (Metric::P50Ms, crowd.records.latency_ms(50.0)),
+            (Metric::P99Ms, crowd.records.latency_ms(99.0)),
+            (Metric::P999Ms, crowd.records.latency_ms(99.9)),
+            (Metric::CommitP50Ms, crowd.commits.latency_ms(50.0)),
+            (Metric::CommitP99Ms, crowd.commits.latency_ms(99.0)),
+        ]);
+        Ok(sample)
+    }
+}
