@@ -22,9 +22,11 @@ jobs:
           - clusters
           - commands
           - history
+          - busy
           - fixes
           - monitoring
           - live
+          - older-kafka
           - systems
           - pulsar
           - other-systems
