@@ -190,8 +190,11 @@ fn short_lived_clients_beyond_the_limit_hide_no_skip_of_a_running_one_and_the_lo
 
     set_as(&mut broker, (client, "billing"), "billing", 3);
     broker.pass_ms(1_000);
-    read_next(&mut broker, &["audit"]);
+    // A single offset would count as the marker of a transaction.
+    for _ in 0..3 {
+        read_next(&mut broker, &["audit"]);
+    }
     read_next(&mut broker, &["audit", "billing"]);
-    set_as(&mut broker, (client, "billing"), "billing", 5);
-    assert_eq!(skipped(&mut broker), [("billing".to_owned(), true, 1)]);
+    set_as(&mut broker, (client, "billing"), "billing", 7);
+    assert_eq!(skipped(&mut broker), [("billing".to_owned(), true, 3)]);
 }
