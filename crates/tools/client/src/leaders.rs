@@ -62,7 +62,7 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
             match outcome {
                 // The partition stays pending, so the next round asks its present leader.
                 Err(error) if is_cached && may_be_from_former_leader(&error) => {
-                    cluster.metadata_cache.clear()
+                    cluster.metadata_cache.clear();
                 }
                 Err(error) if error.is_transient() => {
                     cluster.metadata_cache.clear();

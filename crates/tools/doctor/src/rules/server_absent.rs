@@ -38,7 +38,7 @@ mod tests {
     fn absent_servers_are_named() {
         let found = |names: &[&str]| {
             findings(&RULE, |facts| {
-                facts.cluster.absent_servers = names.iter().map(ToString::to_string).collect()
+                facts.cluster.absent_servers = names.iter().map(ToString::to_string).collect();
             })
         };
         assert!(found(&[]).is_empty());

@@ -155,7 +155,7 @@ impl LedgerBuilder {
         let depth = self.depth();
         match record {
             Record::OffsetCommit { key, value: Some(value) } => {
-                self.apply_commit(key, to_commit(offset, &value))
+                self.apply_commit(key, to_commit(offset, &value));
             }
             Record::OffsetCommit { key, value: None } => {
                 let Some(group) = self.group_with_room(key) else { return };
@@ -174,10 +174,10 @@ impl LedgerBuilder {
                 group.series = Series::default();
                 match (key.part, value) {
                     (ConsumerGroupPart::MemberMetadata(id), Some(_)) => {
-                        group.memberships_mut().add(time, id, depth)
+                        group.memberships_mut().add(time, id, depth);
                     }
                     (ConsumerGroupPart::MemberMetadata(id), None) => {
-                        group.memberships_mut().remove(time, id, depth)
+                        group.memberships_mut().remove(time, id, depth);
                     }
                     _ => {}
                 }

@@ -120,7 +120,6 @@ impl Classic {
             committed_offset,
             committed_leader_epoch: -1,
             committed_metadata: Some(""),
-            ..OffsetCommitRequestPartition::default()
         };
         let topic = OffsetCommitRequestTopic {
             name: &self.topic,
