@@ -35,6 +35,8 @@ const SLOW_ROUND: Duration = Duration::from_millis(1_500);
 /// This many partitions can fill an answer. So the first ones are finished early, and several threads can
 /// decode an answer.
 const PARTITIONS_PER_ANSWER: usize = 4;
+/// The allocator reuses smaller buffers by itself.
+const SPARE_BYTES_MIN: usize = 128 << 10;
 
 /// What to fetch from a partition.
 #[derive(Clone, Copy, Debug)]
@@ -67,11 +69,17 @@ pub struct BulkFetcher {
     round_bytes: usize,
     /// At most one entry for each broker.
     throttled_until: Mutex<BTreeMap<Address, Instant>>,
+    /// The large buffers of the last round. The next round uses or frees them.
+    spare_buffers: Mutex<Vec<Vec<u8>>>,
 }
 
 impl Default for BulkFetcher {
     fn default() -> Self {
-        Self { round_bytes: ROUND_BYTES_FIRST, throttled_until: Mutex::default() }
+        Self {
+            round_bytes: ROUND_BYTES_FIRST,
+            throttled_until: Mutex::default(),
+            spare_buffers: Mutex::default(),
+        }
     }
 }
 
@@ -104,6 +112,8 @@ impl BulkFetcher {
             round.ask(connection, ranges, deadline, portions)
         })?;
 
+        self.spare_buffers().clear();
+
         let bytes: usize = portions.values().flatten().map(Portion::size_bytes).sum();
         let took = clock.since(begun);
         let is_throttled = self.throttled().len() > throttled_before;
@@ -121,6 +131,28 @@ impl BulkFetcher {
             }
         }
         Ok(portions)
+    }
+
+    /// Takes back batches that the caller is done with. Page faults in new buffers would take a fifth of the
+    /// time of a long reading.
+    pub fn recycle(&mut self, fetched: Fetched) {
+        let buffer = fetched.into_buffer();
+        if buffer.len() >= SPARE_BYTES_MIN.max(buffer.capacity() / 2) {
+            self.spare_buffers().push(buffer);
+        }
+    }
+
+    fn copy(&self, bytes: &[u8]) -> Vec<u8> {
+        let spare = if bytes.len() >= SPARE_BYTES_MIN { self.spare_buffers().pop() } else { None };
+        let mut buffer = spare.unwrap_or_default();
+        buffer.clear();
+        buffer.reserve_exact(bytes.len());
+        buffer.extend_from_slice(bytes);
+        buffer
+    }
+
+    fn spare_buffers(&self) -> MutexGuard<'_, Vec<Vec<u8>>> {
+        self.spare_buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn throttled(&self) -> MutexGuard<'_, BTreeMap<Address, Instant>> {
@@ -174,7 +206,7 @@ impl Round<'_> {
             // Kafka leaves the partitions out of a throttled answer.
             portions.extend(postponed);
         }
-        read(&response, ranges, portions);
+        read(self.fetcher, &response, ranges, portions);
         Ok(())
     }
 
@@ -207,7 +239,12 @@ impl Round<'_> {
 }
 
 /// Adds the portions of an answer.
-fn read(response: &FetchResponse<'_>, ranges: &[Asked<'_, Range>], portions: &mut PerPartition<Portion>) {
+fn read(
+    fetcher: &BulkFetcher,
+    response: &FetchResponse<'_>,
+    ranges: &[Asked<'_, Range>],
+    portions: &mut PerPartition<Portion>,
+) {
     let ranges: BTreeMap<&TopicPartition, &Range> = ranges.iter().copied().collect();
     // Only the first batch of an answer may exceed the limits, so only an answer without any records shows
     // that a log has none.
@@ -223,7 +260,7 @@ fn read(response: &FetchResponse<'_>, ranges: &[Asked<'_, Range>], portions: &mu
             let bytes = result.records.unwrap_or_default();
 
             let portion = match result.error_code {
-                ErrorCode::None => match Fetched::new(partition.clone(), range.from, bytes.to_vec()) {
+                ErrorCode::None => match Fetched::new(partition.clone(), range.from, fetcher.copy(bytes)) {
                     Ok(Some(fetched)) => Ok(Portion::Batches { fetched, end }),
                     Ok(None) if response.throttle_time_ms > 0 => Ok(Portion::Postponed),
                     Ok(None) if !has_records => Ok(Portion::Empty { end }),

@@ -327,9 +327,12 @@ impl Connection {
 
     /// Reads until the next frame is complete.
     fn await_frame(&mut self, deadline: Deadline) -> Result<(), ClientError> {
+        // A large Fetch usually follows another, and new memory would cost more than the read itself.
+        let is_fetching = self.unanswered.front().is_some_and(|request| request.api == ApiKey::Fetch);
+        let keeps_buffer = is_fetching && self.handed_out > BUFFER_KEPT_BYTES;
         self.input.drain(..self.handed_out);
         self.handed_out = 0;
-        if self.input.is_empty() {
+        if self.input.is_empty() && !keeps_buffer {
             self.input.shrink_to(BUFFER_KEPT_BYTES);
         }
         loop {

@@ -113,6 +113,10 @@ impl Fetched {
         &self.partition
     }
 
+    pub(crate) fn into_buffer(self) -> Vec<u8> {
+        self.bytes
+    }
+
     /// The size of these batches.
     #[must_use]
     pub fn size_bytes(&self) -> usize {

@@ -302,6 +302,8 @@ impl Pass {
             {
                 *wanted = fetched.next_offset();
                 polled.fetched.push(fetched);
+            } else {
+                fetcher.recycle(fetched);
             }
         }
         Ok(Some(polled))
