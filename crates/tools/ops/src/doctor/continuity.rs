@@ -93,9 +93,9 @@ impl Examined {
             return is_read || self.unreachable().is_none();
         }
 
-        // A broker that has not answered may hide the group.
+        // A broker that has not answered may hide the group. Only the log shows whether the list lacks one.
         let described_group = reader.and_then(|name| groups.get(name)).filter(|group| group.state.is_some());
-        if described_group.is_none() && self.unreachable().is_some() {
+        if described_group.is_none() && (self.unreachable().is_some() || self.unfinished.is_some()) {
             return false;
         }
 

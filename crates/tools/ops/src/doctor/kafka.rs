@@ -6,30 +6,25 @@
 //! that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{
-    Command, EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity, examine,
+    EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity, examine,
     is_about_position,
 };
-use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
-use milepost_kafka_admin::recorded::words;
-use milepost_kafka_admin::{Reason, counted, few, shown_name, truncation};
-use milepost_model::Timestamp;
+use milepost_kafka_admin::{Reason, counted, few, truncation};
 
+use super::history::{note_history_problems, note_lost_offsets, note_skips, note_unchecked};
 use super::logs::{LogRequest, LogTime, Logs};
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
-use super::{Coverage, Examined, FixFlags, Judge, Query, expiries, markers};
+use super::{Coverage, Examined, FixFlags, Judge, Query, Scope, expiries, markers, unlisted};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
-use crate::log::events;
 use crate::monitor::Memory;
-use crate::recorded::{Found, HistoryOrigin, overwritten, past, removed};
 use crate::silent::Outages;
 use crate::{Error, Session};
 
@@ -38,30 +33,35 @@ use crate::{Error, Session};
 const MANY_GROUPS: usize = 10_000;
 /// After a reading of the log that took this long, a check collects its other facts again.
 const FACTS_AGE_MAX: Duration = Duration::from_secs(30);
-/// The most groups with a line about offsets that they may not have read.
-const UNVERIFIED_MAX: usize = 5;
-/// For how long a line names the groups whose advance around a stop was unusual.
-const DOUBT_LASTS_MS: i64 = 86_400_000;
-
-/// The groups to check in one Kafka cluster. If `groups` is empty, all groups that pass the query's filter
-/// are checked.
-pub(super) struct Scope<'a> {
-    pub(super) query: &'a Query,
-    pub(super) session: &'a Session,
-    pub(super) groups: &'a [String],
-}
 
 /// Collects the facts about the groups of one cluster, watches the suspect ones, and applies the rules.
 pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Examined, Error> {
-    examine_with_facts_within(scope, cluster, FACTS_AGE_MAX)
+    let mut collected = collect(scope, cluster)?;
+    if collected.is_outdated {
+        // The second reading of the log gets only what is new.
+        drop(collected);
+        collected = collect(scope, cluster)?;
+    }
+    judge(scope, cluster, collected)
 }
 
-fn examine_with_facts_within(
-    scope: &Scope<'_>,
-    cluster: &mut Cluster,
-    age_max: Duration,
-) -> Result<Examined, Error> {
+/// What a check knows after its first look at the groups, and its reading of the logs.
+struct Collected {
+    names: Vec<String>,
+    listing_errors: Vec<ClientError>,
+    begun: Instant,
+    watch: Option<Watch>,
+    checkup: Checkup,
+    outages: Outages,
+    request: LogRequest,
+    logs: Logs,
+    /// Whether the look is too old by now, or has missed groups.
+    is_outdated: bool,
+}
+
+fn collect(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Collected, Error> {
     let Scope { query, groups, session } = *scope;
+    let listed_at = session.clock.now();
     let mut names = groups.to_vec();
     let mut listing_errors = Vec::new();
     if groups.is_empty() {
@@ -72,19 +72,31 @@ fn examine_with_facts_within(
 
     let begun = session.clock.instant();
     let mut watch = begin_watch(scope)?;
-    let (mut checkup, mut outages) = gather(scope, cluster, &names, watch.as_mut())?;
+    let (mut checkup, outages) = gather(scope, cluster, &names, watch.as_mut())?;
     let request = LogRequest::new(groups, &checkup);
     let logs = if query.outlasts_signal {
         request.read_until_signal(session, cluster, query.history)?
     } else {
         request.read(session, cluster, query.history)?
     };
-    let Logs { offsets_topic, recorded, is_interrupted, .. } = &logs;
-    if logs.took > age_max && logs.unread().is_none() && !is_interrupted {
-        // The second reading gets only what is new.
-        drop((checkup, logs, watch));
-        return examine_with_facts_within(scope, cluster, Duration::MAX);
+
+    let lacks_groups = groups.is_empty()
+        && listing_errors.is_empty()
+        && unlisted::has_missed_groups(cluster, &query.selection, &names, listed_at, &logs, &mut checkup)?;
+    if lacks_groups {
+        checkup.miss("some groups", Reason::incomplete("groups that the cluster did not list; check again"));
     }
+    let is_outdated =
+        (lacks_groups || logs.took > FACTS_AGE_MAX) && logs.unread().is_none() && !logs.is_interrupted;
+    Ok(Collected { names, listing_errors, begun, watch, checkup, outages, request, logs, is_outdated })
+}
+
+fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Result<Examined, Error> {
+    let Scope { query, groups, session } = *scope;
+    let Collected {
+        names, listing_errors, begun, mut watch, mut checkup, mut outages, request, logs, ..
+    } = collected;
+    let Logs { offsets_topic, recorded, is_interrupted, .. } = &logs;
     checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
     let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &logs)?;
 
@@ -376,224 +388,4 @@ fn lacks_history(scope: &Scope<'_>, logs: &Logs, checkup: &Checkup) -> bool {
     logs.offsets_topic.problem().is_some()
         || checkup.withheld.contains_key(&Withheld::OffsetsTopic)
         || scope.query.history == LogTime::Off
-}
-
-/// Says what the history lacks, and what became of named groups that do not exist.
-fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup) {
-    for note in &found.notes {
-        // Damage is reported below, as something that could not be checked.
-        if !found.damage.contains(note) {
-            scope.session.note(note);
-        }
-    }
-    for damage in &found.damage {
-        checkup.miss("the history", Reason::other(damage.clone()));
-    }
-
-    let now = scope.session.clock.now();
-    let is_lack_of_memory = |gap: &&Gap| gap.reason == GapReason::Memory && may_hide_open_skip(gap, now);
-    if let Some(gap) = found.history.gaps.iter().find(is_lack_of_memory) {
-        checkup
-            .miss("the history", Reason::incomplete(format!("the history has a gap; {}", words::gap(gap))));
-    }
-    if found.may_have_dropped_skips(now) {
-        checkup.miss("the history", Reason::incomplete("some skips, because the history is too large"));
-    }
-    if !found.sources.is_empty() && !found.is_followed_lately(now) {
-        checkup.miss("the history", Reason::other("the history may lack the newest skips and undos"));
-    }
-
-    let is_unrecorded = found.sources.is_empty() && found.damage.is_empty();
-    let has_log = !checkup.withheld.contains_key(&Withheld::OffsetsTopic);
-    if is_unrecorded && has_log && !checkup.facts.groups.is_empty() && scope.query.is_for_people {
-        scope.session.note(
-            "found no recorded history, so skipped records show only until compaction; `milepost record` keeps one",
-        );
-    }
-    if !scope.groups.is_empty() {
-        past::note_departures(scope.session, &found.history, &checkup.absent);
-    }
-}
-
-/// Whether a gap is so recent that a skip within it would still be a finding.
-fn may_hide_open_skip(gap: &Gap, now: Timestamp) -> bool {
-    gap.until.plus_ms(SKIP_LASTS_MS) > now
-}
-
-/// Adds to the facts the skips that nobody has confirmed, and the times in which the history could not see
-/// skips.
-fn note_skips(
-    scope: &Scope<'_>,
-    cluster: &mut Cluster,
-    found: &Found,
-    checkup: &mut Checkup,
-) -> Result<(), Error> {
-    let now = scope.session.clock.now();
-    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let skips = match events::unconfirmed_skips(scope.session, &found.history, cluster_id.as_deref()) {
-        Ok(skips) => skips,
-        Err(error) => {
-            // Without the log of operations, our own resets count as skips too.
-            checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
-            found.history.unconfirmed_skips(now, &[])
-        }
-    };
-
-    let names: Vec<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
-    checkup.facts.cluster.blindness = found.blindness(&names, now);
-    checkup.facts.cluster.is_disk_full = found.is_disk_full;
-
-    let (unverified, verified): (Vec<_>, Vec<_>) =
-        skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
-    note_unverified(found, &unverified, &FixFlags::for_cluster(scope.session), now, checkup);
-    let is_from_recorder =
-        matches!(found.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));
-    if scope.query.is_for_people && is_from_recorder {
-        let polls =
-            if found.history.is_polled { ", and its polls can miss a reset during a short stop" } else { "" };
-        scope.session.note(&format!(
-            "a recorder sees no fetches, so a consumer that seeks forward leaves no finding{polls}"
-        ));
-    }
-    Ok(checkup.note_skips(cluster, &verified)?)
-}
-
-/// Adds the offsets that groups have lost, also for groups that no longer exist, and the moves that a renewal
-/// has overwritten.
-fn note_lost_offsets(
-    scope: &Scope<'_>,
-    cluster: &mut Cluster,
-    found: &Found,
-    checkup: &mut Checkup,
-) -> Result<(), Error> {
-    let existing: BTreeSet<String> = checkup.facts.groups.iter().map(|group| group.group.clone()).collect();
-    let is_wanted = |name: &str| {
-        if !scope.groups.is_empty() {
-            return scope.groups.iter().any(|group| group == name);
-        }
-        existing.contains(name)
-            || (scope.query.selection.filter.takes_gone_group(name) && !scope.session.is_throw_away(name))
-    };
-
-    let removed = removed::find(scope.session, cluster, &found.history, is_wanted)?;
-    checkup.facts.removed = removed.by_group;
-    for (what, reason) in removed.unseen {
-        checkup.miss(&what, reason);
-    }
-    match overwritten::find(scope.session, cluster, &found.history, |name| existing.contains(name)) {
-        Ok(overwritten) => checkup.facts.overwritten = overwritten,
-        Err(Error::Stopped) => return Err(Error::Stopped),
-        Err(error) => checkup
-            .miss("snapshots", Reason::other(format!("whether a renewal has overwritten a move: {error}"))),
-    }
-    Ok(())
-}
-
-/// Names the groups whose commits a milepost server cannot check for skips.
-fn note_unchecked(found: &Found, checkup: &mut Checkup) {
-    let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
-    let mut unchecked: Vec<&(String, Doubt)> = found.unchecked_groups.iter().collect();
-    unchecked.retain(|(group, _)| names.contains(group.as_str()) && !GroupFacts::is_name_for_one_run(group));
-    if unchecked.is_empty() {
-        return;
-    }
-
-    let has_doubt = |doubt: Doubt| unchecked.iter().any(|(_, other)| *other == doubt);
-    let mut remedies = Vec::new();
-    if has_doubt(Doubt::SharedClient) {
-        remedies.push("give the consumers of each group a client.id of their own");
-    }
-    if has_doubt(Doubt::ReaderWithoutGroup) {
-        remedies.push("give a group.id to the client that reads the same partitions without one");
-    }
-
-    let message = format!(
-        "skips of {}, because the server cannot tell who was given the records; {}",
-        few(unchecked.iter().map(|(group, _)| group.as_str())),
-        remedies.join(", and ")
-    );
-    checkup.miss("the history", Reason::other(message));
-}
-
-/// Reports as unchecked the moves that may be skips but look like ordinary use, and the groups with too many
-/// events to keep.
-fn note_unverified(
-    found: &Found,
-    skips: &[Skip<'_>],
-    flags: &FixFlags,
-    now: Timestamp,
-    checkup: &mut Checkup,
-) {
-    let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
-    let groups_with_own_gap = |reason: GapReason| -> BTreeSet<&str> {
-        let gaps =
-            found.history.gaps.iter().filter(|gap| gap.reason == reason && may_hide_open_skip(gap, now));
-        gaps.filter_map(|gap| gap.group.as_deref()).filter(|group| names.contains(group)).collect()
-    };
-    let noisy_groups = groups_with_own_gap(GapReason::NoisyGroup);
-    let hidden_groups = groups_with_own_gap(GapReason::NotPolled);
-    // A single offset is most likely the marker of a transaction.
-    let skips: Vec<&Skip<'_>> =
-        skips.iter().filter(|skip| names.contains(&*skip.event.group) && skip.count() > 1).collect();
-
-    let is_in_doubt = |group: &&str| {
-        found.history.doubtful_stop(group).is_some_and(|stop| now < stop.time.plus_ms(DOUBT_LASTS_MS))
-    };
-    let doubtful = few(names.iter().copied().filter(is_in_doubt));
-
-    if !doubtful.is_empty() {
-        let message = format!(
-            "whether {doubtful} advanced by reading, because polls have missed a stop or a start; `milepost group history GROUP` has the offsets"
-        );
-        checkup.miss("the history", Reason::other(message));
-    }
-    if !noisy_groups.is_empty() {
-        let message = format!("some events of {}: there were too many to keep", few(noisy_groups));
-        checkup.miss("the history", Reason::other(message));
-    }
-    if !hidden_groups.is_empty() {
-        let message = format!(
-            "some events of {}: the recorder could not read the group or one of its topics; check its rights",
-            few(hidden_groups)
-        );
-        checkup.miss("the history", Reason::other(message));
-    }
-
-    let skips_by_group: Vec<_> = skips.chunk_by(|skip, next| skip.event.group == next.event.group).collect();
-    for group_skips in skips_by_group.iter().take(UNVERIFIED_MAX) {
-        // Of several skips with the largest size, this takes the first.
-        let Some(largest) = group_skips.iter().rev().max_by_key(|skip| skip.count()) else { continue };
-        let message = unverified_message(largest, group_skips.len() - 1, flags);
-        checkup.miss(&largest.event.group, Reason::other(message));
-    }
-    if skips_by_group.len() > UNVERIFIED_MAX {
-        let message = format!(
-            "the same for {}; name one to see its offsets",
-            counted(skips_by_group.len() - UNVERIFIED_MAX, "other group")
-        );
-        checkup.miss("the history", Reason::other(message));
-    }
-}
-
-/// Describes offsets that a group may not have read, with the command that prints them.
-fn unverified_message(skip: &Skip<'_>, other_ranges: usize, flags: &FixFlags) -> String {
-    let Skip { event, place, offsets, .. } = skip;
-    let group = shown_name(&event.group);
-    let first = offsets.start;
-    let last = offsets.end.plus(-1);
-    let more = if other_ranges == 0 {
-        String::new()
-    } else {
-        format!(" and {}", counted(other_ranges, "other range"))
-    };
-    let consume = Command::new("consume", &[&place.topic])
-        .with("--partition", place.partition.to_string())
-        .with("--from", first.to_string())
-        .with("--until", offsets.end.to_string());
-
-    format!(
-        "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}; `{}` prints them",
-        words::headline(event),
-        flags.command(&consume)
-    )
 }

@@ -7,12 +7,14 @@ mod coverage;
 mod expiries;
 mod fixes;
 mod gaps;
+mod history;
 mod ignored;
 mod kafka;
 mod logs;
 mod markers;
 mod pipeline;
 mod suspects;
+mod unlisted;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +79,14 @@ pub struct Query {
     pub is_for_people: bool,
     /// Whether a signal ends only the reading of `__consumer_offsets`, and not the whole check.
     pub outlasts_signal: bool,
+}
+
+/// The groups to check in one Kafka cluster. If `groups` is empty, all groups that pass the query's filter
+/// are checked.
+struct Scope<'a> {
+    query: &'a Query,
+    session: &'a Session,
+    groups: &'a [String],
 }
 
 /// What a check of a Kafka cluster, or of other systems, has found.
@@ -223,7 +233,7 @@ pub(crate) fn examine_cluster(
     cluster: &mut Cluster,
     query: &Query,
 ) -> Result<Examined, Error> {
-    kafka::examine_cluster(&kafka::Scope { query, session, groups: &query.selection.names }, cluster)
+    kafka::examine_cluster(&Scope { query, session, groups: &query.selection.names }, cluster)
 }
 
 impl Examination {

@@ -14,9 +14,9 @@ use milepost_positions::rules::shared::{
 use milepost_positions::{Address, Effort, Problem};
 use milepost_systems::System;
 
-use super::kafka::{Scope, examine_cluster};
+use super::kafka::examine_cluster;
 use super::watch::{SECOND_LOOK, wait_for_next_look};
-use super::{Examined, FixFlags, Judge, Query, Statuses, Undecided};
+use super::{Examined, FixFlags, Judge, Query, Scope, Statuses, Undecided};
 use crate::addresses::is_kafka;
 use crate::assess::Assessment;
 use crate::monitor::{Memory, Monitor, Owner, ReaderStatus};
