@@ -1,12 +1,11 @@
 //! The latest answers about a cluster's brokers and topics, which spare a command many round trips.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use milepost_wire::ErrorCode;
 
 use crate::metadata::Metadata;
-use crate::topics::Settings;
 
 /// For how long an answer is used. By default, Kafka takes longer to replace a leader that has fallen silent.
 const AGE_MAX: Duration = Duration::from_secs(5);
@@ -17,7 +16,7 @@ const ANSWERS_MAX: usize = 8;
 pub(crate) struct MetadataCache {
     /// The answers with their times, the newest first. No topic is in two of them.
     answers: VecDeque<(Instant, Metadata)>,
-    broker_settings: Option<(Instant, Settings)>,
+    broker_settings: Option<(Instant, BTreeMap<String, String>)>,
 }
 
 impl MetadataCache {
@@ -41,11 +40,11 @@ impl MetadataCache {
         is_recent(*time, now).then_some(metadata)
     }
 
-    pub(crate) fn set_broker_settings(&mut self, settings: Settings, now: Instant) {
+    pub(crate) fn set_broker_settings(&mut self, settings: BTreeMap<String, String>, now: Instant) {
         self.broker_settings = Some((now, settings));
     }
 
-    pub(crate) fn broker_settings(&self, now: Instant) -> Option<&Settings> {
+    pub(crate) fn broker_settings(&self, now: Instant) -> Option<&BTreeMap<String, String>> {
         let (time, settings) = self.broker_settings.as_ref()?;
         is_recent(*time, now).then_some(settings)
     }

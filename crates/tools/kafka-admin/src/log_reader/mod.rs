@@ -97,7 +97,7 @@ impl LedgerRead {
 }
 
 impl LogReader {
-    /// Reads these partitions to their ends, for at most `limit`, or [until a signal](LedgerRead::is_stopped).
+    /// Reads these partitions to their ends, for at most `limit`, or until a signal.
     ///
     /// # Errors
     /// If no broker answers, or the topic is unusable.
