@@ -227,6 +227,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "bench",
         &[
             "model",
+            "login",
             "wire",
             "batch",
             "records",

@@ -20,6 +20,7 @@ mod paced;
 mod produce;
 mod report;
 mod schedule;
+mod scram;
 mod tally;
 mod tls;
 mod usage;
@@ -29,7 +30,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::compare::clusters::{failover, speed};
+use crate::compare::clusters::{consumers, failover, speed};
 use crate::error::BenchError;
 use crate::report::Verdict;
 
@@ -67,6 +68,8 @@ enum Command {
     Instructions(compare::instructions::Instructions),
     /// Measure how long groups wait when one of three servers ends
     Failover(failover::Failover),
+    /// Run the requests of 10,000 consumers on a cluster of three servers, through hand-overs and kills
+    Consumers(consumers::Consumers),
     /// Measure a cluster of three servers beside its store alone
     Store(speed::Speed),
     /// Give a store millions of extents, for measurements on a large store
@@ -89,6 +92,7 @@ fn main() -> ExitCode {
         Command::BusyCluster(flags) => compare::busy::run(flags),
         Command::Instructions(flags) => compare::instructions::run(flags),
         Command::Failover(flags) => failover::run(flags),
+        Command::Consumers(flags) => consumers::run(flags),
         Command::FragmentStore(flags) => fragments::run(flags),
         Command::History(flags) => history::run(flags),
         Command::Bare(flags) => compare::bare::run(flags),

@@ -87,8 +87,7 @@ pub(crate) fn batch_with_keys(
     codec: Codec,
     key_of: impl Fn(u32) -> Option<String>,
 ) -> Vec<u8> {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    let timestamp = Timestamp(i64::try_from(now.as_millis()).unwrap_or(0));
+    let timestamp = wall_time();
     let mut builder = BatchBuilder::new(BatchOptions { codec, ..BatchOptions::default() });
     for index in 0..records {
         let value = value(index, record_bytes as usize);
@@ -99,6 +98,12 @@ pub(crate) fn batch_with_keys(
         }
     }
     builder.build(Offset(0))
+}
+
+/// The time of a record that is created now.
+pub(crate) fn wall_time() -> Timestamp {
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    Timestamp(i64::try_from(now.as_millis()).unwrap_or(0))
 }
 
 /// A value like those of real topics, which compresses to a third or a quarter: JSON with numbers and names
@@ -155,8 +160,19 @@ impl Producing {
         correlation_id: i32,
         out: &mut Vec<u8>,
     ) -> Result<(), EncodeError> {
-        let index = i32::try_from(partition).unwrap_or(i32::MAX);
         let batch = &self.batches[correlation_id.unsigned_abs() as usize % self.batches.len()];
+        self.encode_batch(partition, batch, correlation_id, out)
+    }
+
+    /// The same with another batch than the prepared ones.
+    pub(crate) fn encode_batch(
+        &self,
+        partition: usize,
+        batch: &[u8],
+        correlation_id: i32,
+        out: &mut Vec<u8>,
+    ) -> Result<(), EncodeError> {
+        let index = i32::try_from(partition).unwrap_or(i32::MAX);
         let partition = PartitionProduceData { index, records: Some(batch) };
         let topic = TopicProduceData {
             name: &self.topic,

@@ -1,6 +1,6 @@
 //! TLS for the load. The servers listen on loopback and get the certificate of the client's tests.
 
-use std::io::{self, BufRead as _, Write};
+use std::io::{self, BufRead as _, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +40,11 @@ impl Session {
         stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
         connection.complete_io(stream)?;
         Ok(Self(connection))
+    }
+
+    /// Reads and writes through a blocking socket.
+    pub(crate) fn over<'a>(&'a mut self, stream: &'a mut TcpStream) -> impl Read + Write {
+        rustls::Stream::new(&mut self.0, stream)
     }
 
     /// Appends the content of received bytes to `input`.

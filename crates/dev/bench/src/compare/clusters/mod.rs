@@ -1,5 +1,6 @@
-//! `bench failover` and `bench store`: clusters of three servers on this machine.
+//! `bench failover`, `bench consumers` and `bench store`: clusters of three servers on this machine.
 
+pub(crate) mod consumers;
 mod delay;
 pub(crate) mod failover;
 mod groups;
@@ -26,7 +27,7 @@ const START_PAUSE: Duration = Duration::from_millis(200);
 /// The variable with the address of a server that is compatible with S3.
 const ENDPOINT: &str = "AWS_ENDPOINT_URL";
 
-/// The flags of both commands.
+/// The flags of all these commands.
 #[derive(Debug, clap::Args)]
 struct ClusterFlags {
     /// Add this time to each request to the server at `AWS_ENDPOINT_URL`
@@ -63,6 +64,16 @@ impl Clusters {
     }
 
     fn milepost(&self, store: &str, settings: &[&str]) -> Result<Vec<Server>, BenchError> {
+        let flags: Vec<_> = settings.iter().map(|setting| format!("--set={setting}")).collect();
+        self.milepost_with(store, |_| Ok(flags.clone()))
+    }
+
+    /// `more_flags` gets the address of each server, in the order of the servers.
+    fn milepost_with(
+        &self,
+        store: &str,
+        mut more_flags: impl FnMut(&str) -> Result<Vec<String>, BenchError>,
+    ) -> Result<Vec<Server>, BenchError> {
         let wrapper: Vec<_> = self
             .endpoint
             .iter()
@@ -70,9 +81,9 @@ impl Clusters {
             .collect();
         let start = |number| {
             let mut flags = vec![format!("--store={store}"), format!("--node=bench-{number}")];
-            flags.extend(settings.iter().map(|setting| format!("--set={setting}")));
-            let server =
-                Server::launch(&self.launcher, Subject::Milepost, free_address()?, &wrapper, &flags)?;
+            let address = free_address()?;
+            flags.extend(more_flags(&address)?);
+            let server = Server::launch(&self.launcher, Subject::Milepost, address, &wrapper, &flags)?;
             server.wait_until_ready()?;
             Ok(server)
         };

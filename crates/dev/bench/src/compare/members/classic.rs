@@ -1,6 +1,6 @@
 //! A member in the classic protocol. The leader gives each member one partition.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use milepost_model::PartitionIndex;
 use milepost_records::consumer_protocol::{AssignedTopic, Assignment, encode_subscription};
@@ -29,9 +29,10 @@ const PROTOCOL_NAME: &str = "range";
 
 /// A member of a group.
 pub(crate) struct Classic {
-    group: Rc<str>,
-    topic: Rc<str>,
+    group: Arc<str>,
+    topic: Arc<str>,
     client_id: String,
+    session_timeout_ms: i32,
     /// The partition that the leader gives to the member with the lowest id.
     first_partition: i32,
     /// The partition and the offset that it commits.
@@ -46,11 +47,12 @@ pub(crate) struct Classic {
 
 impl Classic {
     /// A member that has not joined yet.
-    pub(crate) fn new(group: Rc<str>, topic: Rc<str>) -> Self {
+    pub(crate) fn new(group: Arc<str>, topic: Arc<str>) -> Self {
         Self {
             group,
             topic,
             client_id: CLIENT_ID.to_owned(),
+            session_timeout_ms: SESSION_TIMEOUT_MS,
             first_partition: 0,
             position: (0, 1),
             id: String::new(),
@@ -62,8 +64,12 @@ impl Classic {
 
     /// A member with a client id of its own. Member ids begin with the client id, so the members of its group
     /// get the partitions from `first_partition` on in the order of their client ids.
-    pub(crate) fn named(group: Rc<str>, topic: Rc<str>, client_id: String, first_partition: i32) -> Self {
+    pub(crate) fn named(group: Arc<str>, topic: Arc<str>, client_id: String, first_partition: i32) -> Self {
         Self { client_id, first_partition, ..Self::new(group, topic) }
+    }
+
+    pub(crate) fn with_session_timeout_ms(self, session_timeout_ms: i32) -> Self {
+        Self { session_timeout_ms, ..self }
     }
 
     /// Its next commits have this partition and offset.
@@ -76,7 +82,7 @@ impl Classic {
         let protocol = JoinGroupRequestProtocol { name: PROTOCOL_NAME, metadata: &metadata };
         let request = JoinGroupRequest {
             group_id: &self.group,
-            session_timeout_ms: SESSION_TIMEOUT_MS,
+            session_timeout_ms: self.session_timeout_ms,
             rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
             member_id: &self.id,
             protocol_type: PROTOCOL_TYPE,

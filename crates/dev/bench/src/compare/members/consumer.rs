@@ -1,6 +1,6 @@
 //! A member in the consumer protocol (KIP-848), of a group with as many partitions as members.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use milepost_wire::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, ConsumerGroupHeartbeatTopicPartitions,
@@ -19,8 +19,8 @@ const LEAVING_EPOCH: i32 = -1;
 
 /// A member of a group.
 pub(crate) struct Consumer {
-    group: Rc<str>,
-    topic: Rc<str>,
+    group: Arc<str>,
+    topic: Arc<str>,
     id: String,
     epoch: i32,
     /// The partitions that the coordinator gave it.
@@ -31,7 +31,7 @@ pub(crate) struct Consumer {
 
 impl Consumer {
     /// A member that has not joined yet.
-    pub(crate) fn new(group: Rc<str>, topic: Rc<str>, id: String) -> Self {
+    pub(crate) fn new(group: Arc<str>, topic: Arc<str>, id: String) -> Self {
         Self { group, topic, id, epoch: JOINING_EPOCH, owned: Vec::new(), has_news: false }
     }
 

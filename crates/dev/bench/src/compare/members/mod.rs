@@ -1,5 +1,4 @@
-//! Members of groups as traffic: they join, send heartbeats, commit and leave. A connection can have many
-//! members.
+//! Members of groups as traffic: they join and leave. A connection can have many members.
 //!
 //! [`classic`] and [`consumer`] know the two protocols; this file knows when a member sends what.
 
@@ -13,7 +12,6 @@ use std::time::{Duration, Instant};
 use milepost_wire::{DecodeError, EncodeError, ErrorCode};
 
 use crate::load::{Arrived, Next, Traffic};
-use crate::schedule::latency_begin;
 use crate::tally::{Outcome, Tally};
 
 /// The beginning of the ids of groups whose rebalance is measured.
@@ -21,12 +19,8 @@ pub(crate) const REBALANCING_GROUP: &str = "bench-rebalance";
 /// The pause between two heartbeats of a member that waits for the others to join. One heartbeat of 1,000
 /// members takes longer, so no server waits for this pause.
 const JOINING_PAUSE: Duration = Duration::from_millis(10);
-/// The pause between two heartbeats of a member at work: the default of Kafka's consumers.
-pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
-/// The pause between two commits of a member at work: the default of Kafka's consumers.
-pub(crate) const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
-/// The session timeout. Members stay in their groups while another server is measured.
-const SESSION_TIMEOUT_MS: i32 = 1_800_000;
+/// The session timeout of members that stay in their groups while another server is measured.
+pub(crate) const SESSION_TIMEOUT_MS: i32 = 1_800_000;
 /// How long a rebalance waits for a member.
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;
 
@@ -73,8 +67,6 @@ pub(crate) trait Member {
 pub(crate) enum Phase {
     /// They join. Done when all are settled in the same generation.
     Joining,
-    /// They send heartbeats and commit at a fixed rate. Never done.
-    Working,
     /// They leave. Done when all have left.
     Leaving,
 }
@@ -94,8 +86,8 @@ pub(crate) struct Members<M> {
 struct Lane {
     /// What they do next, and when.
     due: BinaryHeap<Reverse<(Instant, usize, Action)>>,
-    /// The requests in flight, the oldest first, and when each was due.
-    in_flight: VecDeque<(Instant, usize, Action)>,
+    /// The requests in flight, the oldest first.
+    in_flight: VecDeque<(usize, Action)>,
 }
 
 impl<M: Member> Members<M> {
@@ -132,29 +124,13 @@ impl<M: Member> Members<M> {
         self.settled.retain(|_, count| *count > 0);
     }
 
-    /// Schedules what a member does after a response, and counts the response.
-    fn follow(
-        &mut self,
-        sent: (Instant, usize, Action),
-        reply: Reply,
-        response: Arrived<'_>,
-        tally: &mut Tally,
-    ) {
-        let ((due, member, action), now) = (sent, response.now);
+    /// Schedules what a member does after a response, and counts an error.
+    fn follow(&mut self, member: usize, reply: Reply, now: Instant, tally: &mut Tally) {
         match (self.phase, reply) {
             (_, Reply::Error(code)) => tally.add(Duration::ZERO, &Outcome::from_code(code)),
             (Phase::Leaving, _) => self.left += 1,
             (Phase::Joining, Reply::Then(next)) => self.schedule(now, member, next),
             (Phase::Joining, Reply::Rest) => self.schedule(now + JOINING_PAUSE, member, Action::Heartbeat),
-            (Phase::Working, Reply::Then(_)) => {
-                tally.add(Duration::ZERO, &Outcome::from_code(ErrorCode::RebalanceInProgress));
-            }
-            (Phase::Working, Reply::Rest) if action == Action::Commit => {
-                let begin = latency_begin(due, response.sent);
-                tally.add(now.saturating_duration_since(begin), &Outcome { units: 1, error: None });
-                self.schedule(due + COMMIT_INTERVAL, member, Action::Commit);
-            }
-            (Phase::Working, Reply::Rest) => self.schedule(due + HEARTBEAT_INTERVAL, member, action),
         }
     }
 }
@@ -162,15 +138,10 @@ impl<M: Member> Members<M> {
 impl<M: Member> Traffic for Members<M> {
     fn start(&mut self, now: Instant) {
         self.lanes.iter_mut().for_each(|lane| lane.due.clear());
-        let count = u32::try_from(self.members.len()).unwrap_or(u32::MAX);
-        for (member, place) in (0..self.members.len()).zip(0..count) {
+        for member in 0..self.members.len() {
             match self.phase {
                 Phase::Joining => self.schedule(now, member, Action::Join),
                 Phase::Leaving => self.schedule(now, member, Action::Leave),
-                Phase::Working => {
-                    self.schedule(now + HEARTBEAT_INTERVAL * place / count, member, Action::Heartbeat);
-                    self.schedule(now + COMMIT_INTERVAL * place / count, member, Action::Commit);
-                }
             }
         }
     }
@@ -189,19 +160,19 @@ impl<M: Member> Traffic for Members<M> {
         }
         lane.due.pop();
         self.members[member].request(action, correlation_id, out)?;
-        lane.in_flight.push_back((time, member, action));
+        lane.in_flight.push_back((member, action));
         Ok(Next::Send)
     }
 
     fn response(&mut self, response: Arrived<'_>, tally: &mut Tally) -> Result<(), DecodeError> {
         let sent = self.lanes[response.connection].in_flight.pop_front().expect("the load checked the order");
-        let (_, index, action) = sent;
+        let (index, action) = sent;
         let member = &mut self.members[index];
         let before = member.settled_in();
         let reply = member.response(action, response.frame)?;
         let after = member.settled_in();
         self.note_settled(before, after);
-        self.follow(sent, reply, response, tally);
+        self.follow(index, reply, response.now, tally);
         Ok(())
     }
 
@@ -210,7 +181,6 @@ impl<M: Member> Traffic for Members<M> {
             Phase::Joining => {
                 self.settled.len() == 1 && self.settled.values().sum::<usize>() == self.members.len()
             }
-            Phase::Working => false,
             Phase::Leaving => self.left == self.members.len(),
         }
     }
@@ -262,20 +232,5 @@ mod tests {
         assert_eq!(members.request(0, 2, now, &mut Vec::new()), Ok(Next::At(now + JOINING_PAUSE)));
         exchange(&mut members, 0, now + JOINING_PAUSE, &[2], &mut tally);
         assert!(members.is_done());
-    }
-
-    #[test]
-    fn a_late_commit_counts_from_the_time_when_it_was_due() {
-        let (mut members, now) = (Members::new(vec![Told(None)], 1), Instant::now());
-        let mut tally = Tally::default();
-        members.enter(Phase::Working);
-        members.start(now);
-        let late = now + Duration::from_millis(50);
-        exchange(&mut members, 0, late, &[1], &mut tally);
-        assert_eq!(tally.requests(), 0, "a heartbeat does not count");
-        exchange(&mut members, 0, late, &[1], &mut tally);
-        assert_eq!(tally.requests(), 1);
-        assert!((tally.latency_ms(50.0) - 49.0).abs() < 0.1);
-        assert_eq!(members.request(0, 3, late, &mut Vec::new()), Ok(Next::At(now + HEARTBEAT_INTERVAL)));
     }
 }

@@ -1,8 +1,7 @@
 //! The workloads of `compare`, one in a file.
 
 pub(super) mod commits;
-mod consumers;
-mod members;
+pub(super) mod consumers;
 mod memory;
 pub(super) mod offset_fetch;
 mod produce;
@@ -30,7 +29,6 @@ pub(crate) const ALL: &[Workload] = &[
     commits::MANY_PARTITIONS,
     commits::MOST_PARTITIONS,
     offset_fetch::WORKLOAD,
-    members::WORKLOAD,
     consumers::WORKLOAD,
     consumers::DOUBLED,
     rebalance::CLASSIC,

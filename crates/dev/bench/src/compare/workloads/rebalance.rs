@@ -1,7 +1,7 @@
 //! 1,000 members join a new group at the same time.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_measure::{Metric, Sample};
@@ -29,7 +29,7 @@ pub(super) const CLASSIC: Workload = Workload {
     rounds: Rounds::Warm,
     settings: &[],
     prepare: |server, scale| {
-        prepare(server, scale, |group, topic, _| Classic::new(Rc::clone(group), Rc::clone(topic)))
+        prepare(server, scale, |group, topic, _| Classic::new(Arc::clone(group), Arc::clone(topic)))
     },
 };
 
@@ -41,17 +41,17 @@ pub(super) const CONSUMER: Workload = Workload {
     settings: &[],
     prepare: |server, scale| {
         prepare(server, scale, |group, topic, index| {
-            Consumer::new(Rc::clone(group), Rc::clone(topic), format!("{group}-{index}"))
+            Consumer::new(Arc::clone(group), Arc::clone(topic), format!("{group}-{index}"))
         })
     },
 };
 
 /// Creates the member with this number.
-type NewMember<M> = fn(&Rc<str>, &Rc<str>, u32) -> M;
+type NewMember<M> = fn(&Arc<str>, &Arc<str>, u32) -> M;
 
 struct Rebalancing<M> {
     members: u32,
-    topic: Rc<str>,
+    topic: Arc<str>,
     new_member: NewMember<M>,
     /// The number of groups so far.
     groups: u32,
@@ -59,7 +59,7 @@ struct Rebalancing<M> {
 
 fn prepare<M: Member + 'static>(server: &Server, scale: Scale, new_member: NewMember<M>) -> Prepared {
     let members = scale.apply(MEMBERS);
-    let topic: Rc<str> = format!("bench-{members}").into();
+    let topic: Arc<str> = format!("bench-{members}").into();
     cluster::create_topic(&mut Client::connect(server.address())?, &topic, members)?;
     Ok(Box::new(Rebalancing { members, topic, new_member, groups: 0 }))
 }
@@ -67,7 +67,7 @@ fn prepare<M: Member + 'static>(server: &Server, scale: Scale, new_member: NewMe
 impl<M: Member> Measure for Rebalancing<M> {
     fn measure(&mut self, server: &mut Server, _: Duration) -> Result<Sample, BenchError> {
         self.groups += 1;
-        let group: Rc<str> = format!("{REBALANCING_GROUP}-{}", self.groups).into();
+        let group: Arc<str> = format!("{REBALANCING_GROUP}-{}", self.groups).into();
         cluster::coordinators(&mut Client::connect(server.address())?, &[group.to_string()])?;
         let members = (0..self.members).map(|index| (self.new_member)(&group, &self.topic, index)).collect();
         let count = self.members as usize;

@@ -1,24 +1,34 @@
 //! When the consumers and their producers send what. A run ends when its time is up and each record has
 //! arrived. A rebalance counts as an error.
+//!
+//! The producers are idempotent, as Java's are. So they can repeat their requests on a new connection, and
+//! each record must still arrive exactly once.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use milepost_batch::{BatchBuilder, BatchOptions};
+use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity};
 use milepost_wire::{DecodeError, EncodeError, ErrorCode};
 
 use super::fetcher::Fetcher;
 use crate::compare::members::classic::Classic;
-use crate::compare::members::{Action, COMMIT_INTERVAL, HEARTBEAT_INTERVAL, Member as _, Reply};
+use crate::compare::members::{Action, Member as _, Reply};
 use crate::load::{Arrived, Next, Traffic};
-use crate::produce::Producing;
+use crate::produce::{Producing, wall_time};
 use crate::schedule::latency_begin;
 use crate::tally::{Outcome, Tally};
 
-/// The default of Kafka's consumers.
+/// The defaults of Kafka's consumers.
 const FETCH_WAIT: Duration = Duration::from_millis(500);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// The time between two records of a partition.
 const RECORD_INTERVAL: Duration = Duration::from_secs(5);
 const PRODUCERS: usize = 10;
+/// Each partition has one producer, so all can have the same id. No server hands out one that is so high.
+const PRODUCER: ProducerIdentity = ProducerIdentity { id: ProducerId(1 << 40), epoch: ProducerEpoch(0) };
+const RECORD_VALUE: [u8; 100] = [b'x'; 100];
 
 pub(super) struct Consumer {
     member: Classic,
@@ -31,6 +41,10 @@ pub(super) struct Consumer {
     asked: VecDeque<(Action, Instant)>,
     /// When the latency began of each record that has not arrived.
     unread: VecDeque<Instant>,
+    /// The sequence number of the next record of its partition.
+    next_sequence: i32,
+    /// When the coordinator last accepted a heartbeat.
+    alive_at: Instant,
 }
 
 impl Consumer {
@@ -44,8 +58,20 @@ impl Consumer {
             fetch_at: None,
             asked: VecDeque::new(),
             unread: VecDeque::new(),
+            next_sequence: 0,
+            alive_at: now,
         }
     }
+}
+
+#[derive(Default)]
+struct Producer {
+    /// The records of a run have numbers, and go to all partitions in turn.
+    next_record: usize,
+    /// The partition and the sequence number of each record without an acknowledgement, the oldest first.
+    unacknowledged: VecDeque<(usize, i32)>,
+    /// How many of these records the current connection has sent.
+    sent_count: usize,
 }
 
 /// What a connection is for, with the index of its producer or consumer.
@@ -65,72 +91,110 @@ impl Role {
     }
 }
 
-pub(super) struct Crowd {
+pub(in crate::compare) struct Crowd {
     /// In the order of their partitions.
     consumers: Vec<Consumer>,
     producing: Producing,
     /// All intervals are divided by this.
-    speed: u32,
+    speed: f64,
     began: Instant,
     run_time: Duration,
-    /// The number of each producer's next record. The records of a run go to all partitions in turn.
-    next_records: [usize; PRODUCERS],
+    producers: [Producer; PRODUCERS],
+    /// An error on the connection that is being read. It makes the connection's later responses meaningless.
+    redirect: Option<ErrorCode>,
     unread_count: usize,
-    /// The latencies of the last run.
-    pub(super) records: Tally,
-    pub(super) commits: Tally,
+    pub(in crate::compare) figures: RunFigures,
+}
+
+/// What the clients saw in one run.
+#[derive(Default)]
+pub(in crate::compare) struct RunFigures {
+    /// The latencies from producer to consumer.
+    pub(in crate::compare) records: Tally,
+    pub(in crate::compare) commits: Tally,
+    /// The longest time between two accepted heartbeats of a member.
+    pub(in crate::compare) longest_silence: Duration,
+    pub(in crate::compare) lost_connections: usize,
 }
 
 impl Crowd {
-    pub(super) fn new(consumers: Vec<Consumer>, producing: Producing, speed: u32) -> Self {
+    pub(super) fn new(consumers: Vec<Consumer>, producing: Producing, speed: f64) -> Self {
         Self {
             consumers,
             producing,
             speed,
             began: Instant::now(),
             run_time: Duration::ZERO,
-            next_records: [0; PRODUCERS],
+            producers: Default::default(),
+            redirect: None,
             unread_count: 0,
-            records: Tally::default(),
-            commits: Tally::default(),
+            figures: RunFigures::default(),
         }
     }
 
-    pub(super) fn connection_count(&self) -> usize {
+    pub(in crate::compare) fn connection_count(&self) -> usize {
         PRODUCERS + 2 * self.consumers.len()
     }
 
-    pub(super) fn set_run_time(&mut self, time: Duration) {
+    pub(in crate::compare) fn set_run_time(&mut self, time: Duration) {
         self.run_time = time;
+    }
+
+    /// How many members had no heartbeat accepted in the last run.
+    pub(in crate::compare) fn silent_count(&self) -> usize {
+        self.consumers.iter().filter(|consumer| consumer.alive_at < self.began).count()
     }
 
     /// The time of a turn, if each consumer has one turn in each interval.
     fn turn_at(&self, turn: usize, interval: Duration) -> Instant {
-        self.began + (interval / self.speed).mul_f64(turn as f64 / self.consumers.len() as f64)
+        self.began + interval.mul_f64(turn as f64 / self.consumers.len() as f64 / self.speed)
     }
 
     fn produce(
         &mut self,
-        producer: usize,
+        index: usize,
         correlation_id: i32,
         now: Instant,
         out: &mut Vec<u8>,
     ) -> Result<Next, EncodeError> {
-        let number = self.next_records[producer];
-        let due = self.turn_at(number, RECORD_INTERVAL);
-        if due >= self.began + self.run_time {
-            return Ok(Next::Idle);
-        }
-        if due > now {
-            return Ok(Next::At(due));
+        if self.producers[index].sent_count == self.producers[index].unacknowledged.len() {
+            let due = self.turn_at(self.producers[index].next_record, RECORD_INTERVAL);
+            if due >= self.began + self.run_time {
+                return Ok(Next::Idle);
+            }
+            if due > now {
+                return Ok(Next::At(due));
+            }
+            self.add_record(index, latency_begin(due, now));
         }
 
-        let partition = number % self.consumers.len();
-        self.producing.encode(partition, correlation_id, out)?;
-        self.consumers[partition].unread.push_back(latency_begin(due, now));
-        self.unread_count += 1;
-        self.next_records[producer] += PRODUCERS;
+        let producer = &mut self.producers[index];
+        let (partition, sequence) = producer.unacknowledged[producer.sent_count];
+        producer.sent_count += 1;
+        self.producing.encode_batch(partition, &batch(sequence), correlation_id, out)?;
         Ok(Next::Send)
+    }
+
+    fn add_record(&mut self, index: usize, began: Instant) {
+        let producer = &mut self.producers[index];
+        let partition = producer.next_record % self.consumers.len();
+        let consumer = &mut self.consumers[partition];
+        producer.unacknowledged.push_back((partition, consumer.next_sequence));
+        producer.next_record += PRODUCERS;
+        consumer.next_sequence += 1;
+        consumer.unread.push_back(began);
+        self.unread_count += 1;
+    }
+
+    fn producer_answered(&mut self, index: usize, response: Arrived<'_>) -> Result<Outcome, DecodeError> {
+        let outcome = self.producing.decode(response.frame)?;
+        // After a retriable error, the next connection repeats this record and all later ones.
+        if !is_retriable(&outcome) {
+            let producer = &mut self.producers[index];
+            producer.unacknowledged.pop_front();
+            producer.sent_count -= 1;
+        }
+        Ok(outcome)
     }
 
     fn ask_coordinator(
@@ -147,11 +211,11 @@ impl Crowd {
         }
 
         let action = if due == consumer.commit_at {
-            consumer.commit_at += COMMIT_INTERVAL / self.speed;
+            consumer.commit_at = next_turn(due, COMMIT_INTERVAL.div_f64(self.speed), now);
             consumer.member.set_position(consumer.fetcher.partition, consumer.fetcher.position);
             Action::Commit
         } else {
-            consumer.heartbeat_at += HEARTBEAT_INTERVAL / self.speed;
+            consumer.heartbeat_at = next_turn(due, HEARTBEAT_INTERVAL.div_f64(self.speed), now);
             Action::Heartbeat
         };
         consumer.member.request(action, correlation_id, out)?;
@@ -172,7 +236,7 @@ impl Crowd {
             return Ok(Next::At(due));
         }
         consumer.fetch_at = None;
-        consumer.fetcher.request(FETCH_WAIT / self.speed, correlation_id, out)?;
+        consumer.fetcher.request(FETCH_WAIT.div_f64(self.speed), correlation_id, out)?;
         Ok(Next::Send)
     }
 
@@ -185,7 +249,11 @@ impl Crowd {
             Reply::Error(code) => Outcome::from_code(code),
         };
         if action == Action::Commit {
-            self.commits.add(response.now.saturating_duration_since(began), &outcome);
+            self.figures.commits.add(response.now.saturating_duration_since(began), &outcome);
+        } else if outcome.error.is_none() {
+            let silence = response.now.saturating_duration_since(consumer.alive_at);
+            self.figures.longest_silence = self.figures.longest_silence.max(silence);
+            consumer.alive_at = response.now;
         }
         Ok(outcome)
     }
@@ -200,18 +268,39 @@ impl Crowd {
                 return Ok(Outcome::from_code(ErrorCode::InvalidRecord));
             };
             self.unread_count -= 1;
-            self.records.add(response.now.saturating_duration_since(began), &Outcome::default());
+            self.figures.records.add(response.now.saturating_duration_since(began), &Outcome::default());
         }
         Ok(outcome)
     }
 }
 
+fn batch(sequence: i32) -> Vec<u8> {
+    let options =
+        BatchOptions { producer: Some(PRODUCER), base_sequence: Some(sequence), ..BatchOptions::default() };
+    let mut builder = BatchBuilder::new(options);
+    builder.append(wall_time(), None, Some(&RECORD_VALUE), &[]).expect("one small record fits");
+    builder.build(Offset(0))
+}
+
+/// The first turn after `now`. A consumer does not make up for the turns that it missed without a connection.
+fn next_turn(mut turn: Instant, interval: Duration, now: Instant) -> Instant {
+    while turn <= now {
+        turn += interval;
+    }
+    turn
+}
+
+fn is_retriable(outcome: &Outcome) -> bool {
+    outcome.error.is_some_and(ErrorCode::is_retriable)
+}
+
 impl Traffic for Crowd {
     fn start(&mut self, now: Instant) {
         self.began = now;
-        self.next_records = std::array::from_fn(|producer| producer);
-        self.records = Tally::default();
-        self.commits = Tally::default();
+        self.figures = RunFigures::default();
+        for (index, producer) in self.producers.iter_mut().enumerate() {
+            producer.next_record = index;
+        }
         for index in 0..self.consumers.len() {
             self.consumers[index].heartbeat_at = self.turn_at(index, HEARTBEAT_INTERVAL);
             self.consumers[index].fetch_at = Some(self.turn_at(index, FETCH_WAIT));
@@ -235,16 +324,41 @@ impl Traffic for Crowd {
     }
 
     fn response(&mut self, response: Arrived<'_>, tally: &mut Tally) -> Result<(), DecodeError> {
+        if self.redirect.is_some() {
+            return Ok(());
+        }
         let outcome = match Role::of(response.connection) {
-            Role::Producer(_) => self.producing.decode(response.frame)?,
+            Role::Producer(index) => self.producer_answered(index, response)?,
             Role::Coordinator(index) => self.coordinator_answered(index, response)?,
             Role::Leader(index) => self.leader_answered(index, response)?,
         };
         tally.add(response.latency(), &outcome);
+        // Java's consumer stays with a coordinator that is loading.
+        if is_retriable(&outcome) && outcome.error != Some(ErrorCode::CoordinatorLoadInProgress) {
+            self.redirect = outcome.error;
+        }
         Ok(())
     }
 
+    fn take_redirect(&mut self) -> Option<ErrorCode> {
+        self.redirect.take()
+    }
+
+    fn disconnected(&mut self, connection: usize) {
+        self.figures.lost_connections += 1;
+        match Role::of(connection) {
+            Role::Producer(index) => self.producers[index].sent_count = 0,
+            Role::Coordinator(index) => self.consumers[index].asked.clear(),
+            Role::Leader(index) => {
+                let consumer = &mut self.consumers[index];
+                consumer.fetcher.forget_session();
+                consumer.fetch_at = Some(self.began);
+            }
+        }
+    }
+
     fn is_done(&self) -> bool {
-        self.unread_count == 0 && self.began.elapsed() >= self.run_time
+        let is_acknowledged = self.producers.iter().all(|producer| producer.unacknowledged.is_empty());
+        self.unread_count == 0 && is_acknowledged && self.began.elapsed() >= self.run_time
     }
 }

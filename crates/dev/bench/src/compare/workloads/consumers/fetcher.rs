@@ -1,7 +1,7 @@
 //! Reads one partition as Java's consumer does: it asks for its group's offset, and then for a fetch session
 //! with each Fetch until it gets one. In a session, it names the partition only after its position has moved.
 
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_batch::BatchView;
@@ -23,7 +23,7 @@ const PARTITION_BYTES_MAX: i32 = 1 << 20;
 pub(super) struct Fetcher {
     client_id: String,
     /// `None` once the server has told the group's offset.
-    group_to_ask: Option<Rc<str>>,
+    group_to_ask: Option<Arc<str>>,
     topic: &'static str,
     pub(super) partition: i32,
     pub(super) position: i64,
@@ -40,7 +40,7 @@ struct Session {
 }
 
 impl Fetcher {
-    pub(super) fn new(client_id: String, group: Rc<str>, topic: &'static str, partition: i32) -> Self {
+    pub(super) fn new(client_id: String, group: Arc<str>, topic: &'static str, partition: i32) -> Self {
         Self {
             client_id,
             group_to_ask: Some(group),
@@ -49,6 +49,11 @@ impl Fetcher {
             position: 0,
             session: Session::default(),
         }
+    }
+
+    /// The response to its last Fetch is lost, so it cannot continue its session.
+    pub(super) fn forget_session(&mut self) {
+        self.session = Session::default();
     }
 
     /// Appends the next request to `out`.
@@ -92,15 +97,18 @@ impl Fetcher {
 
     /// Evaluates a response. The units of the outcome are batches.
     pub(super) fn response(&mut self, frame: &[u8]) -> Result<Outcome, DecodeError> {
-        if self.group_to_ask.take().is_some() {
+        if self.group_to_ask.is_some() {
             let response: OffsetFetchResponse<'_> = decode_response(frame, OFFSET_FETCH_VERSION)?.1;
+            if response.error_code == ErrorCode::None {
+                self.group_to_ask = None;
+            }
             return Ok(Outcome::from_code(response.error_code));
         }
 
         let response: FetchResponse<'_> = decode_response(frame, FETCH_VERSION)?.1;
-        // A session may be evicted while another server is measured.
+        // A session may be evicted while another server is measured, and a new owner knows none.
         if response.error_code == ErrorCode::FetchSessionIdNotFound {
-            self.session = Session::default();
+            self.forget_session();
             return Ok(Outcome::default());
         }
         self.session = match response.session_id {

@@ -3,31 +3,33 @@
 mod crowd;
 mod fetcher;
 
-use std::rc::Rc;
+use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
-use milepost_batch::Codec;
 use milepost_measure::{Metric, Sample};
 
 use crate::client::Client;
 use crate::compare::members::classic::Classic;
-use crate::compare::members::{Members, REBALANCING_GROUP};
+use crate::compare::members::{Members, REBALANCING_GROUP, SESSION_TIMEOUT_MS};
 use crate::compare::sample::{measure_run, refuse_errors};
 use crate::compare::server::{Protocol, Server};
 use crate::compare::workloads::{Measure, Prepared, Rounds, Workload};
 use crate::error::BenchError;
 use crate::load::Load;
-use crate::produce::{self, Producing};
-use crowd::{Consumer, Crowd};
+use crate::produce::Producing;
+use crowd::Consumer;
+pub(in crate::compare) use crowd::Crowd;
 use fetcher::Fetcher;
 
 const TOPIC: &str = "bench-consumers";
 const GROUP_MEMBERS: u32 = 10;
-const RECORD_BYTES: u32 = 100;
+/// How many groups join at once, so that no session ends before the last group has joined.
+const JOINING_GROUPS: usize = 20;
 /// The most requests in flight on a connection. Only producers come near it.
-const IN_FLIGHT: usize = 100;
+pub(in crate::compare) const IN_FLIGHT: usize = 100;
 /// How long a group may take to join, and the last records of a run to arrive.
-const WAIT_LIMIT: Duration = Duration::from_secs(120);
+pub(in crate::compare) const WAIT_LIMIT: Duration = Duration::from_secs(120);
 /// How long new connections are used before they are measured.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
 
@@ -39,49 +41,74 @@ pub(super) const WORKLOAD: Workload = Workload {
     rounds: Rounds::Warm,
     // With Kafka's default of 50, many attempts to connect would be repeated after a second.
     settings: &["socket.listen.backlog.size=4096"],
-    prepare: |server, scale| prepare(server, scale.apply(3_000), 1),
+    prepare: |server, scale| prepare(server, scale.apply(3_000), 1.0),
 };
 
 pub(super) const DOUBLED: Workload = Workload {
     name: "consumers-doubled",
     description: "5,000 such consumers do everything twice as often, and so send the requests of 10,000.",
-    prepare: |server, scale| prepare(server, scale.apply(5_000), 2),
+    prepare: |server, scale| prepare(server, scale.apply(5_000), 2.0),
     ..WORKLOAD
 };
 
-/// Each of `count` consumers sends the requests of `speed` real ones.
-fn prepare(server: &Server, count: u32, speed: u32) -> Prepared {
+fn prepare(server: &Server, count: u32, speed: f64) -> Prepared {
+    let crowd = join(server, count, speed, SESSION_TIMEOUT_MS)?;
+    Ok(Box::new(Disconnected(Some(crowd))))
+}
+
+/// Creates the topic and the groups. Each of `count` consumers will send the requests of `speed` real ones.
+pub(in crate::compare) fn join(
+    server: &Server,
+    count: u32,
+    speed: f64,
+    session_timeout_ms: i32,
+) -> Result<Crowd, BenchError> {
     let partitions = count.next_multiple_of(GROUP_MEMBERS);
-    let mut client = Client::connect(server.address())?;
-    let batch = produce::batch(1, RECORD_BYTES, Codec::None);
-    let (producing, _) = Producing::prepare(&mut client, TOPIC.to_owned(), partitions, batch)?;
+    let address = server.address();
+    // Each record gets a batch of its own later.
+    let (producing, _) =
+        Producing::prepare(&mut Client::connect(address)?, TOPIC.to_owned(), partitions, Vec::new())?;
     // Kafka names the leaders of thousands of partitions long before it has created their logs.
     server.wait_until_idle()?;
 
+    let first_partitions: Vec<i32> = (0..partitions.cast_signed()).step_by(GROUP_MEMBERS as usize).collect();
     let mut consumers = Vec::new();
-    for first_partition in (0..partitions.cast_signed()).step_by(GROUP_MEMBERS as usize) {
-        consumers.extend(join_group(server, first_partition)?);
+    for together in first_partitions.chunks(JOINING_GROUPS) {
+        thread::scope(|scope| {
+            let start = |&first| scope.spawn(move || join_group(address, first, session_timeout_ms));
+            let joining: Vec<_> = together.iter().map(start).collect();
+            for group in joining {
+                consumers.extend(group.join().expect("joining does not panic")?);
+            }
+            Ok::<(), BenchError>(())
+        })?;
     }
-    Ok(Box::new(Disconnected(Some(Crowd::new(consumers, producing, speed)))))
+    Ok(Crowd::new(consumers, producing, speed))
 }
 
 /// Forms the group that reads the partitions from `first_partition` on.
-fn join_group(server: &Server, first_partition: i32) -> Result<Vec<Consumer>, BenchError> {
+fn join_group(
+    address: &str,
+    first_partition: i32,
+    session_timeout_ms: i32,
+) -> Result<Vec<Consumer>, BenchError> {
     // The bare server lets several members join only groups with this prefix.
-    let group: Rc<str> = format!("{REBALANCING_GROUP}-consumers-{first_partition}").into();
+    let group: Arc<str> = format!("{REBALANCING_GROUP}-consumers-{first_partition}").into();
     let partitions = first_partition..first_partition + GROUP_MEMBERS.cast_signed();
     let client_id = |partition: i32| format!("consumer-{partition:05}");
-    let member =
-        |partition| Classic::named(Rc::clone(&group), TOPIC.into(), client_id(partition), first_partition);
+    let member = |partition| {
+        Classic::named(Arc::clone(&group), TOPIC.into(), client_id(partition), first_partition)
+            .with_session_timeout_ms(session_timeout_ms)
+    };
 
-    let addresses = vec![server.address().to_owned(); partitions.len()];
+    let addresses = vec![address.to_owned(); partitions.len()];
     let members = Members::new(partitions.clone().map(member).collect(), addresses.len());
     let mut load = Load::open(&addresses, 1, members)?;
     refuse_errors(&load.finish(WAIT_LIMIT)?.tally)?;
 
     let members = load.into_traffic().into_members();
     let consumer = |(partition, member)| {
-        Consumer::new(member, Fetcher::new(client_id(partition), Rc::clone(&group), TOPIC, partition))
+        Consumer::new(member, Fetcher::new(client_id(partition), Arc::clone(&group), TOPIC, partition))
     };
     Ok(partitions.zip(members).map(consumer).collect())
 }
@@ -100,7 +127,7 @@ impl Measure for Disconnected {
 
         load.traffic().set_run_time(time);
         let mut sample = measure_run(server, Metric::RequestsPerSecond, || load.finish(time + WAIT_LIMIT))?;
-        let crowd = self.0.insert(load.into_traffic());
+        let crowd = &self.0.insert(load.into_traffic()).figures;
 
         let figures = &mut sample.figures;
         let cpu_us_per_second = figures[&Metric::ServerCpuUsPerRequest] * figures[&Metric::RequestsPerSecond];

@@ -3,22 +3,25 @@
 //! [`Traffic`] decides what is sent and what the responses mean. The protocol promises responses in the order
 //! of the requests; anything else ends the run.
 
+mod connection;
+mod dialer;
+
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
-use std::io::{self, Read, Write};
-use std::net::ToSocketAddrs;
+use std::collections::BinaryHeap;
+use std::io;
 use std::time::{Duration, Instant};
 
-use milepost_wire::{DecodeError, EncodeError};
-use mio::net::TcpStream;
-use mio::{Events, Interest, Poll, Token};
+use milepost_wire::{DecodeError, EncodeError, ErrorCode};
+use mio::{Events, Poll};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::client::FRAME_BYTES_MAX;
 use crate::error::BenchError;
 use crate::generator::{Shares, Stopwatch};
 use crate::tally::Tally;
-use crate::tls::Session;
+use connection::Connection;
+pub(crate) use connection::Socket;
+pub(crate) use dialer::Dial;
+use dialer::Dialer;
 
 /// How much is read at once.
 const READ_BYTES: usize = 64 * 1024;
@@ -56,6 +59,14 @@ pub(crate) trait Traffic {
     fn unblocked(&mut self) -> Option<usize> {
         None
     }
+
+    /// An error of the last read after which its connection must find its server again.
+    fn take_redirect(&mut self) -> Option<ErrorCode> {
+        None
+    }
+
+    /// A connection has ended, and its requests in flight get no responses. A new one will replace it.
+    fn disconnected(&mut self, _connection: usize) {}
 
     /// Whether everything has happened that [`Load::finish`] waits for.
     fn is_done(&self) -> bool {
@@ -111,7 +122,10 @@ pub(crate) struct Measured {
 pub(crate) struct Load<T> {
     traffic: T,
     poll: Poll,
-    connections: Vec<Connection>,
+    /// `None` while the dialer opens it.
+    connections: Vec<Option<Connection>>,
+    /// Without one, the end of a connection ends the run.
+    dialer: Option<Dialer>,
     /// Most requests in flight on each connection.
     in_flight: usize,
     /// When connections have their next request.
@@ -119,27 +133,6 @@ pub(crate) struct Load<T> {
     buffer: Vec<u8>,
     tally: Tally,
 }
-
-struct Connection {
-    /// Its place in the list of connections.
-    index: usize,
-    address: String,
-    stream: TcpStream,
-    /// `None` without TLS.
-    session: Option<Box<Session>>,
-    /// The beginning of a frame that is not complete yet.
-    input: Vec<u8>,
-    /// What the socket did not accept yet.
-    output: Vec<u8>,
-    /// Correlation id and time of each request in flight, the oldest first.
-    in_flight: VecDeque<(i32, Instant)>,
-    last_correlation_id: i32,
-    /// The entry of `timers` that counts; others are outdated.
-    timer: Option<Instant>,
-}
-
-/// What a new connection does before its first request.
-type Greet = fn(&mut std::net::TcpStream) -> io::Result<Option<Box<Session>>>;
 
 /// What a run waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -152,7 +145,7 @@ enum Until {
 impl<T: Traffic> Load<T> {
     /// Opens one connection to each of the addresses.
     pub(crate) fn open(addresses: &[String], in_flight: usize, traffic: T) -> Result<Self, BenchError> {
-        Self::open_with(addresses, |_| Ok(None), in_flight, traffic)
+        Self::open_with(addresses, Socket::connect, in_flight, traffic)
     }
 
     /// Opens connections to a listener that has the certificate of [`crate::tls`].
@@ -162,21 +155,47 @@ impl<T: Traffic> Load<T> {
         in_flight: usize,
         traffic: T,
     ) -> Result<Self, BenchError> {
-        let greet = |stream: &mut _| Ok(Some(Box::new(Session::handshake(stream)?)));
-        Self::open_with(&vec![address.to_owned(); count], greet, in_flight, traffic)
+        Self::open_with(&vec![address.to_owned(); count], Socket::connect_encrypted, in_flight, traffic)
+    }
+
+    /// Opens connections side by side while the first run begins, and replaces each one that ends.
+    pub(crate) fn dialing(
+        dial: Dial,
+        count: usize,
+        in_flight: usize,
+        traffic: T,
+    ) -> Result<Self, BenchError> {
+        let mut load = Self::open(&[], in_flight, traffic)?;
+        let dialer = Dialer::new(&load.poll, dial)?;
+        for index in 0..count {
+            load.connections.push(None);
+            dialer.start(index)?;
+        }
+        load.dialer = Some(dialer);
+        Ok(load)
     }
 
     fn open_with(
         addresses: &[String],
-        greet: Greet,
+        connect: fn(&str) -> Result<Socket, BenchError>,
         in_flight: usize,
         traffic: T,
     ) -> Result<Self, BenchError> {
         let poll = Poll::new().map_err(BenchError::Poll)?;
-        let open = |(index, address): (usize, &String)| Connection::open(&poll, index, address, greet);
-        let connections = addresses.iter().enumerate().map(open).collect::<Result<_, _>>()?;
-        let (timers, buffer) = (BinaryHeap::new(), vec![0; READ_BYTES]);
-        Ok(Self { traffic, poll, connections, in_flight, timers, buffer, tally: Tally::default() })
+        let mut connections = Vec::new();
+        for (index, address) in addresses.iter().enumerate() {
+            connections.push(Some(Connection::register(&poll, index, connect(address)?)?));
+        }
+        Ok(Self {
+            traffic,
+            poll,
+            connections,
+            dialer: None,
+            in_flight,
+            timers: BinaryHeap::new(),
+            buffer: vec![0; READ_BYTES],
+            tally: Tally::default(),
+        })
     }
 
     /// The traffic, to change it between two runs.
@@ -205,8 +224,10 @@ impl<T: Traffic> Load<T> {
 
     /// Sends the requests that each connection has now.
     pub(crate) fn send_all(&mut self) -> Result<(), BenchError> {
+        for connection in self.connections.iter_mut().flatten() {
+            connection.timer = None;
+        }
         for index in 0..self.connections.len() {
-            self.connections[index].timer = None;
             self.send(index)?;
         }
         Ok(())
@@ -239,11 +260,7 @@ impl<T: Traffic> Load<T> {
         loop {
             match until {
                 Until::Done if self.traffic.is_done() => return Ok(()),
-                Until::Drained
-                    if self.connections.iter().all(|connection| connection.in_flight.is_empty()) =>
-                {
-                    return Ok(());
-                }
+                Until::Drained if self.is_drained() => return Ok(()),
                 _ => {}
             }
             let now = Instant::now();
@@ -257,12 +274,16 @@ impl<T: Traffic> Load<T> {
                 Err(error) => return Err(BenchError::Poll(error)),
             }
             for event in &events {
+                if event.token() == Dialer::TOKEN {
+                    self.add_dialed(until)?;
+                    continue;
+                }
                 let index = event.token().0;
                 if event.is_readable() || event.is_read_closed() {
-                    self.connections[index].read(&mut self.buffer, &mut self.traffic, &mut self.tally)?;
+                    self.read(index)?;
                 }
                 if until == Until::Drained {
-                    self.connections[index].flush()?;
+                    self.flush(index)?;
                 } else {
                     self.send(index)?;
                     self.send_unblocked()?;
@@ -272,6 +293,52 @@ impl<T: Traffic> Load<T> {
                 self.send_due()?;
             }
         }
+    }
+
+    fn is_drained(&self) -> bool {
+        self.connections.iter().flatten().all(|connection| connection.in_flight.is_empty())
+    }
+
+    fn add_dialed(&mut self, until: Until) -> Result<(), BenchError> {
+        while let Some((index, socket)) = self.dialer.as_ref().and_then(Dialer::take_dialed) {
+            self.connections[index] = Some(Connection::register(&self.poll, index, socket?)?);
+            if until != Until::Drained {
+                self.send(index)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, index: usize) -> Result<(), BenchError> {
+        let Some(connection) = &mut self.connections[index] else { return Ok(()) };
+        let outcome = connection.read(&mut self.buffer, &mut self.traffic, &mut self.tally);
+        if let Some(code) = self.traffic.take_redirect()
+            && outcome.is_ok()
+        {
+            let what = "a request of the load failed".to_owned();
+            return self.replace(index, BenchError::Refused { what, code });
+        }
+        self.survive(index, outcome)
+    }
+
+    fn flush(&mut self, index: usize) -> Result<(), BenchError> {
+        let outcome = self.connections[index].as_mut().map_or(Ok(()), Connection::flush);
+        self.survive(index, outcome)
+    }
+
+    /// Replaces a broken connection if there is a dialer. Every other error ends the run.
+    fn survive(&mut self, index: usize, outcome: Result<(), BenchError>) -> Result<(), BenchError> {
+        match outcome {
+            Err(broken @ BenchError::Broken { .. }) => self.replace(index, broken),
+            other => other,
+        }
+    }
+
+    fn replace(&mut self, index: usize, cause: BenchError) -> Result<(), BenchError> {
+        let Some(dialer) = &self.dialer else { return Err(cause) };
+        self.connections[index] = None;
+        self.traffic.disconnected(index);
+        dialer.start(index)
     }
 
     fn send_unblocked(&mut self) -> Result<(), BenchError> {
@@ -287,8 +354,10 @@ impl<T: Traffic> Load<T> {
             self.timers.peek().copied().filter(|Reverse((time, _))| *time <= now)
         {
             self.timers.pop();
-            if self.connections[index].timer == Some(time) {
-                self.connections[index].timer = None;
+            if let Some(connection) = &mut self.connections[index]
+                && connection.timer == Some(time)
+            {
+                connection.timer = None;
                 self.send(index)?;
             }
         }
@@ -297,7 +366,7 @@ impl<T: Traffic> Load<T> {
 
     /// Sends the requests that a connection has now, as far as its limit and the socket allow.
     fn send(&mut self, index: usize) -> Result<(), BenchError> {
-        let connection = &mut self.connections[index];
+        let Some(connection) = &mut self.connections[index] else { return Ok(()) };
         let now = Instant::now();
         while connection.in_flight.len() < self.in_flight && connection.output.len() < READ_BYTES {
             let id = connection.last_correlation_id.wrapping_add(1) & i32::MAX;
@@ -316,122 +385,6 @@ impl<T: Traffic> Load<T> {
                 Next::Idle => break,
             }
         }
-        connection.flush()
-    }
-}
-
-impl Connection {
-    fn open(poll: &Poll, index: usize, address: &str, greet: Greet) -> Result<Self, BenchError> {
-        let fail = |source| BenchError::Connect { address: address.to_owned(), source };
-        let resolved = address.to_socket_addrs().map_err(fail)?.next();
-        let resolved = resolved.ok_or_else(|| fail(io::ErrorKind::AddrNotAvailable.into()))?;
-        // Connects before it becomes non-blocking, so that all connections start at the same time.
-        let mut stream = std::net::TcpStream::connect(resolved).map_err(fail)?;
-        stream.set_nodelay(true).map_err(fail)?;
-        let session = greet(&mut stream).map_err(fail)?;
-        stream.set_nonblocking(true).map_err(fail)?;
-        let mut stream = TcpStream::from_std(stream);
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        poll.registry().register(&mut stream, Token(index), interest).map_err(fail)?;
-        Ok(Self {
-            index,
-            address: address.to_owned(),
-            stream,
-            session,
-            input: Vec::new(),
-            output: Vec::new(),
-            in_flight: VecDeque::new(),
-            last_correlation_id: 0,
-            timer: None,
-        })
-    }
-
-    /// Reads everything that has arrived.
-    fn read(
-        &mut self,
-        buffer: &mut [u8],
-        traffic: &mut impl Traffic,
-        tally: &mut Tally,
-    ) -> Result<(), BenchError> {
-        loop {
-            let count = match self.stream.read(buffer) {
-                Ok(0) => return Err(self.broken(io::ErrorKind::UnexpectedEof.into())),
-                Ok(count) => count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(self.broken(error)),
-            };
-            if self.input.is_empty() && self.session.is_none() {
-                let used = self.evaluate(&buffer[..count], traffic, tally)?;
-                self.input.extend_from_slice(&buffer[used..count]);
-            } else {
-                let mut input = std::mem::take(&mut self.input);
-                match &mut self.session {
-                    Some(session) => {
-                        session.decrypt(&buffer[..count], &mut input).map_err(|error| self.broken(error))?;
-                    }
-                    None => input.extend_from_slice(&buffer[..count]),
-                }
-                let used = self.evaluate(&input, traffic, tally)?;
-                input.drain(..used);
-                self.input = input;
-            }
-            // A short read emptied the socket. Later bytes are a new event.
-            if count < buffer.len() {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Evaluates the complete frames at the start of `bytes`, and returns their length.
-    fn evaluate(
-        &mut self,
-        bytes: &[u8],
-        traffic: &mut impl Traffic,
-        tally: &mut Tally,
-    ) -> Result<usize, BenchError> {
-        let now = Instant::now();
-        let mut used = 0;
-        while let Some(size) = bytes[used..].first_chunk::<4>() {
-            let announced = i32::from_be_bytes(*size);
-            let size = usize::try_from(announced).ok().filter(|size| *size <= FRAME_BYTES_MAX);
-            let size = size.ok_or(BenchError::FrameSize(announced))?;
-            let Some(frame) = bytes.get(used + 4..used + 4 + size) else { break };
-            let id = frame.first_chunk::<4>().ok_or(BenchError::FrameSize(announced))?;
-            let found = i32::from_be_bytes(*id);
-            match self.in_flight.pop_front() {
-                Some((expected, sent)) if expected == found => {
-                    traffic.response(Arrived { connection: self.index, frame, sent, now }, tally)?;
-                }
-                oldest => {
-                    let expected = oldest.map_or(-1, |(expected, _)| expected);
-                    return Err(BenchError::OutOfOrder { found, expected });
-                }
-            }
-            used += 4 + size;
-        }
-        Ok(used)
-    }
-
-    /// Writes as much as the socket accepts.
-    fn flush(&mut self) -> Result<(), BenchError> {
-        if let Some(session) = &mut self.session {
-            return session.send(&mut self.output, &mut self.stream).map_err(|error| self.broken(error));
-        }
-        let mut sent = 0;
-        while sent < self.output.len() {
-            match self.stream.write(&self.output[sent..]) {
-                Ok(count) => sent += count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(self.broken(error)),
-            }
-        }
-        self.output.drain(..sent);
-        Ok(())
-    }
-
-    fn broken(&self, source: io::Error) -> BenchError {
-        BenchError::Broken { address: self.address.clone(), source }
+        self.flush(index)
     }
 }
