@@ -91,6 +91,8 @@ pub(super) fn measure_large_log(bench: &Bench<'_>) -> Vec<Entry<Column>> {
         bench.entry(TENFOLD_LOG, || {
             let on_large_log = own_first()?;
             let site = Site::start(bench, LARGE_LOG_MB / 10, Route::NEAR)?;
+            // The smaller log gets the same warm-up as the large one.
+            site.default_doctor(Column::Milepost)?;
             let mut samples =
                 bench.take_turns(vec![Column::SmallerLog], |_| site.default_doctor(Column::Milepost))?;
             samples.insert(Column::Milepost, on_large_log);
@@ -109,6 +111,9 @@ struct LargeLogSamples {
 impl LargeLogSamples {
     fn measure(bench: &Bench<'_>) -> Result<Self, BenchError> {
         let site = Site::start(bench, LARGE_LOG_MB, Route::NEAR)?;
+        // The first whole reading after a broker's start is slower than the later ones.
+        site.default_doctor(Column::Milepost)?;
+
         let mut samples = Self::default();
         for _ in 0..bench.flags.rounds {
             let shell = bench.new_shell(Column::Milepost)?;
