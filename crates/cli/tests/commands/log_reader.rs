@@ -98,3 +98,16 @@ fn a_doctor_without_the_time_for_the_log_is_not_clean() {
     assert!(hurried.stderr.contains("1 of 1 partitions of __consumer_offsets were not read"), "{hurried:?}");
     assert_eq!(doctor(&["--history", "0"]).code, 0);
 }
+
+#[test]
+fn a_reset_reads_no_old_commits_that_its_plan_does_not_need() {
+    let server = server_with_offsets((0..COMMITS).map(|at| (at, committed("g", 5, ago(HOUR_MS), None))));
+    // Only a reading from the start of the log leaves a cache.
+    let has_read_old_commits = || server.folder.path().join("cache/milepost").exists();
+
+    let reset = ["group", "reset", "g", "3", "--topic", "t", "--dry-run"];
+    server.run(&reset).ok();
+    assert!(!has_read_old_commits());
+    server.run(&[&reset[..], &["--strict"]].concat()).ok();
+    assert!(has_read_old_commits());
+}

@@ -14,10 +14,9 @@ use milepost_model::{Offset, PartitionIndex};
 use crate::Session;
 use crate::log_readers::SharedLog;
 
-/// How long an urgent plan waits for one reading. A later reading goes on from there.
-const URGENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long it waits for only the newest records.
-const URGENT_END_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an urgent plan waits for one reading. With the grace for an answer that is on its way, that makes
+/// five seconds.
+const URGENT_TIMEOUT: Duration = Duration::from_millis(4_500);
 
 /// Returns the reader of this process for a connection's brokers and credentials.
 pub(crate) fn shared(session: &Session, cluster: &Cluster) -> SharedLog {
@@ -66,7 +65,7 @@ pub(crate) fn read_from(
     cluster: &mut Cluster,
     starts: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<LedgerRead, ClientError> {
-    let limit = if session.is_urgent { Some(URGENT_END_TIMEOUT) } else { None };
+    let limit = if session.is_urgent { Some(URGENT_TIMEOUT) } else { None };
     shared(session, cluster).reader.read_from(cluster, starts, limit)
 }
 

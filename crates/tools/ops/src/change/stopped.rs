@@ -54,20 +54,25 @@ impl StoppedGroups {
         Ok(stopped)
     }
 
-    /// Reads the partitions of these groups. If they are too large, their ends are enough to see whether a
-    /// consumer without membership commits.
+    /// Reads the partitions of these groups. An urgent plan reads only their ends, which are enough to see
+    /// whether a consumer without membership commits. So does any plan if the whole partitions are too large.
     fn read_recent(&mut self, session: &Session, cluster: &mut Cluster) -> Result<(), ClientError> {
         let topic = OffsetsTopic::find(cluster)?;
         let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
-        let mut read = ledger::read(session, cluster, &partitions)?;
-        self.has_all_records = read.problem().is_none();
-
-        let has_failed = read.whole.len() + read.unfinished < partitions.len();
-        if !self.has_all_records && !has_failed {
-            let since = session.clock.now().plus_ms(-LOOKBACK_MS);
-            let starts = ledger::offsets_at(cluster, partitions, Moment::Time(since))?;
-            read = ledger::read_from(session, cluster, &starts)?;
+        if !session.is_urgent {
+            let read = ledger::read(session, cluster, &partitions)?;
+            self.has_all_records = read.problem().is_none();
+            let has_failed = read.whole.len() < partitions.len();
+            if self.has_all_records || has_failed {
+                self.unseen = read.problem();
+                self.recent = read.ledger;
+                return Ok(());
+            }
         }
+
+        let since = session.clock.now().plus_ms(-LOOKBACK_MS);
+        let starts = ledger::offsets_at(cluster, partitions, Moment::Time(since))?;
+        let read = ledger::read_from(session, cluster, &starts)?;
         self.unseen = read.problem();
         self.recent = read.ledger;
         Ok(())
