@@ -9,6 +9,7 @@ use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_model::{PartitionIndex, Timestamp, TopicId};
 
 use crate::commands::doctor_history::{ago, committed, server_with_offsets};
+use crate::commands::proxy::{FETCH, Proxied};
 use crate::commands::support::Server;
 
 /// The log is large enough for the cache.
@@ -110,4 +111,28 @@ fn a_reset_reads_no_old_commits_that_its_plan_does_not_need() {
     assert!(!has_read_old_commits());
     server.run(&[&reset[..], &["--strict"]].concat()).ok();
     assert!(has_read_old_commits());
+}
+
+#[test]
+fn a_pass_gives_a_failed_leader_one_more_chance_if_it_has_the_time() {
+    let proxied = Proxied::start();
+    proxied.server.run(&["topic", "create", "t"]).ok();
+    proxied.server.run(&["group", "create", "g", "0", "--topic", "t", "--yes"]).ok();
+    let mut cluster = connect(&proxied.server, 0);
+    let log = Arc::new(LogReader::new(None, 1));
+    let answer_fetches_as = |topic: &str| proxied.disguise(FETCH, TOPIC.as_bytes(), topic.as_bytes());
+    let mut read_after_failure = |limit, topic_afterwards| {
+        let route = Route { starts: [(PartitionIndex(0), None)].into(), limit, ..Route::default() };
+        let mut pass = Pass::begin(&log, &mut cluster, &Metadata::default(), route);
+        // A broker that does not know the partition looks like a former leader.
+        answer_fetches_as("__unknown_offsets_");
+        pass.fetch(&mut cluster).unwrap();
+        answer_fetches_as(topic_afterwards);
+        while pass.fetch(&mut cluster).unwrap().is_some() {}
+        (pass.whole().len(), pass.errors().count())
+    };
+
+    assert_eq!(read_after_failure(None, TOPIC), (1, 0));
+    assert_eq!(read_after_failure(None, "__unknown_offsets_"), (0, 1));
+    assert_eq!(read_after_failure(Some(Options::default().timeout), TOPIC), (0, 1));
 }

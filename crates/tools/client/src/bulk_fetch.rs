@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
-use crate::leaders::{Asked, PerPartition, each_partition};
+use crate::leaders::{Asked, PerPartition, Retries, each_partition_with};
 use crate::reader::Fetched;
 use crate::topic_partition::{TopicPartition, by_topic};
 
@@ -92,7 +92,8 @@ struct Round<'a> {
 }
 
 impl BulkFetcher {
-    /// Fetches one round. An answer that has not arrived at `give_up` is postponed.
+    /// Fetches one round. An answer that has not arrived at `give_up` is postponed. A temporary error is
+    /// retried only briefly, so that a dead broker does not hold up the partitions of the others.
     ///
     /// # Errors
     /// If the cluster does not answer. Each partition has its own error.
@@ -108,9 +109,12 @@ impl BulkFetcher {
         let throttled_before = self.throttled().len();
 
         let round = Round { fetcher: self, clock: clock.clone(), partition_count: ranges.len(), give_up };
-        let portions = each_partition(cluster, ranges, |connection, ranges, deadline, portions| {
-            round.ask(connection, ranges, deadline, portions)
-        })?;
+        let portions = each_partition_with(
+            cluster,
+            ranges,
+            Retries::Brief,
+            |connection, ranges, deadline, portions| round.ask(connection, ranges, deadline, portions),
+        )?;
 
         self.spare_buffers().clear();
 

@@ -15,8 +15,16 @@ use crate::error::ClientError;
 use crate::metadata::Metadata;
 use crate::topic_partition::TopicPartition;
 
-/// How long to wait for a partition that no broker can use: enough for another replica to become the leader.
-const OFFLINE_WAIT: Duration = Duration::from_secs(1);
+/// A wait that is enough for another replica to become the leader.
+const BRIEF_WAIT: Duration = Duration::from_secs(1);
+
+/// For how long a request is repeated after temporary errors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retries {
+    UntilDeadline,
+    /// For [`BRIEF_WAIT`].
+    Brief,
+}
 
 /// The result for each requested partition.
 pub type PerPartition<T> = BTreeMap<TopicPartition, Result<T, ClientError>>;
@@ -36,9 +44,20 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
     ask: impl Fn(&mut Connection, &[Asked<'_, A>], Deadline, &mut PerPartition<T>) -> Result<(), ClientError>
     + Sync,
 ) -> Result<PerPartition<T>, ClientError> {
+    each_partition_with(cluster, asked, Retries::UntilDeadline, ask)
+}
+
+/// Works like [`each_partition`], with a choice of the retries.
+pub(crate) fn each_partition_with<A: Sync, T: Send>(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, A>,
+    retries: Retries,
+    ask: impl Fn(&mut Connection, &[Asked<'_, A>], Deadline, &mut PerPartition<T>) -> Result<(), ClientError>
+    + Sync,
+) -> Result<PerPartition<T>, ClientError> {
     let deadline = cluster.deadline();
     let retry_deadline = cluster.silent_brokers.until(deadline, cluster.clock().instant());
-    let offline_deadline = retry_deadline.or_after(OFFLINE_WAIT);
+    let brief_deadline = retry_deadline.or_after(BRIEF_WAIT);
     let mut backoff = Backoff::default();
     let mut settled: PerPartition<T> = BTreeMap::new();
 
@@ -76,14 +95,15 @@ pub(crate) fn each_partition<A: Sync, T: Send>(
         let Some(error) = failed.values().next().cloned() else { continue };
 
         // A partition may stay offline until a disk is repaired, so the wait for it is short.
-        let are_all_offline = failed.values().all(ClientError::is_offline);
-        let until = if are_all_offline { offline_deadline } else { retry_deadline };
+        let is_brief = retries == Retries::Brief || failed.values().all(ClientError::is_offline);
+        let until = if is_brief { brief_deadline } else { retry_deadline };
         match backoff.wait(until, cluster.options(), error) {
             Ok(()) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             // There is no time for another round, so each failed partition keeps its last error.
             Err(_) => {
-                if !are_all_offline {
+                // A broker that hangs uses up the whole deadline, even without retries.
+                if !is_brief || deadline.left().is_none() {
                     cluster.silent_brokers.give_up(cluster.clock().instant());
                 }
                 settled.extend(failed.into_iter().map(|(partition, error)| (partition, Err(error))));

@@ -1,13 +1,18 @@
-//! A cluster in which one broker accepts connections and never answers.
+//! A cluster in which one broker is gone, or accepts connections and never answers.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use crate::empty_fetch::virtual_clock;
 use crate::played::{broker, read_frame};
+use crate::producing::metadata;
+use milepost_client::bulk_fetch::{BulkFetcher, Range};
 use milepost_client::groups::{self, Pending};
-use milepost_client::{ClientError, Cluster, Options};
+use milepost_client::{ClientError, Cluster, Options, TopicPartition};
+use milepost_model::{Offset, PartitionIndex};
 use milepost_wire::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use milepost_wire::messages::offset_fetch::{OffsetFetchResponse, OffsetFetchResponseGroup};
 use milepost_wire::{ApiKey, ErrorCode, RequestBody, Response, decode_request, encode_response};
@@ -91,4 +96,30 @@ fn a_silent_broker_is_waited_for_once_and_does_not_hide_other_groups() {
     silent.set_nonblocking(true).unwrap();
     let tries = std::iter::from_fn(|| silent.accept().ok()).count();
     assert_eq!(tries, 1, "the first attempt took the whole time of the operation");
+}
+
+#[test]
+fn a_round_of_a_bulk_fetcher_does_not_wait_for_a_broker_that_is_gone() {
+    // The leader closes each connection at once.
+    let leader = TcpListener::bind("127.0.0.1:0").unwrap();
+    let leader_port = i32::from(leader.local_addr().unwrap().port());
+    std::thread::spawn(move || while leader.accept().is_ok() {});
+    let (address, thread) = broker(vec![(ApiKey::Metadata, 0, 9)], move |stream| {
+        while let Some(frame) = read_frame(stream) {
+            let (header, _) = decode_request(&frame).unwrap();
+            answer(stream, &metadata(leader_port), (header.api_version, header.correlation_id));
+        }
+    });
+    let clock = virtual_clock();
+    let options = Options { clock: clock.clone(), ..Options::default() };
+    let mut cluster = Cluster::connect(vec![address], options).unwrap();
+
+    let begun = clock.instant();
+    let partition = TopicPartition::new("t", PartitionIndex(0));
+    let ranges = BTreeMap::from([(partition.clone(), Range { from: Offset::ZERO, bytes: None })]);
+    let portions = BulkFetcher::default().fetch(&mut cluster, &ranges, None).unwrap();
+    assert!(portions[&partition].as_ref().is_err_and(ClientError::is_connection), "{portions:?}");
+    assert!(clock.since(begun) <= Duration::from_secs(1), "the pauses took {:?}", clock.since(begun));
+    drop(cluster);
+    thread.join().unwrap();
 }

@@ -88,6 +88,11 @@ fn only_the_end_of_the_log_means_that_there_is_no_record() {
 
 struct VirtualTime(Mutex<Instant>);
 
+/// Returns a clock that only pauses advance.
+pub(crate) fn virtual_clock() -> Clock {
+    Clock::new(Arc::new(VirtualTime(Mutex::new(Instant::now()))))
+}
+
 impl TimeSource for VirtualTime {
     fn now(&self) -> Timestamp {
         TIME
@@ -106,7 +111,7 @@ impl TimeSource for VirtualTime {
 fn a_bulk_fetcher_sends_nothing_while_it_is_throttled() {
     let versions = vec![(ApiKey::Metadata, 0, 9), (ApiKey::Fetch, 4, 11)];
     let (address, thread) = broker(versions, |stream| play(stream, &[Reply::Throttled, Reply::Record]));
-    let clock = Clock::new(Arc::new(VirtualTime(Mutex::new(Instant::now()))));
+    let clock = virtual_clock();
     let mut cluster = Cluster::connect(vec![address], Options { clock, ..Options::default() }).unwrap();
     let ranges = BTreeMap::from([(
         TopicPartition::new("t", PartitionIndex(0)),

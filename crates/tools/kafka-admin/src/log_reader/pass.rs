@@ -1,4 +1,7 @@
 //! One reading of some partitions, up to the ends that they had in its first answers.
+//!
+//! A partition whose leader fails is *set aside*. The pass finishes the other partitions first, and then
+//! waits for that leader without the fetcher, which the other passes of the process need.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -78,7 +81,19 @@ struct Cursor {
     reached: Offset,
     records: i64,
     empty_answers: u32,
+    leader: Leader,
     error: Option<ClientError>,
+}
+
+/// What a pass knows about the leader of a partition.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Leader {
+    #[default]
+    Answering,
+    /// Its last Fetch has failed, so the partition is set aside.
+    Failed,
+    /// The pass has waited for it since then. If the next Fetch fails too, that error is final.
+    Awaited,
 }
 
 /// A reading in progress. The caller repeats [`Pass::fetch`].
@@ -140,6 +155,10 @@ impl Pass {
             if cluster.options().stop.is_set() {
                 return Err(ClientError::Stopped);
             }
+            if self.is_only_set_aside_left() {
+                self.await_leaders(cluster)?;
+                continue;
+            }
             if self.yields && log.is_recorder_behind(&self.clock) {
                 cluster.pause(WAIT)?;
                 continue;
@@ -160,6 +179,27 @@ impl Pass {
         self.whole().len() + self.errors().count() == self.cursors.len()
     }
 
+    fn set_aside(&self) -> impl Iterator<Item = PartitionIndex> {
+        let set_aside = self.cursors.iter().filter(|(_, cursor)| cursor.leader == Leader::Failed);
+        set_aside.map(|(partition, _)| *partition)
+    }
+
+    fn is_only_set_aside_left(&self) -> bool {
+        self.whole().len() + self.errors().count() + self.set_aside().count() == self.cursors.len()
+    }
+
+    /// Waits until the partitions that were set aside have leaders that answer, or the client's timeout ends.
+    fn await_leaders(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let logs = self.set_aside().map(|partition| TopicPartition::new(TOPIC, partition));
+        for (log, bounds) in offsets::bounds(cluster, logs)? {
+            let Some(cursor) = self.cursors.get_mut(&log.partition) else { continue };
+            cursor.leader = Leader::Awaited;
+            // The next Fetch shows whether a permanent error concerns the records too.
+            cursor.error = bounds.err().filter(ClientError::is_transient);
+        }
+        Ok(())
+    }
+
     /// Returns the partitions that were read to their ends.
     #[must_use]
     pub fn whole(&self) -> BTreeSet<PartitionIndex> {
@@ -172,6 +212,7 @@ impl Pass {
             if let (Some(position), Some(end), None) =
                 (self.position(partition, summaries), cursor.end, &cursor.error)
                 && position >= end
+                && cursor.leader != Leader::Failed
             {
                 whole.insert(partition);
             }
@@ -226,7 +267,7 @@ impl Pass {
         let mut landmarks = BTreeMap::new();
         let mut records = BTreeMap::new();
         for (&partition, cursor) in &self.cursors {
-            if whole.contains(&partition) || cursor.error.is_some() {
+            if whole.contains(&partition) || cursor.error.is_some() || cursor.leader == Leader::Failed {
                 continue;
             }
             let log = TopicPartition::new(TOPIC, partition);
@@ -259,13 +300,18 @@ impl Pass {
         }
 
         let now = self.clock.now();
+        let has_time_to_wait =
+            self.limit.is_none_or(|limit| self.clock.since(self.begun) + cluster.options().timeout <= limit);
         let mut arrivals = BTreeMap::new();
         let mut outside = Vec::new();
         for (log, portion) in portions {
             let (Some(range), Some(cursor)) = (ranges.get(&log), self.cursors.get_mut(&log.partition)) else {
                 continue;
             };
+            let may_wait = has_time_to_wait && cursor.leader != Leader::Awaited;
+            cursor.leader = Leader::Answering;
             match portion {
+                Err(error) if error.is_transient() && may_wait => cursor.leader = Leader::Failed,
                 Err(error) => cursor.error = Some(error),
                 Ok(portion) if range.bytes.is_some() => {
                     let found =
