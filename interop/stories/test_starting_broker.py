@@ -1,14 +1,18 @@
 """A Kafka broker that has just started lists none of its groups, and gives no error."""
 
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from harness import wire
+from harness.beside import Brokers, asks_for_passwords
 from harness.cli import Cli
-from harness.groups import move_from_outside
+from harness.groups import move_from_outside, stop_at
 from harness.patience import wait_until
+from harness.server import free_port
 from harness.service import Service
+from harness.systems.conformance import scraped
 
 INCOMPLETE = 4
 
@@ -33,4 +37,56 @@ def test_no_doctor_is_clean_while_kafka_loads_its_groups(pytestconfig, kafka_ser
     with ThreadPoolExecutor() as pool:
         started = pool.submit(kafka.start)
         wait_until(finds_skip, "the skip was not found after the restart")
+        started.result()
+
+
+@pytest.fixture
+def guarded(pytestconfig, tmp_path):
+    """A broker, and the flags of two users who may not read `__consumer_offsets`. The group `billing` is beyond the end of its log."""
+    port = free_port()
+    brokers = Brokers(pytestconfig, str(tmp_path))
+    kafka = brokers.start(asks_for_passwords(["viewer", "consumer"]), f",USERS://localhost:{port}")
+    cli = Cli(pytestconfig.getoption("cli"), kafka)
+    service = Service(kafka, cli, "billing")
+    service.ask(wire.wait_for_leaders, 2)
+    service.ask(wire.find_coordinator)
+    stop_at(kafka, "billing", "billing", [1000, 0])
+
+    flags = {}
+    for user, operation, group in [("viewer", "Describe", "*"), ("consumer", "Read", "billing")]:
+        cli.run("acl", "create", "--allow", user, "--operation", operation, "--group", group, "--topic", "billing", "--yes").ok()
+        file = tmp_path / f"{user}.properties"
+        file.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password=secret\n")
+        flags[user] = ["--bootstrap", f"localhost:{port}", "--client-config", str(file)]
+    yield kafka, cli, flags
+    cli.end()
+    brokers.end()
+
+
+def test_doctor_and_the_exporter_keep_a_finding_without_the_log(guarded):
+    kafka, cli, flags = guarded
+    exporter = cli.start("exporter", "--listen", "127.0.0.1:0", "--interval", "0.1", *flags["consumer"])
+    url = f"http://{exporter.line().split('listen=')[1]}/metrics"
+    # The exporter reports each failed poll, and must not block on a full pipe.
+    threading.Thread(target=exporter.process.stderr.read, daemon=True).start()
+    finding = 'reader="billing",rule="beyond-log-end"'
+    wait_until(lambda: finding in (scraped(url) or ""), "the exporter did not find it")
+
+    def exporter_is(up):
+        page = scraped(url)
+        assert finding in page, page
+        return f"milepost_exporter_up {up}" in page and ("kafka_consumergroup_current_offset{" in page) == bool(up)
+
+    def doctor_finds_it():
+        ran = cli.run("doctor", *flags["viewer"])
+        assert "beyond-log-end" in ran.out or ran.code == INCOMPLETE, ran
+        return "beyond-log-end" in ran.out
+
+    kafka.kill()
+    wait_until(lambda: exporter_is(up=0), "the exporter did not notice the outage")
+    with ThreadPoolExecutor() as pool:
+        started = pool.submit(kafka.start)
+        exported = pool.submit(wait_until, lambda: exporter_is(up=1), "the exporter did not recover")
+        wait_until(doctor_finds_it, "doctor did not find it after the restart")
+        exported.result()
         started.result()

@@ -45,6 +45,8 @@ pub struct Cluster {
     controller: Option<Address>,
     /// The coordinators of groups in earlier requests.
     coordinators: BTreeMap<String, Address>,
+    /// A group from the last list that had any. The user may describe it.
+    pub(crate) listed_group: Option<String>,
     /// Remembers which brokers did not answer.
     pub(crate) silent_brokers: SilentBrokers,
     batch_cache: BatchCache,
@@ -70,6 +72,7 @@ impl Cluster {
             brokers: Vec::new(),
             controller: None,
             coordinators: BTreeMap::new(),
+            listed_group: None,
             silent_brokers: SilentBrokers::default(),
             batch_cache: BatchCache::default(),
             metadata_cache: MetadataCache::default(),

@@ -9,3 +9,4 @@ mod old_broker;
 mod played;
 mod producing;
 mod secure;
+mod starting_broker;

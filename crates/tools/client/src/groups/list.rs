@@ -6,18 +6,24 @@ use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse
 use milepost_wire::{ApiKey, ErrorCode};
 
 use super::GroupKind;
+use super::commits::committed;
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::cluster::{Cluster, Target};
+use crate::committed_offset::Pending;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::history::is_milepost;
 use crate::metadata::{self, Broker};
 
 /// The first version that filters by state and returns states.
 const STATES_FROM: i16 = 4;
 /// The first version that filters by type and returns types.
 const TYPES_FROM: i16 = 5;
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The group about which a client asks if it knows no other. It need not exist.
+const PROBE_GROUP: &str = "milepost-probe";
 
 /// The groups to list. An empty list matches all.
 #[derive(Clone, Debug, Default)]
@@ -63,16 +69,44 @@ pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, Client
     let brokers = await_brokers(cluster, deadline)?;
     let is_milepost_cluster =
         cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))?;
-    let listed = if is_milepost_cluster {
+    let mut listed = if is_milepost_cluster {
         ask_owner(cluster, filter, deadline)?
     } else {
-        ask_each(cluster, brokers, filter, deadline)?
+        ask_each(cluster, &brokers, filter, deadline)?
     };
+    if listed.groups.is_empty() && listed.refused.is_empty() && !is_milepost(cluster)? {
+        listed = confirm_empty_list(cluster, &brokers, filter)?;
+    }
 
+    if let Some(group) = listed.groups.keys().next() {
+        cluster.listed_group = Some(group.clone());
+    }
     for group in listed.groups.values() {
         cluster.remember_coordinator(&group.group, &group.coordinator);
     }
     Ok(listed)
+}
+
+/// Lists the groups again once a coordinator is ready. A Kafka broker that has just started lists no groups,
+/// without an error. Only a request about one group gets `NOT_COORDINATOR` then, and so waits.
+fn confirm_empty_list(
+    cluster: &mut Cluster,
+    brokers: &[Broker],
+    filter: &ListFilter,
+) -> Result<Listed, ClientError> {
+    let metadata = cluster.metadata(Some(&[OFFSETS_TOPIC]))?;
+    let topic = metadata.existing_topic(OFFSETS_TOPIC);
+    // A cluster without the topic has no groups, and a request about a group would create the topic.
+    if topic.is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopicOrPartition)) {
+        return Ok(Listed::default());
+    }
+
+    let group = cluster.listed_group.clone().unwrap_or_else(|| PROBE_GROUP.to_owned());
+    match committed(cluster, &[&group], Pending::Passed)?.remove(&group) {
+        Some(Err(error)) if error.is_transient() => Ok(Listed { refused: vec![error], ..Listed::default() }),
+        // If the user may not describe the group, nothing but a second list can tell.
+        _ => ask_each(cluster, brokers, filter, cluster.deadline()),
+    }
 }
 
 /// Returns the brokers. A starting broker with ZooKeeper names none until its controller has reached it,
@@ -121,13 +155,14 @@ fn ask_owner(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> 
 /// Asks all brokers, and asks those with temporary errors again until the deadline.
 fn ask_each(
     cluster: &mut Cluster,
-    brokers: Vec<Broker>,
+    brokers: &[Broker],
     filter: &ListFilter,
     deadline: Deadline,
 ) -> Result<Listed, ClientError> {
     let until = cluster.silent_brokers.until(deadline, cluster.clock().instant());
     let mut backoff = Backoff::default();
-    let mut pending: BTreeMap<Address, ()> = brokers.into_iter().map(|broker| (broker.address, ())).collect();
+    let mut pending: BTreeMap<Address, ()> =
+        brokers.iter().map(|broker| (broker.address.clone(), ())).collect();
     let mut listed = Listed::default();
     while !pending.is_empty() {
         let answers = cluster.at_once(
