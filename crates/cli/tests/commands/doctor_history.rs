@@ -83,6 +83,14 @@ fn server_with(log: impl IntoIterator<Item = Written>) -> Server {
 
 /// The same with the offsets of the records, between which compaction may have left holes.
 pub(crate) fn server_with_offsets(log: impl IntoIterator<Item = (i64, Written)>) -> Server {
+    server_with_old_records(log, |_| ago(0))
+}
+
+/// The same with the time of each record in `t:0`.
+pub(crate) fn server_with_old_records(
+    log: impl IntoIterator<Item = (i64, Written)>,
+    record_time: impl Fn(i64) -> Timestamp,
+) -> Server {
     let folder = tempfile::tempdir().unwrap();
     let from = folder.path().join("kafka");
     for partition in ["__consumer_offsets-0", "t-0"] {
@@ -98,8 +106,8 @@ pub(crate) fn server_with_offsets(log: impl IntoIterator<Item = (i64, Written)>)
     }
     fs::write(from.join("__consumer_offsets-0/00000000000000000000.log"), bytes).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    for _ in 0..10 {
-        builder.append(ago(0), None, Some(b"a record"), &[]).unwrap();
+    for offset in 0..10 {
+        builder.append(record_time(offset), None, Some(b"a record"), &[]).unwrap();
     }
     let mut batch = builder.build(Offset(0));
     stamp(&mut batch, Offset(0), LeaderEpoch(0));

@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use crate::commands::doctor_history::{ago, committed, server_with_old_records};
 use crate::commands::released::word;
 use crate::commands::released_page::{BEYOND_END, server_with_groups};
 use crate::commands::support::{Server, eventually};
@@ -65,6 +66,30 @@ fn a_finding_has_one_series_for_its_group_and_one_for_its_partition() {
     let of_group = format!("milepost_finding{{{labels}}} 1");
     let of_partition = format!(r#"milepost_partition_finding{{{labels},topic="orders",partition="0"}} 1"#);
     eventually("the finding has both series", || series(&address, &[&of_group, &of_partition]).len() == 2);
+    exporter.signal("TERM");
+    exporter.end().ok();
+}
+
+#[test]
+fn a_group_beyond_the_room_for_forecasts_still_gets_its_findings() {
+    // Each group takes the room of 13 of the 100,000 partitions. The last name gets none.
+    let names = (0..7_700).map(|number| format!("g{number}")).chain(["last".to_owned()]);
+    let commits = names.map(|name| committed(&name, 5, ago(0), None));
+    let server = server_with_old_records((0..).zip(commits), |_| ago(3 * 3_600_000));
+    let mut exporter = server.spawn(&[
+        "exporter",
+        "--listen=0",
+        "--interval=1",
+        "--expiry-interval=0",
+        "--lag-limit=last=1h",
+    ]);
+    let address = word(&exporter.line(), "listen=");
+
+    let wanted = [
+        r#"milepost_finding{system="kafka",reader="last",rule="behind-limit""#,
+        r#"milepost_readers_loss_unknown{system="kafka",reason="too-many"}"#,
+    ];
+    eventually("the last group has a finding, and no forecast", || series(&address, &wanted).len() == 2);
     exporter.signal("TERM");
     exporter.end().ok();
 }

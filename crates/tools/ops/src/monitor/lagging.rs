@@ -1,6 +1,6 @@
 //! Bounds the memory of a monitor whose caller shows only the groups with lag.
 
-use milepost_client::Cluster;
+use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position};
 
 use super::Monitor;
@@ -20,16 +20,17 @@ pub(super) struct Room {
 
 impl Monitor {
     /// Returns the groups that may have lag, as far as there is room for their rates, and assesses the
-    /// others.
+    /// others. A group without room thus lacks a forecast, but no finding. It fails only after a stop.
     pub(super) fn keep_lagging(
         &mut self,
         cluster: &mut Cluster,
         mut groups: Vec<GroupFacts>,
         room: &mut Room,
-    ) -> Vec<GroupFacts> {
+    ) -> Result<Vec<GroupFacts>, ClientError> {
         self.place_protected(cluster, &mut groups);
 
         let mut needing_status = Vec::new();
+        let mut left_out = Vec::new();
         for group in groups {
             let with_position = || group.partitions.iter().filter(|facts| facts.position != Position::Never);
             let may_lag = group.unknown.is_some()
@@ -47,14 +48,20 @@ impl Monitor {
             if used_with_group <= PARTITIONS_MAX && (may_lag || keeps_rates()) {
                 room.used_partitions = used_with_group;
                 needing_status.push(group);
-                continue;
-            }
-
-            self.assess_without_status(&group);
-            if may_lag {
-                room.groups_left_out += 1;
+            } else if may_lag {
+                left_out.push(group);
+            } else {
+                self.assess_without_status(&group);
             }
         }
-        needing_status
+
+        if !left_out.is_empty() {
+            room.groups_left_out += left_out.len();
+            self.learn_about_unread_records(cluster, &mut left_out, self.clock.now())?;
+            for group in &left_out {
+                self.assess_without_status(group);
+            }
+        }
+        Ok(needing_status)
     }
 }

@@ -38,7 +38,7 @@ use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, RecordTimes, TopicFilter};
-use milepost_model::Offset;
+use milepost_model::{Offset, Timestamp};
 use milepost_positions::rules::Survey;
 use milepost_positions::{Address, keeper};
 
@@ -298,7 +298,7 @@ impl Monitor {
             }
 
             if self.is_only_for_lagging() {
-                groups = self.keep_lagging(cluster, groups, &mut room);
+                groups = self.keep_lagging(cluster, groups, &mut room)?;
             }
             let statuses = self.observe_groups(cluster, groups)?;
             on_statuses(statuses, &self.watched);
@@ -350,15 +350,7 @@ impl Monitor {
         let now = self.clock.now();
 
         self.place_protected(cluster, &mut groups);
-        let limits_result = self.retentions.learn_limits(cluster, &groups, now);
-        self.note_problem(limits_result)?;
-        // Only some next records are fetched, so the groups that are nearest to retention come first.
-        groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
-        self.add_ages(cluster, &mut groups, now)?;
-
-        if self.is_assessing {
-            self.producers.learn(cluster, &groups, &self.memory)?;
-        }
+        self.learn_about_unread_records(cluster, &mut groups, now)?;
 
         let mut statuses = Vec::with_capacity(groups.len());
         for facts in &groups {
@@ -390,6 +382,26 @@ impl Monitor {
             statuses.push(status);
         }
         Ok(statuses)
+    }
+
+    /// Asks the cluster for the limits, ages and open transactions that concern these groups, and reorders
+    /// the groups. It fails only after a stop.
+    fn learn_about_unread_records(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &mut Vec<GroupFacts>,
+        now: Timestamp,
+    ) -> Result<(), ClientError> {
+        let limits_result = self.retentions.learn_limits(cluster, groups, now);
+        self.note_problem(limits_result)?;
+        // Only some next records are fetched, so the groups that are nearest to retention come first.
+        groups.sort_by_cached_key(|group| Reverse(groups::unread_share(&self.retentions, group)));
+        self.add_ages(cluster, groups, now)?;
+
+        if self.is_assessing {
+            self.producers.learn(cluster, groups, &self.memory)?;
+        }
+        Ok(())
     }
 
     /// Keeps an error as the problem of this poll. Only a stop is returned.
