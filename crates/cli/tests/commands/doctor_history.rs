@@ -247,3 +247,15 @@ fn many_groups_in_one_partition_are_found() {
     commit(&server, &at_home(true).nth(6).unwrap(), &[(0, 5, Some(0), "")]);
     assert_eq!(groups_of(&server, "hot-offsets-partition", &[]), only("-"));
 }
+
+#[test]
+fn a_stopped_service_is_found_behind_two_thousand_groups_that_stopped_later() {
+    let begin = ago(5 * DAY_MS);
+    let written = |offset: i64| begin.plus_ms(offset * 5 * MINUTE_MS);
+    let service = (0..6).map(|offset| committed("service", offset + 1, written(offset).plus_ms(1000), None));
+    let others = (0..2_000).map(|number| committed(&format!("g{number}"), 5, ago(4 * DAY_MS), None));
+    let server = server_with_old_records((0..).zip(service.chain(others)), written);
+
+    let ran = server.run(&["doctor", "--format", "csv", "--columns", "severity,rule,group"]);
+    assert!(ran.stdout.contains("\nwarning,stopped,service\n"), "{}", ran.stderr);
+}

@@ -305,12 +305,22 @@ fn find_suspects(
     checkup: &mut Checkup,
     logs: &Logs,
 ) -> Result<(BTreeSet<String>, BTreeMap<String, Past>), Error> {
+    let sources = ReadLogs {
+        ledger: &logs.offsets_topic.ledger,
+        read_at: logs.began,
+        has_history: !logs.recorded.sources.is_empty(),
+    };
     let mut suspects = suspects::find(&checkup.facts, logs.began);
     if let Judge::Monitor { well_known, .. } = &scope.query.judge {
         suspects.retain(|group| !well_known.contains(&group.group));
     }
     let left_out = suspects.split_off(suspects.len().min(SUSPECTS_MAX));
     let running_left_out = left_out.iter().filter(|group| suspects::is_running(group)).count();
+    // A monitor leaves the others to its next checks, which pass over the groups that it knows by then.
+    if matches!(scope.query.judge, Judge::Check) {
+        let stopped = left_out.into_iter().filter(|group| !suspects::is_running(group));
+        suspects.extend(stopped.filter(|group| suspects::may_have_habit(group, &sources)));
+    }
 
     let mut names: BTreeSet<String> = suspects.iter().map(|group| group.group.clone()).collect();
     if scope.query.between.is_some() {
@@ -319,11 +329,6 @@ fn find_suspects(
         names.extend(checkup.facts.groups.iter().take(room).map(|group| group.group.clone()));
     }
 
-    let sources = ReadLogs {
-        ledger: &logs.offsets_topic.ledger,
-        read_at: logs.began,
-        has_history: !logs.recorded.sources.is_empty(),
-    };
     let pasts = match suspects::pasts(scope.session, cluster, &suspects, &sources) {
         Ok(pasts) => pasts,
         Err(Error::Stopped) => return Err(Error::Stopped),

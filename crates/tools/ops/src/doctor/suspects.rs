@@ -19,7 +19,7 @@ use crate::{Error, Session};
 
 /// A partition that has moved within this time is not stuck.
 const MOVED_RECENTLY_MS: i64 = 30_000;
-/// The most groups that get a closer look.
+/// The most groups that get a closer look. `doctor` adds the stopped ones that pass [`may_have_habit`].
 pub(super) const SUSPECTS_MAX: usize = 2_000;
 /// For how many groups the samples are read from the history together.
 const SAMPLED_AT_ONCE: usize = 200;
@@ -63,8 +63,20 @@ pub(super) fn is_running(group: &GroupFacts) -> bool {
     group.members.is_some_and(|members| members > 0)
 }
 
-fn has_committed_since(group: &GroupFacts, time: Timestamp) -> bool {
-    group.partitions.iter().filter_map(|partition| partition.commits).any(|commits| commits.last >= time)
+fn last_commit(group: &GroupFacts) -> Option<Timestamp> {
+    group.partitions.iter().filter_map(|partition| partition.commits).map(|commits| commits.last).max()
+}
+
+/// Whether the fine samples of a history may show the group at work.
+fn may_have_samples(group: &GroupFacts, sources: &ReadLogs<'_>) -> bool {
+    let sampled_since = sources.read_at.plus_ms(-Tier::Fine.default_retention_ms());
+    sources.has_history && (is_running(group) || last_commit(group).is_none_or(|time| time >= sampled_since))
+}
+
+/// Whether the past of a group may show how it usually runs. Without that, its stop is never a warning.
+pub(super) fn may_have_habit(group: &GroupFacts, sources: &ReadLogs<'_>) -> bool {
+    let has_moved = |trace: Trace| trace.moves.values().any(|moves| moves.len() > 1);
+    may_have_samples(group, sources) || sources.ledger.trace(&group.group).is_some_and(has_moved)
 }
 
 /// Returns the groups with a partition that has lag and has not just moved. The running ones come first, and
@@ -74,9 +86,6 @@ pub(super) fn find(facts: &Facts, now: Timestamp) -> Vec<&GroupFacts> {
         let has_just_moved =
             partition.commits.is_some_and(|commits| now.0 - commits.reached.0 < MOVED_RECENTLY_MS);
         has_lag(partition) && !has_just_moved
-    };
-    let last_commit = |group: &GroupFacts| {
-        group.partitions.iter().filter_map(|partition| partition.commits).map(|commits| commits.last).max()
     };
 
     let mut suspects: Vec<&GroupFacts> =
@@ -102,12 +111,10 @@ pub(super) fn pasts(
     groups: &[&GroupFacts],
     sources: &ReadLogs<'_>,
 ) -> Result<BTreeMap<String, Past>, Error> {
-    let sampled_since = sources.read_at.plus_ms(-Tier::Fine.default_retention_ms());
     let mut pasts = BTreeMap::new();
     for part in groups.chunks(SAMPLED_AT_ONCE) {
         // An old cluster has many groups that stopped before the oldest sample. They come last.
-        let needs_samples = pasts.is_empty()
-            || part.iter().any(|group| is_running(group) || has_committed_since(group, sampled_since));
+        let needs_samples = pasts.is_empty() || part.iter().any(|group| may_have_samples(group, sources));
         let history = if sources.has_history && needs_samples {
             load_samples(session, cluster, part, sources.read_at)?
         } else {
