@@ -17,7 +17,7 @@ use milepost_records::offsets::{
 use serde_json::Value;
 
 use crate::commands::group_describe::{commit, server};
-use crate::commands::support::{Server, run_alone};
+use crate::commands::support::{Server, eventually, run_alone};
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
@@ -258,4 +258,26 @@ fn a_stopped_service_is_found_behind_two_thousand_groups_that_stopped_later() {
 
     let ran = server.run(&["doctor", "--format", "csv", "--columns", "severity,rule,group"]);
     assert!(ran.stdout.contains("\nwarning,stopped,service\n"), "{}", ran.stderr);
+}
+
+#[test]
+fn too_many_events_of_a_consumer_make_the_check_incomplete_but_those_of_a_mirror_do_not() {
+    // Each event has the name of its group, so a long name uses up the quota soon.
+    let name = "n".repeat(2_000);
+    for (membership, code) in [(vec![shared(&name, 1, 1), shared(&name, 2, 0)], 4), (Vec::new(), 0)] {
+        let rewinds = (0..2_000).map(|number| committed(&name, 10 - (number + 1) % 2, ago(0), None));
+        let server = server_with(membership.into_iter().chain(rewinds));
+        let doctor = || {
+            server.run(&[
+                "doctor",
+                "--fail-on=critical",
+                "--ignore=offsets-topic-partitions-changed",
+                "--ignore=skipped-records",
+            ])
+        };
+        eventually("doctor names the noisy group", || doctor().stderr.contains("too many to keep"));
+
+        let ran = doctor();
+        assert_eq!(ran.code, code, "{}", ran.stdout.replace(&name, "GROUP"));
+    }
 }

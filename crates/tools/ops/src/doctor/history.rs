@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
-use milepost_doctor::{Command, GroupFacts};
+use milepost_doctor::{Command, GroupFacts, GroupKind};
 use milepost_history::{Evidence, Gap, GapReason, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::recorded::words;
@@ -191,8 +191,8 @@ fn note_unverified(
         checkup.miss("the history", Reason::other(message));
     }
     if !noisy_groups.is_empty() {
-        let message = format!("some events of {}: there were too many to keep", few(noisy_groups));
-        checkup.miss("the history", Reason::other(message));
+        let reason = noise_reason(&checkup.facts.groups, &noisy_groups);
+        checkup.miss("the history", reason);
     }
     if !hidden_groups.is_empty() {
         let message = format!(
@@ -216,6 +216,16 @@ fn note_unverified(
         );
         checkup.miss("the history", Reason::other(message));
     }
+}
+
+/// Says that the history lacks events of the `noisy` groups. That cuts the check short, unless none of these
+/// groups has ever had members: a healthy mirror can have too many events all the time.
+fn noise_reason(groups: &[GroupFacts], noisy: &BTreeSet<&str>) -> Reason {
+    let message = format!("some events of {}: there were too many to keep", few(noisy.iter().copied()));
+    let may_hide_skip = |group: &GroupFacts| {
+        noisy.contains(group.group.as_str()) && group.kind != Some(GroupKind::OffsetsOnly)
+    };
+    if groups.iter().any(may_hide_skip) { Reason::incomplete(message) } else { Reason::other(message) }
 }
 
 /// Describes offsets that a group may not have read, with the command that prints them.
