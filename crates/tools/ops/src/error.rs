@@ -94,6 +94,7 @@ impl From<Problem> for Error {
             | Cause::ReadOnly
             | Cause::Incomplete
             | Cause::CutShort
+            | Cause::Unfinished
             | Cause::Other => Self::Failed(problem.message),
         }
     }

@@ -20,6 +20,8 @@ pub enum Cause {
     Incomplete,
     /// A limit of time, memory or size has cut a reading short, which may hide a finding.
     CutShort,
+    /// As `CutShort`, but the adapter's next look goes on from there.
+    Unfinished,
     /// Any other reason.
     Other,
 }

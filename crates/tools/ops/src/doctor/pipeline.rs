@@ -85,7 +85,7 @@ fn examine_kafka_addresses(
 fn to_reason(problem: Problem) -> Reason {
     let cause = match problem.cause {
         milepost_positions::Cause::Unreachable => Cause::Unreachable,
-        milepost_positions::Cause::CutShort => Cause::Incomplete,
+        milepost_positions::Cause::CutShort | milepost_positions::Cause::Unfinished => Cause::Incomplete,
         _ => Cause::Other,
     };
     Reason { message: problem.message, cause }
@@ -114,12 +114,18 @@ impl Examined {
 
     /// Notes what a poll could not read. It leaves out Kafka's clusters, because those have a check of their
     /// own.
-    fn note_problems(&mut self, poll: &Poll) {
+    fn note_problems(&mut self, poll: &Poll, judge: &Judge) {
         for (address, problem) in poll.failed.iter().filter(|(address, _)| !is_kafka(address)) {
             self.note_failed_address(problem.clone().about(address));
         }
         for listing in poll.listings.iter().filter(|listing| !is_kafka(&listing.address)) {
             for problem in listing.missing.iter().chain(&listing.unseen) {
+                // Each check of a monitor begins anew, but its polls finish such a reading.
+                if problem.cause == milepost_positions::Cause::Unfinished
+                    && matches!(judge, Judge::Monitor { .. })
+                {
+                    continue;
+                }
                 self.note_unseen(problem.clone().about(&listing.address));
             }
         }
@@ -245,7 +251,7 @@ pub fn examine_readers(query: &Query, pipeline: &Pipeline) -> Result<Examined, E
 
     examined.keep_selected_readers(query, &poll);
     examined.remove_repeated_findings();
-    examined.note_problems(&poll);
+    examined.note_problems(&poll, &query.judge);
     examined.note_unmonitored_servers(&poll);
     examined.poll = Some(poll);
     Ok(examined)

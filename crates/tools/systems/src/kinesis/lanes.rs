@@ -153,6 +153,14 @@ impl LaneState {
             )
     }
 
+    /// Whether the reads ran out so far before the end of the shard that an unread record may have used half
+    /// of its retention. A younger record is not near a loss.
+    pub(super) fn may_hide_near_loss(&self) -> bool {
+        let Some(stream) = &self.stream else { return false };
+        let Some(Probe { next: Next::NotReached(behind_ms), .. }) = &self.probe else { return false };
+        *behind_ms > stream.retention_ms / 2
+    }
+
     /// Judges whether KCL can go on at the checkpoint without a loss.
     ///
     /// Kinesis does not report which records have expired, so a loss is reported only on evidence.

@@ -207,6 +207,13 @@ impl Kcl {
 
         let mut facts = TableFacts { is_protected: None };
         if effort == Effort::Thorough {
+            if let Some(lane) = lanes.iter().find(|lane| lane.may_hide_near_loss()) {
+                let message = format!(
+                    "whether old records wait in {} of {name}, because {THOROUGH_READS_MAX} reads have found none; --for reads on",
+                    lane.name
+                );
+                unseen.push(Problem { cause: Cause::Unfinished, message });
+            }
             match table::is_protected(&*self.service, name) {
                 Ok(is_protected) => facts.is_protected = Some(is_protected),
                 Err(problem) => unseen.push(problem.about(name)),

@@ -118,6 +118,20 @@ fn a_time_without_records_is_crossed_once_over_several_looks() {
 }
 
 #[test]
+fn a_check_is_unfinished_while_the_unread_part_of_a_shard_may_be_near_a_loss() {
+    let causes_in_two_looks = |quiet_reads| {
+        let fake = ten_records();
+        fake.lease(&shard(0), &sequence(10));
+        // Each empty read crosses an hour, and the retention is a day.
+        fake.change(0, |shard| shard.quiet_reads = quiet_reads);
+        let mut kcl = open(&fake, APP);
+        [(); 2].map(|()| kcl.read(Effort::Thorough).unwrap().unseen.first().map(|problem| problem.cause))
+    };
+    assert_eq!(causes_in_two_looks(25), [None, None]);
+    assert_eq!(causes_in_two_looks(40), [Some(Cause::Unfinished), None]);
+}
+
+#[test]
 fn an_expired_checkpoint_is_a_loss_only_with_evidence() {
     let with_oldest = |age_ms| {
         let fake = Fake::new();
