@@ -1,5 +1,6 @@
 //! The requests of one look. In a routine look, their number depends on the streams and pages, and not on the
-//! consumers.
+//! consumers. Any other look also makes lookups for single consumers, so [`super::api::PAGES_MAX`] bounds
+//! those too. The first lookup that fails ends those of its kind in its stream.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -252,7 +253,7 @@ impl Look<'_> {
             }
         }
 
-        let lookups_max = if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { usize::MAX };
+        let lookups_max = if self.effort == Effort::Routine { ROUTINE_LOOKUPS_MAX } else { consumers.len() };
         let unseen_part = format!("the margins in {}", stream.name());
         if !self.may_get_messages {
             return messages;

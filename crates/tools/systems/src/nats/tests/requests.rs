@@ -46,6 +46,19 @@ fn requests_go_by_pages_and_the_oldest_positions_get_margins() {
 }
 
 #[test]
+fn a_check_gives_every_consumer_a_margin_with_one_lookup_each() {
+    let mock = Mock::new(|call, body| match call {
+        "STREAM.INFO.A" => long_stream(SECOND_NS),
+        "CONSUMER.LIST.A" => page(1..1_101, body),
+        _ => Reply::Json(json!({ "message": { "seq": body["seq"], "time": TIME } })),
+    });
+    let listing = mock.open("/A", &Context::default()).read(Effort::Thorough).unwrap();
+    let with_margin = listing.readers.iter().filter(|reader| !reader.lanes[0].margins.is_empty());
+    assert_eq!(with_margin.count(), 1_100);
+    assert_eq!(mock.calls().iter().filter(|call| call.contains("MSG.GET")).count(), 1_100);
+}
+
+#[test]
 fn deletions_between_pages_hide_no_consumer_in_silence() {
     let deleting = |count: u64| {
         let mock = Mock::new(move |call, body| match call {
