@@ -1,9 +1,11 @@
-"""Numbered records for mirrored topics. The number is a header, which fingerprints leave out, so records can be equal."""
+"""MirrorMaker 2, and numbered records for it. The number is a header, which fingerprints leave out, so records can be equal."""
 
 import contextlib
 import dataclasses
+import pathlib
+import subprocess
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
@@ -11,6 +13,7 @@ from harness import wire
 from harness.asked import BESIDE
 from harness.patience import PATIENCE_SECONDS
 from harness.server import Server
+from harness.systems import install
 
 BEGIN_MS = int(time.time() * 1000) - 3_600_000
 
@@ -61,3 +64,16 @@ def read(server: Server, group: str, topic: str, last: int) -> list[int]:
             numbers.append(int(dict(record.headers() or [])["number"] or b""))
         consumer.commit(asynchronous=False)
     return numbers
+
+
+@contextlib.contextmanager
+def run_mirror_maker(folder: pathlib.Path, lines: list[str]) -> Iterator[None]:
+    """Runs it with these lines of settings, and kills it at the end. Its log is `mirror.log` in the folder."""
+    settings = folder / "mirror.properties"
+    settings.write_text("\n".join(lines))
+    command = [*install.JAVA, "-Xmx512m", "-cp", install.class_path("mirror"), "org.apache.kafka.connect.mirror.MirrorMaker", str(settings)]
+    with open(folder / "mirror.log", "ab") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+        try:
+            yield
+        finally:
+            process.kill()

@@ -1,4 +1,4 @@
-"""Copies the segments of our partitions into a stopped Kafka broker, as docs/migration.md describes it."""
+"""Copies the segments of our partitions unchanged into a stopped Kafka broker, to show that it reads their formats."""
 
 import os
 import shutil

@@ -4,7 +4,6 @@ import contextlib
 import functools
 import pathlib
 import random
-import subprocess
 import uuid
 from collections.abc import Iterator
 
@@ -14,11 +13,10 @@ from confluent_kafka import Producer
 from harness import wire_admin
 from harness.asked import BESIDE
 from harness.cli import Cli
-from harness.mirrored import Record, read, write
+from harness.mirrored import Record, read, run_mirror_maker, write
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck
 from harness.server import Server
-from harness.systems import install
 
 pytestmark = pytest.mark.own_binary
 
@@ -77,14 +75,8 @@ def mirror_maker(folder: pathlib.Path, old: Server, new: Server, flows: dict[str
     lines += [f"{kind}.replication.factor=1" for kind in ("offset.storage", "config.storage", "status.storage", "offset-syncs.topic")]
     lines += [f"{task}.enabled=false" for task in ("emit.heartbeats", "emit.checkpoints", "sync.topic.configs", "sync.topic.acls")]
     lines += ["new.offset.flush.interval.ms=3600000", "new.scheduled.rebalance.max.delay.ms=0", "new.plugin.discovery=service_load"]
-    settings = folder / "mirror.properties"
-    settings.write_text("\n".join(lines))
-    command = [*install.JAVA, "-Xmx512m", "-cp", install.class_path("mirror"), "org.apache.kafka.connect.mirror.MirrorMaker", str(settings)]
-    with open(folder / "mirror.log", "ab") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        try:
-            yield
-        finally:
-            process.kill()
+    with run_mirror_maker(folder, lines):
+        yield
 
 
 def whole(new: Server, topic: str, last: int = COUNT - 1) -> list[int]:
