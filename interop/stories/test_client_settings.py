@@ -71,6 +71,8 @@ def judge(cluster, programs, begin):
         check_records(cluster, program, values)
 
 
+@pytest.mark.parametrize("network_threads", ["0", "2"], indirect=True)
+@pytest.mark.usefixtures("network_threads")
 def test_no_transaction_of_librdkafka_hangs_in_two_rolling_restarts(cluster, start):
     programs = [start(f"librdkafka-{number}", [sys.executable, str(LIBRDKAFKA)], COPYING) for number in range(6)]
     go_on(programs)
