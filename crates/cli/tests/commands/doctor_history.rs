@@ -17,7 +17,7 @@ use milepost_records::offsets::{
 use serde_json::Value;
 
 use crate::commands::group_describe::{commit, server};
-use crate::commands::support::{Server, run_alone};
+use crate::commands::support::{Server, eventually, run_alone};
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
@@ -83,6 +83,14 @@ fn server_with(log: impl IntoIterator<Item = Written>) -> Server {
 
 /// The same with the offsets of the records, between which compaction may have left holes.
 pub(crate) fn server_with_offsets(log: impl IntoIterator<Item = (i64, Written)>) -> Server {
+    server_with_old_records(log, |_| ago(0))
+}
+
+/// The same with the time of each record in `t:0`.
+pub(crate) fn server_with_old_records(
+    log: impl IntoIterator<Item = (i64, Written)>,
+    record_time: impl Fn(i64) -> Timestamp,
+) -> Server {
     let folder = tempfile::tempdir().unwrap();
     let from = folder.path().join("kafka");
     for partition in ["__consumer_offsets-0", "t-0"] {
@@ -98,8 +106,8 @@ pub(crate) fn server_with_offsets(log: impl IntoIterator<Item = (i64, Written)>)
     }
     fs::write(from.join("__consumer_offsets-0/00000000000000000000.log"), bytes).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    for _ in 0..10 {
-        builder.append(ago(0), None, Some(b"a record"), &[]).unwrap();
+    for offset in 0..10 {
+        builder.append(record_time(offset), None, Some(b"a record"), &[]).unwrap();
     }
     let mut batch = builder.build(Offset(0));
     stamp(&mut batch, Offset(0), LeaderEpoch(0));
@@ -238,4 +246,38 @@ fn many_groups_in_one_partition_are_found() {
     assert_eq!(groups_of(&server, "hot-offsets-partition", &[]), BTreeSet::new());
     commit(&server, &at_home(true).nth(6).unwrap(), &[(0, 5, Some(0), "")]);
     assert_eq!(groups_of(&server, "hot-offsets-partition", &[]), only("-"));
+}
+
+#[test]
+fn a_stopped_service_is_found_behind_two_thousand_groups_that_stopped_later() {
+    let begin = ago(5 * DAY_MS);
+    let written = |offset: i64| begin.plus_ms(offset * 5 * MINUTE_MS);
+    let service = (0..6).map(|offset| committed("service", offset + 1, written(offset).plus_ms(1000), None));
+    let others = (0..2_000).map(|number| committed(&format!("g{number}"), 5, ago(4 * DAY_MS), None));
+    let server = server_with_old_records((0..).zip(service.chain(others)), written);
+
+    let ran = server.run(&["doctor", "--format", "csv", "--columns", "severity,rule,group"]);
+    assert!(ran.stdout.contains("\nwarning,stopped,service\n"), "{}", ran.stderr);
+}
+
+#[test]
+fn too_many_events_of_a_consumer_make_the_check_incomplete_but_those_of_a_mirror_do_not() {
+    // Each event has the name of its group, so a long name uses up the quota soon.
+    let name = "n".repeat(2_000);
+    for (membership, code) in [(vec![shared(&name, 1, 1), shared(&name, 2, 0)], 4), (Vec::new(), 0)] {
+        let rewinds = (0..2_000).map(|number| committed(&name, 10 - (number + 1) % 2, ago(0), None));
+        let server = server_with(membership.into_iter().chain(rewinds));
+        let doctor = || {
+            server.run(&[
+                "doctor",
+                "--fail-on=critical",
+                "--ignore=offsets-topic-partitions-changed",
+                "--ignore=skipped-records",
+            ])
+        };
+        eventually("doctor names the noisy group", || doctor().stderr.contains("too many to keep"));
+
+        let ran = doctor();
+        assert_eq!(ran.code, code, "{}", ran.stdout.replace(&name, "GROUP"));
+    }
 }
