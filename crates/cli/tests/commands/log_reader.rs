@@ -9,7 +9,7 @@ use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_model::{PartitionIndex, Timestamp, TopicId};
 
 use crate::commands::doctor_history::{ago, committed, server_with_offsets};
-use crate::commands::proxy::{FETCH, Proxied};
+use crate::commands::proxy::{FETCH, LIST_OFFSETS, Proxied};
 use crate::commands::support::Server;
 
 /// The log is large enough for the cache.
@@ -135,4 +135,22 @@ fn a_pass_gives_a_failed_leader_one_more_chance_if_it_has_the_time() {
     assert_eq!(read_after_failure(None, TOPIC), (1, 0));
     assert_eq!(read_after_failure(None, "__unknown_offsets_"), (0, 1));
     assert_eq!(read_after_failure(Some(Options::default().timeout), TOPIC), (0, 1));
+}
+
+#[test]
+fn a_leader_that_stays_away_is_an_error_after_a_round() {
+    let proxied = Proxied::start();
+    proxied.server.run(&["topic", "create", "t"]).ok();
+    proxied.server.run(&["group", "create", "g", "0", "--topic", "t", "--yes"]).ok();
+    let mut cluster = connect(&proxied.server, 0);
+    let route = Route { starts: [(PartitionIndex(0), None)].into(), ..Route::default() };
+    let mut pass = Pass::begin(&Arc::new(LogReader::new(None, 1)), &mut cluster, &Metadata::default(), route);
+    for api in [FETCH, LIST_OFFSETS] {
+        proxied.disguise(api, TOPIC.as_bytes(), b"__unknown_offsets_");
+    }
+
+    // `offsets dump` takes the end of the rounds for the end of the log.
+    while pass.check().is_ok() {
+        assert!(pass.fetch(&mut cluster).unwrap().is_some());
+    }
 }

@@ -16,6 +16,7 @@ use crate::error::ClientError;
 use crate::sentinel::non_negative;
 use crate::topic_partition::TopicPartition;
 
+pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The first version in which a client can prevent the creation of missing topics.
 const SAYS_WHETHER_TO_CREATE_FROM: i16 = 4;
 

@@ -15,13 +15,12 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::history::is_milepost;
-use crate::metadata::{self, Broker};
+use crate::metadata::{self, Broker, OFFSETS_TOPIC};
 
 /// The first version that filters by state and returns states.
 const STATES_FROM: i16 = 4;
 /// The first version that filters by type and returns types.
 const TYPES_FROM: i16 = 5;
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The group about which a client asks if it knows no other. It need not exist.
 const PROBE_GROUP: &str = "milepost-probe";
 

@@ -24,6 +24,7 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::isolation::Isolation;
+use crate::metadata::OFFSETS_TOPIC;
 use crate::offsets;
 use crate::options::Options;
 use crate::topic_partition::{TopicPartition, by_topic};
@@ -45,8 +46,6 @@ const EMPTY_ANSWER_PAUSE: Duration = Duration::from_millis(1);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// This many empty answers in a row are no accident.
 const EMPTY_ANSWERS_MIN: u32 = 3;
-/// On Redpanda, the end of a transaction takes an offset in this topic, but no Fetch returns it.
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// A partition whose next record was deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +103,7 @@ impl Position {
         let stall = self.stall.get_or_insert(Stall { since: now, end, answers: 0 });
         stall.answers = stall.answers.saturating_add(1);
 
+        // On Redpanda, the end of a transaction takes an offset in this topic, but no Fetch returns it.
         // Any other topic may have records in remote storage, which gives the same answers when it is slow.
         if topic == OFFSETS_TOPIC && stall.answers >= EMPTY_ANSWERS_MIN {
             self.empty_until = stall.end;

@@ -201,7 +201,7 @@ impl LogReader {
         ends: &Ends,
     ) -> Result<(), ClientError> {
         let mut pass = self.plain_pass(cluster, ends.iter().take(1), None);
-        pass.fetch(cluster)?;
+        while pass.fetch(cluster)?.is_some() {}
         pass.check()
     }
 

@@ -156,8 +156,9 @@ impl Pass {
                 return Err(ClientError::Stopped);
             }
             if self.is_only_set_aside_left() {
+                // The wait counts as a round, because callers look for new errors after each round.
                 self.await_leaders(cluster)?;
-                continue;
+                return Ok(Some(Polled::default()));
             }
             if self.yields && log.is_recorder_behind(&self.clock) {
                 cluster.pause(WAIT)?;

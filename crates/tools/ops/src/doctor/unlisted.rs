@@ -50,7 +50,7 @@ pub(super) fn has_missed_groups(
 fn known_groups(logs: &Logs, before: Timestamp) -> BTreeSet<&str> {
     let mut groups = BTreeSet::new();
     for event in &logs.recorded.history.events {
-        if event.kind.is_removal() {
+        if event.kind.is_removal() && event.is_group_gone {
             groups.remove(&*event.group);
         } else if event.time < before {
             groups.insert(&*event.group);
