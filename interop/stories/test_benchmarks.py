@@ -15,7 +15,7 @@ pytestmark = pytest.mark.own_binary
 @pytest.mark.parametrize(
     ("server", "workloads"),
     [
-        ("bare", "commits-1,offset-fetch,members,consumers,rebalance-classic,tail-1"),
+        ("bare", "commits-1,offset-fetch,consumers,rebalance-classic,tail-1"),
         ("bare-appending", "tail-1"),
         ("large", "commits-1"),
         ("milepost", "stall-produce,stall-produce-wide,stall-fetch,stall-list-offsets"),

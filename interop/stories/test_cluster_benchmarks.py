@@ -51,6 +51,14 @@ def test_failover(bench):
     assert "in 0 answers" in done.stdout
 
 
+def test_consumers_get_each_record_once_through_a_hand_over_and_a_kill(bench):
+    flags = ["--consumers=20", "--requests-of=60", "--seconds=4", "--secure"]
+    done = bench("consumers", "--store=s3://bucket/consumers", *flags)
+    assert done.returncode == 0, done.stdout + done.stderr
+    lost = dict(re.findall(r"^(hand-over|kill -9) .* (\d+) lost connections", done.stdout, re.MULTILINE))
+    assert lost.keys() == {"hand-over", "kill -9"} and int(lost["kill -9"]) >= 40, done.stdout
+
+
 def test_store(bench):
     for seconds in (1, 4, 16):
         done = bench("store", f"--store=s3://bucket/{seconds}", f"--seconds={seconds}")
