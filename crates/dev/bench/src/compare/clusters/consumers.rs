@@ -26,6 +26,8 @@ const SESSION_TIMEOUT_MS: i32 = 45_000;
 /// The first and the longest pause of Java's clients before they connect again.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// With the smallest segments, compaction runs beside the hand-overs.
+const SMALL_SEGMENTS: &str = "--set=offsets.topic.segment.bytes=1048576";
 /// A fault begins after this part of its run.
 const FAULT_SHARE: f64 = 0.2;
 
@@ -86,8 +88,8 @@ pub(crate) fn run(flags: &Consumers) -> Result<Report, BenchError> {
     let key_store = write_key_store()?;
     let mut listeners = Listeners::default();
     let mut servers = clusters.milepost_with(&flags.store, |address| {
-        let mut server_flags: Vec<_> =
-            flags.settings.iter().map(|setting| format!("--set={setting}")).collect();
+        let mut server_flags = vec![SMALL_SEGMENTS.to_owned()];
+        server_flags.extend(flags.settings.iter().map(|setting| format!("--set={setting}")));
         server_flags.extend(listeners.add(address, flags.secure.then(|| key_store.path()))?);
         Ok(server_flags)
     })?;
@@ -228,18 +230,23 @@ fn add_run(report: &mut Report, stage: Stage, measured: &Measured, crowd: &Crowd
     progress(stage.name(), &figures);
     line(&mut report.text, stage.name(), &figures);
 
-    let has_lost_members = stage == Stage::Steady && crowd.silent_count() > 0;
-    if has_lost_members || errors.keys().any(|code| !code.is_retriable()) {
+    let has_not_recovered = stage == Stage::Steady && (crowd.silent_count() > 0 || !errors.is_empty());
+    if has_not_recovered || errors.keys().any(|code| !code.is_retriable()) {
         report.verdict = Verdict::ServerErrors;
     }
 }
 
-/// `doctor` reports a gap in the history as `blind-history`, and a false skip as well.
+/// `doctor` reports a gap in the history as `blind-history`. No consumer has skipped a record.
 fn add_findings(report: &mut Report, binary: &Path, server: &Server) -> Result<(), BenchError> {
     let output = command(binary, server, &["doctor", "--format=json"])?;
     let unreadable =
         || BenchError::Unexpected(format!("doctor failed: {}", String::from_utf8_lossy(&output.stderr)));
     let document: serde_json::Value = serde_json::from_slice(&output.stdout).map_err(|_| unreadable())?;
+    if document["unseen"].as_array().is_none_or(|unseen| !unseen.is_empty()) {
+        line(&mut report.text, "not checked", &document["unseen"].to_string());
+        report.verdict = Verdict::Incomplete;
+    }
+
     let findings = document["findings"].as_array().ok_or_else(unreadable)?;
     let mut rules: Vec<_> = findings.iter().filter_map(|finding| finding["rule"].as_str()).collect();
     rules.sort_unstable();
@@ -249,7 +256,7 @@ fn add_findings(report: &mut Report, binary: &Path, server: &Server) -> Result<(
         "doctor",
         &if rules.is_empty() { "no findings".to_owned() } else { rules.join(", ") },
     );
-    if rules.contains(&"blind-history") {
+    if rules.contains(&"blind-history") || rules.contains(&"skipped-records") {
         report.verdict = Verdict::ServerErrors;
     }
     Ok(())

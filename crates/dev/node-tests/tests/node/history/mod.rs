@@ -71,7 +71,8 @@ fn moves(history: &History, group: &str) -> Vec<(EventKind, Option<i64>, Option<
 fn skipped(broker: &mut Broker) -> Vec<(String, bool, u64)> {
     broker.pass_ms(100);
     broker.collect_metrics();
-    broker.settle();
+    // The metrics of 100,000 consumers take more steps than `settle` allows.
+    while broker.step() {}
     let metrics = broker.take_metrics().expect("they are collected");
     metrics
         .collected
