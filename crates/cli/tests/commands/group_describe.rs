@@ -170,7 +170,7 @@ fn an_empty_listing_is_explained() {
         assert_eq!((ran.code, ran.stdout.as_str()), (0, ""), "{ran:?}");
         ran.stderr.trim_end().trim_start_matches("milepost: ").to_owned()
     };
-    assert_eq!(said(&["group", "list"]), "the cluster has no groups");
+    assert_eq!(said(&["group", "list"]), "the cluster lists no groups");
     assert_eq!(said(&["group", "snapshot", "list"]), "no snapshots");
     commit(&server, "even", &[(0, 10, None, ""), (1, 0, None, "")]);
     for verb in ["list", "describe", "members", "state", "delete"] {

@@ -1,7 +1,7 @@
 //! A connection to a cluster: its addresses, one connection to each broker in use, and repeated attempts.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milepost_wire::{ApiKey, ErrorCode};
@@ -47,6 +47,9 @@ pub struct Cluster {
     coordinators: BTreeMap<String, Address>,
     /// A group from the last list that had any. The user may describe it.
     pub(crate) listed_group: Option<String>,
+    /// The groups that the next list should have. They are kept only once the cluster has refused to describe
+    /// `__consumer_offsets`.
+    pub(crate) expected_groups: Option<BTreeSet<String>>,
     /// Remembers which brokers did not answer.
     pub(crate) silent_brokers: SilentBrokers,
     batch_cache: BatchCache,
@@ -73,6 +76,7 @@ impl Cluster {
             controller: None,
             coordinators: BTreeMap::new(),
             listed_group: None,
+            expected_groups: None,
             silent_brokers: SilentBrokers::default(),
             batch_cache: BatchCache::default(),
             metadata_cache: MetadataCache::default(),

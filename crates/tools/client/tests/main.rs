@@ -5,6 +5,7 @@ mod connection;
 mod dead_broker;
 mod empty_fetch;
 mod moving_owner;
+mod offline_groups;
 mod old_broker;
 mod played;
 mod producing;

@@ -1,6 +1,6 @@
 //! Lists all groups of a cluster. Every broker returns the groups that it coordinates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use milepost_wire::{ApiKey, ErrorCode};
@@ -12,10 +12,11 @@ use crate::backoff::Backoff;
 use crate::cluster::{Cluster, Target};
 use crate::committed_offset::Pending;
 use crate::connection::Connection;
+use crate::coordinators;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::history::is_milepost;
-use crate::metadata::{self, Broker, OFFSETS_TOPIC};
+use crate::metadata::{self, Broker, Metadata, OFFSETS_TOPIC, TopicMetadata};
 
 /// The first version that filters by state and returns states.
 const STATES_FROM: i16 = 4;
@@ -54,7 +55,7 @@ pub struct GroupListing {
 pub struct Listed {
     /// The groups, by id.
     pub groups: BTreeMap<String, GroupListing>,
-    /// The errors of brokers whose groups may be missing.
+    /// Why groups may be missing: a broker has not listed its groups, or some have no coordinator.
     pub refused: Vec<ClientError>,
 }
 
@@ -65,17 +66,17 @@ pub struct Listed {
 /// If the cluster does not answer at all.
 pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, ClientError> {
     let deadline = cluster.deadline();
-    let brokers = await_brokers(cluster, deadline)?;
     let is_milepost_cluster =
         cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))?;
-    let mut listed = if is_milepost_cluster {
+    let listed = if is_milepost_cluster {
+        await_brokers(cluster, &[], deadline)?;
         ask_owner(cluster, filter, deadline)?
-    } else {
+    } else if is_milepost(cluster)? {
+        let brokers = await_brokers(cluster, &[], deadline)?.brokers;
         ask_each(cluster, &brokers, filter, deadline)?
+    } else {
+        ask_kafka(cluster, filter, deadline)?
     };
-    if listed.groups.is_empty() && listed.refused.is_empty() && !is_milepost(cluster)? {
-        listed = confirm_empty_list(cluster, &brokers, filter)?;
-    }
 
     if let Some(group) = listed.groups.keys().next() {
         cluster.listed_group = Some(group.clone());
@@ -86,36 +87,107 @@ pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, Client
     Ok(listed)
 }
 
-/// Lists the groups again once a coordinator is ready. A Kafka broker that has just started lists no groups,
-/// without an error. Only a request about one group gets `NOT_COORDINATOR` then, and so waits.
+/// Asks the brokers of a Kafka cluster, and notices the groups that no broker coordinates.
+fn ask_kafka(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> Result<Listed, ClientError> {
+    // Brokers log each denied request, so a hidden topic is not requested with every list.
+    let was_hidden = cluster.expected_groups.is_some();
+    let topics: &[&str] = if was_hidden { &[] } else { &[OFFSETS_TOPIC] };
+    let mut metadata = await_brokers(cluster, topics, deadline)?;
+    let mut listed = ask_each(cluster, &metadata.brokers, filter, deadline)?;
+    if listed.groups.is_empty() && listed.refused.is_empty() {
+        listed = confirm_empty_list(cluster, &mut metadata, filter)?;
+    }
+
+    if let Ok(topic) = metadata.existing_topic(OFFSETS_TOPIC) {
+        listed.refused.extend(check_leaders(&metadata, topic).err());
+    } else if was_hidden || offsets_topic_has_error(&metadata, ErrorCode::TopicAuthorizationFailed) {
+        check_vanished_groups(cluster, &mut listed)?;
+    }
+    Ok(listed)
+}
+
+fn offsets_topic_has_error(metadata: &Metadata, code: ErrorCode) -> bool {
+    metadata.topic(OFFSETS_TOPIC).is_some_and(|topic| topic.error == code)
+}
+
+/// Checks that each partition of `__consumer_offsets` has a leader. Otherwise no broker lists its groups.
+fn check_leaders(metadata: &Metadata, offsets_topic: &TopicMetadata) -> Result<(), ClientError> {
+    let leaderless: Vec<String> = offsets_topic
+        .partitions
+        .iter()
+        .filter(|partition| metadata.leader(OFFSETS_TOPIC, partition.index).is_err())
+        .map(|partition| partition.index.to_string())
+        .collect();
+    if leaderless.is_empty() {
+        return Ok(());
+    }
+    let what = format!("groups in {OFFSETS_TOPIC}:{}", leaderless.join(","));
+    Err(ClientError::refused(what, ErrorCode::CoordinatorNotAvailable, None))
+}
+
+/// Adds an error to the list if a group of an earlier list is missing and has no coordinator. A deleted group
+/// still has one. To a user who may not describe `__consumer_offsets`, only this shows an offline partition.
+fn check_vanished_groups(cluster: &mut Cluster, listed: &mut Listed) -> Result<(), ClientError> {
+    let mut vanished = cluster.expected_groups.clone().unwrap_or_default();
+    vanished.retain(|group| !listed.groups.contains_key(group));
+
+    // While a broker does not answer, all vanished groups stay expected, because they may be its groups.
+    if !vanished.is_empty() && listed.refused.is_empty() {
+        let names: Vec<&str> = vanished.iter().map(String::as_str).collect();
+        let deadline = cluster.deadline();
+        let mut found = cluster
+            .with(Target::Any, deadline, |connection| coordinators::find(connection, &names, deadline))?;
+        found.retain(|_, coordinator| coordinator.as_ref().is_err_and(ClientError::is_transient));
+        vanished.retain(|group| found.contains_key(group));
+        listed.refused.extend(found.into_values().find_map(Result::err));
+    }
+
+    let expected: BTreeSet<String> = listed.groups.keys().cloned().chain(vanished).collect();
+    cluster.expected_groups = Some(expected);
+    Ok(())
+}
+
+/// Lists the groups again once a coordinator is ready, and renews `metadata`. A Kafka broker that has just
+/// started lists no groups, without an error. Only a request about one group gets `NOT_COORDINATOR` then, and
+/// so waits.
 fn confirm_empty_list(
     cluster: &mut Cluster,
-    brokers: &[Broker],
+    metadata: &mut Metadata,
     filter: &ListFilter,
 ) -> Result<Listed, ClientError> {
-    let metadata = cluster.metadata(Some(&[OFFSETS_TOPIC]))?;
-    let topic = metadata.existing_topic(OFFSETS_TOPIC);
     // A cluster without the topic has no groups, and a request about a group would create the topic.
-    if topic.is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopicOrPartition)) {
+    if offsets_topic_has_error(metadata, ErrorCode::UnknownTopicOrPartition) {
         return Ok(Listed::default());
     }
 
     let group = cluster.listed_group.clone().unwrap_or_else(|| PROBE_GROUP.to_owned());
-    match committed(cluster, &[&group], Pending::Passed)?.remove(&group) {
-        Some(Err(error)) if error.is_transient() => Ok(Listed { refused: vec![error], ..Listed::default() }),
-        // If the user may not describe the group, nothing but a second list can tell.
-        _ => ask_each(cluster, brokers, filter, cluster.deadline()),
+    let answer = committed(cluster, &[&group], Pending::Passed)?.remove(&group);
+    if let Some(Err(error)) = answer
+        && error.is_transient()
+    {
+        return Ok(Listed { refused: vec![error], ..Listed::default() });
     }
+
+    // Partitions may have got their leaders during the wait.
+    if metadata.existing_topic(OFFSETS_TOPIC).is_ok() {
+        *metadata = await_brokers(cluster, &[OFFSETS_TOPIC], cluster.deadline())?;
+    }
+    // If the user may not describe the group, nothing but a second list can tell.
+    ask_each(cluster, &metadata.brokers, filter, cluster.deadline())
 }
 
-/// Returns the brokers. A starting broker with ZooKeeper names none until its controller has reached it,
-/// which must not look like a cluster without groups.
-fn await_brokers(cluster: &mut Cluster, deadline: Deadline) -> Result<Vec<Broker>, ClientError> {
+/// Returns the metadata of these topics once it names brokers. A starting broker with ZooKeeper names none
+/// until its controller has reached it, which must not look like a cluster without groups.
+fn await_brokers(
+    cluster: &mut Cluster,
+    topics: &[&str],
+    deadline: Deadline,
+) -> Result<Metadata, ClientError> {
     let mut backoff = Backoff::default();
     loop {
-        let brokers = cluster.metadata(Some(&[]))?.brokers;
-        if !brokers.is_empty() {
-            return Ok(brokers);
+        let metadata = cluster.metadata(Some(topics))?;
+        if !metadata.brokers.is_empty() {
+            return Ok(metadata);
         }
         cluster.forget(Target::Any);
         let error = ClientError::refused("the cluster is starting", ErrorCode::BrokerNotAvailable, None);

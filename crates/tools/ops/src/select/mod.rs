@@ -243,7 +243,7 @@ impl Selection {
         if self.filter.is_given() || self.unused_for_ms.is_some() {
             "no group matches the filters"
         } else {
-            "the cluster has no groups"
+            "the cluster lists no groups"
         }
     }
 
