@@ -20,8 +20,8 @@ const CPU_PAUSE_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Pace {
     /// The shortest time from the start of one refresh to that of the next.
     pub(crate) interval: Duration,
-    /// That time is also at least this many times as long as the refresh took, which limits the load on a
-    /// large cluster.
+    /// That time is also at least this many times as long as the fastest refresh of the last hour, which
+    /// limits the load on a large cluster.
     pub(crate) rest: u32,
     /// That time is also at least this many times the processor time of the refresh, which limits the load on
     /// this machine.

@@ -15,8 +15,8 @@ use crate::select::Filter;
 use crate::watcher::{Pace, Schedule};
 use crate::{Error, Session};
 
-/// A read of the history begins only after this many times as long as the last one took, so that a large
-/// history does not keep the exporter busy.
+/// A read of the history begins only after this many times as long as a read takes, so that a large history
+/// does not keep the exporter busy.
 const REST_FACTOR: u32 = 20;
 
 /// What the last read of the history has shown.

@@ -4,16 +4,19 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{Clock, Stop};
 
-/// The longest pause that [`Pace::rest`] causes. A run that has waited for a silent broker must not stop all
-/// others for an hour.
+/// The longest pause that [`Pace::rest`] causes.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The fastest run within this time shows what the work costs. Slower runs have waited, as for a dead or
+/// frozen broker. That is no load, and findings must not be late after an outage.
+const COST_WINDOW: Duration = Duration::from_secs(3600);
 
 /// How often work repeats.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     /// The shortest time from the start of one run to that of the next.
     pub interval: Duration,
-    /// That time is also at least this many times as long as the run took, which spares a large cluster.
+    /// That time is also at least this many times as long as the fastest run of the last hour, which spares a
+    /// large cluster.
     pub rest: u32,
 }
 
@@ -35,6 +38,14 @@ pub struct Schedule {
     /// The time from which the present period counts.
     period_start: Instant,
     running_since: Option<Instant>,
+    /// The runs within [`COST_WINDOW`] that were faster than all later ones. The first is the fastest.
+    fastest_runs: Vec<Run>,
+}
+
+#[derive(Debug)]
+struct Run {
+    ended: Instant,
+    took: Duration,
 }
 
 impl Schedule {
@@ -48,6 +59,7 @@ impl Schedule {
             is_outdated: true,
             period_start: now,
             running_since: None,
+            fastest_runs: Vec::new(),
         }
     }
 
@@ -92,7 +104,11 @@ impl Schedule {
     /// Ends a run, and returns the time from its start to that of the next, which is at least `period_min`.
     pub fn end(&mut self, period_min: Duration) -> Duration {
         let took = self.running_for().unwrap_or_default();
-        let rest = (took * self.pace.rest).min(PAUSE_MAX);
+        self.fastest_runs.retain(|run| run.took < took && self.clock.since(run.ended) < COST_WINDOW);
+        self.fastest_runs.push(Run { ended: self.clock.instant(), took });
+        let cost = self.fastest_runs.first().map_or(took, |run| run.took);
+
+        let rest = (cost * self.pace.rest).min(PAUSE_MAX);
         let period = self.pace.interval.max(rest).max(period_min);
         self.due = self.period_start + period;
         self.running_since = None;
@@ -146,7 +162,7 @@ mod tests {
         let mut schedule = Schedule::new(Pace { interval: Duration::from_secs(15), rest: 10 }, &clock);
 
         let mut starts = Vec::new();
-        for (seconds, fails) in [(1, false), (4, false), (100, false), (10, true), (0, false)] {
+        for (seconds, fails) in [(100, false), (4, false), (10, true), (1, false), (0, false)] {
             assert!(schedule.wait(&stop));
             starts.push(clock.since(origin).as_secs());
             clock.pause(Duration::from_secs(seconds), &stop);
@@ -155,9 +171,28 @@ mod tests {
                 schedule.end_in_failure();
             }
         }
-        assert_eq!(starts, [0, 15, 55, 355, 370]);
+        assert_eq!(starts, [0, 300, 340, 355, 370]);
 
         stop.set();
         assert!(!schedule.wait(&stop));
+    }
+
+    #[test]
+    fn runs_that_have_become_slow_earn_a_longer_rest_only_after_an_hour() {
+        let clock = Clock::new(Arc::new(VirtualTime(Mutex::new(Clock::default().instant()))));
+        let stop = Stop::default();
+        let mut schedule = Schedule::new(Pace { interval: Duration::from_secs(15), rest: 10 }, &clock);
+        let mut period_after_run = |seconds| {
+            assert!(schedule.wait(&stop));
+            clock.pause(Duration::from_secs(seconds), &stop);
+            schedule.end(Duration::ZERO).as_secs()
+        };
+
+        assert_eq!(period_after_run(2), 20);
+        for _ in 1..3600 / 20 {
+            assert_eq!(period_after_run(7), 20);
+        }
+        assert_eq!(period_after_run(7), 70);
+        assert_eq!(period_after_run(2), 20);
     }
 }
