@@ -61,7 +61,7 @@ fn play(stream: &mut TcpStream, topic_error: ErrorCode, states: &[Billing]) {
                 match states[lists - 1] {
                     Billing::Offline => response.error_code = ErrorCode::CoordinatorNotAvailable,
                     Billing::Deleted => {
-                        assert!(states[lists - 2] != Billing::Deleted, "it is known to be gone")
+                        assert!(states[lists - 2] != Billing::Deleted, "it is known to be gone");
                     }
                     Billing::Listed | Billing::Refused => panic!("a needless request"),
                 }
