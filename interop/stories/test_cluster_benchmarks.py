@@ -25,7 +25,8 @@ def bench(pytestconfig, tmp_path):
     # No server takes a busy machine for a failure.
     patient = tmp_path / "milepost"
     flags = f"--failover-ms 30000 --set offsets.commit.timeout.ms={PATIENCE_SECONDS * 1000}"
-    patient.write_text(f'#!/bin/sh\nexec {shlex.quote(pytestconfig.getoption("--milepost"))} "$@" {flags}\n')
+    binary = shlex.quote(pytestconfig.getoption("--milepost"))
+    patient.write_text(f'#!/bin/sh\n[ "$1" = serve ] && set -- "$@" {flags}\nexec {binary} "$@"\n')
     patient.chmod(0o755)
     store = Store(store_server, str(tmp_path)).start()
     variables = {**os.environ, **CREDENTIALS, "AWS_ENDPOINT_URL": f"http://127.0.0.1:{store.port}"}

@@ -279,7 +279,11 @@ impl<T: Traffic> Load<T> {
                     continue;
                 }
                 let index = event.token().0;
-                if event.is_readable() || event.is_read_closed() {
+                if event.is_readable() {
+                    self.read(index)?;
+                }
+                // The end of a connection can arrive with its last bytes, and gets no event of its own then.
+                if event.is_read_closed() {
                     self.read(index)?;
                 }
                 if until == Until::Drained {
