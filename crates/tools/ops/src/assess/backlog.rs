@@ -68,6 +68,11 @@ impl Backlog {
         }
     }
 
+    /// Whether the reader is too slow, or on its way there.
+    pub(super) const fn is_growing(&self) -> bool {
+        self.setbacks > 0
+    }
+
     fn compare(&mut self, sample: Sample, now_ms: i64) {
         let without_setbacks = Self::new(self.limit_ms, sample.lag, now_ms);
         if sample.longest_wait_ms <= self.limit_ms / 2 {

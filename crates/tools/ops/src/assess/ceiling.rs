@@ -129,7 +129,7 @@ impl Topic<'_> {
     fn habit_ms(&self) -> i64 {
         let source = self.source;
         let began_ms = source.slow_since_ms().or_else(|| source.flow.as_ref()?.calm_ms());
-        let peak_ms = began_ms.map_or(0, |began_ms| source.peaks.limit_ms(began_ms));
+        let peak_ms = began_ms.map_or(0, |began_ms| source.peaks.habit_ms(began_ms));
         // The latencies within a backlog are no habit, so only what was known at its start counts.
         let delay_max_ms = source.backlog.as_ref().map_or(i64::MAX, |backlog| backlog.limit_ms);
         source.rhythm.habit_ms(delay_max_ms).max(self.behaviour.stops.habit_ms()).max(peak_ms)

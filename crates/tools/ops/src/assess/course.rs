@@ -203,7 +203,8 @@ impl Behaviour {
                 flow.restart_pace(now_ms);
                 continue;
             }
-            let is_slow = source.backlog.as_ref().is_some_and(|backlog| backlog.slow_since_ms.is_some());
+            // The rhythm follows a lag that creeps up, so only the backlog shows it.
+            let is_slow = source.backlog.as_ref().is_some_and(|backlog| backlog.is_growing());
             let is_behind = is_slow || states().any(|state| state.is_behind(&source.rhythm, now_ms));
             if has_advanced {
                 flow.note_advance(now_ms);

@@ -10,7 +10,7 @@ use super::rhythm::{FAR_LONGER, WAITS_KEPT};
 use super::stops::FINDINGS_FOR_NEW_HABIT;
 use super::{DAY_MS, HOUR_MS};
 
-/// No habit excuses a longer wait. A team that expects one sets a lag limit.
+/// No habit excuses a longer wait while the reader is not gaining. A team that expects one sets a lag limit.
 const EXCUSED_MAX_MS: i64 = 3 * HOUR_MS;
 
 /// The latest peaks, the newest last.
@@ -37,8 +37,13 @@ impl Peaks {
         wait_ms
     }
 
-    /// Returns the wait that the earlier peaks explain in one that began at this time, or 0.
+    /// Returns how much of [`Self::habit_ms`] excuses a reader that is not gaining.
     pub(super) fn limit_ms(&self, began_ms: i64) -> i64 {
+        self.habit_ms(began_ms).min(EXCUSED_MAX_MS)
+    }
+
+    /// Returns the wait that the earlier peaks explain in one that began at this time, or 0.
+    pub(super) fn habit_ms(&self, began_ms: i64) -> i64 {
         let mut waits_ms = self.earlier_waits_ms(began_ms, |ago_ms| ago_ms < DAY_MS);
         if waits_ms.len() < FINDINGS_FOR_NEW_HABIT as usize {
             // The margin allows for a late start, and for daylight saving time.
@@ -54,7 +59,7 @@ impl Peaks {
 
         // The lower median keeps an incident during one peak from excusing the next.
         waits_ms.sort_unstable();
-        waits_ms[(waits_ms.len() - 1) / 2].saturating_mul(FAR_LONGER).min(EXCUSED_MAX_MS)
+        waits_ms[(waits_ms.len() - 1) / 2].saturating_mul(FAR_LONGER)
     }
 
     /// Returns the longest wait of each earlier peak whose distance from `began_ms` is wanted.

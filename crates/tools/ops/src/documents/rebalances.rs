@@ -160,8 +160,15 @@ fn verb(action: MemberAction) -> &'static str {
 /// Describes a series, which has at least one rebalance.
 fn sentence(series: &[&history::Rebalance]) -> String {
     let last = series[series.len() - 1];
-    let mut changes: Vec<_> =
-        series.iter().flat_map(|rebalance| rebalance.changes.iter().flatten()).collect();
+    let count = series.iter().filter(|rebalance| rebalance.took != Took::NoRebalance).count();
+    // The restart of a static member must not look like the cause of another member's rebalance.
+    let mut changes = Vec::new();
+    let mut restarts = Vec::new();
+    for rebalance in series {
+        let list =
+            if count > 0 && rebalance.took == Took::NoRebalance { &mut restarts } else { &mut changes };
+        list.extend(rebalance.changes.iter().flatten());
+    }
 
     // The action that began the series comes first. A member that was too slow for a rebalance did not begin
     // it.
@@ -181,6 +188,9 @@ fn sentence(series: &[&history::Rebalance]) -> String {
         (false, false) => {}
     }
     clauses.push(duration_clause(series));
+    for action in [MemberAction::Left, MemberAction::Joined, MemberAction::Rejoined] {
+        clauses.extend(action_clauses(&restarts, action).into_iter().map(|who| who + " without a rebalance"));
+    }
     clauses.push(format!("then {}", counted(last.member_count, "member")));
     if series.iter().any(|rebalance| rebalance.follows_omitted) {
         clauses.push("rebalances are missing here or earlier".to_owned());
@@ -190,7 +200,6 @@ fn sentence(series: &[&history::Rebalance]) -> String {
     }
 
     let details = clauses.join("; ");
-    let count = series.iter().filter(|rebalance| rebalance.took != Took::NoRebalance).count();
     if count <= 1 {
         return details;
     }
@@ -293,6 +302,15 @@ mod tests {
             follows_omitted: false,
             is_polled: false,
         }
+    }
+
+    #[test]
+    fn the_restart_of_a_static_member_is_no_cause_of_a_rebalance() {
+        let restart = history::Rebalance { took: Took::NoRebalance, ..join(0, "a", 0) };
+        assert_eq!(
+            sentence(&[&restart, &join(1, "b", 3000)]),
+            "b on h joined; took 3s; a on h joined without a rebalance; then 1 member"
+        );
     }
 
     #[test]

@@ -166,3 +166,16 @@ fn neither_a_long_outage_nor_an_earlier_gain_excuses_a_slow_recovery() {
         assert!(matches!(news[..], [("far-behind", _)]), "{news:?}");
     }
 }
+
+#[test]
+fn a_daily_import_of_five_hours_is_learned_but_excuses_no_slower_day() {
+    let mut service = Service::new(1, 1);
+    let mut day = |capacity| {
+        service.set_all(3000, capacity);
+        let mut news = service.run(15 * MINUTE_MS);
+        service.set_all(0, capacity);
+        news.extend(service.run(DAY_MS - 15 * MINUTE_MS));
+        !news.is_empty()
+    };
+    assert_eq!([150, 150, 150, 150, 50].map(&mut day), [true, true, false, false, true]);
+}

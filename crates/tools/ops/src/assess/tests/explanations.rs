@@ -184,3 +184,24 @@ fn the_equal_runs_of_a_job_that_fails_are_no_sign_of_the_poll_interval() {
     }
     service.assert_says("has stood", "each run ends without a commit");
 }
+
+#[test]
+fn the_first_alert_of_a_creeping_lag_has_the_rates() {
+    let mut service = Service::new(1, 1);
+    service.set_all(100, 98);
+    while service.run(STEP_MS).is_empty() {
+        assert!(service.now_ms < DAY_MS);
+    }
+    service.assert_says("gets 10 records a second, and the consumer group reads 9.8", "faster");
+}
+
+#[test]
+fn a_topic_that_stands_beside_one_that_moves_points_to_its_handler() {
+    let mut service = Service::new(3, 1);
+    service.partitions[2].topic = "refunds";
+    service.run(HOUR_MS);
+    service.partitions[0].capacity = 0;
+    service.partitions[1].capacity = 0;
+    service.run(30 * MINUTE_MS);
+    service.assert_says("no partition of orders advances, while", "the handler of that topic");
+}

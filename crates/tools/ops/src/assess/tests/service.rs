@@ -3,6 +3,7 @@
 use super::*;
 
 pub(super) struct Partition {
+    pub(super) topic: &'static str,
     pub(super) position: u64,
     /// The end of the log after each step.
     ends: Vec<u64>,
@@ -26,7 +27,8 @@ pub(super) struct Service {
 impl Service {
     /// It has kept up until 02:00 with one record a second in each partition, and could read eight.
     pub(super) fn new(partitions: usize, members: usize) -> Self {
-        let partition = |_| Partition { position: 0, ends: vec![0], writes: 10, capacity: 80 };
+        let partition =
+            |_| Partition { topic: "orders", position: 0, ends: vec![0], writes: 10, capacity: 80 };
         let mut service = Self {
             partitions: (0..partitions).map(partition).collect(),
             members: (0..members).map(|index| (format!("m-{index}"), ["/a", "/b"][index % 2])).collect(),
@@ -73,7 +75,7 @@ impl Service {
     fn look(&mut self) {
         let mut holders =
             self.members.iter().cycle().map(|(id, host)| Holder::Member { id, client_id: "m", host });
-        let lanes = (0..).zip(&self.partitions).map(|(index, Partition { position, ends, .. })| {
+        let lanes = (0..).zip(&self.partitions).map(|(index, Partition { topic, position, ends, .. })| {
             let end = *ends.last().unwrap();
             let arrived_ms = i64::try_from(ends.partition_point(|end| end <= position)).unwrap() * STEP_MS;
             LaneObservation {
@@ -84,7 +86,7 @@ impl Service {
                 lag: Some(Measure::exact(end - position, Unit::Offsets)),
                 age_ms: (end > *position).then_some(self.now_ms - arrived_ms),
                 holder: holders.next().unwrap_or(Holder::Unnamed),
-                ..LaneObservation::unread("orders", Some(PartitionIndex(index)))
+                ..LaneObservation::unread(topic, Some(PartitionIndex(index)))
             }
         });
         let observation = Observation {
