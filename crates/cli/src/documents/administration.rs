@@ -47,7 +47,7 @@ impl From<&OpenTransaction> for HangingTransaction {
     }
 }
 
-/// The users of SCRAM.
+/// The SCRAM users of a cluster.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct UserList {

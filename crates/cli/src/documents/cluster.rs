@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::VERSION;
 
-/// A cluster, as the owner of its journal sees it.
+/// The state of a milepost cluster, as its active server reports it.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClusterStatus {
@@ -273,7 +273,7 @@ impl ClusterAcceptLoss {
     }
 }
 
-/// A hand-over that is complete.
+/// The result of a planned failover to another server.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClusterHandOver {
@@ -287,7 +287,7 @@ pub(crate) struct ClusterHandOver {
     pub(crate) epoch: i32,
 }
 
-/// A raise of the format level.
+/// An upgrade of the cluster's storage format version (its format level).
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClusterUpgrade {

@@ -9,8 +9,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The committed offsets of groups, as `--as jsonl` writes them. The first line is a header, and every other
-/// line is a partition of a group. Snapshots are files of the same format.
+/// The output of `group export --as jsonl`, which is also the format of snapshot files. After a header line,
+/// each line has the committed offset of one group in one partition.
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]
 #[serde(untagged)]
 pub(super) enum GroupExport {

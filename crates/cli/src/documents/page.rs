@@ -17,7 +17,8 @@ const INTRODUCTION: &str = "\
 With `--format json`, commands print JSON for programs. A new version may add fields and values. It does not remove any,
 and does not change their types.
 
-Paths are written as `jq` takes them: `milepost group list --lag --format json | jq '.groups[].totals.lag'`. A field that
+The tables name each field by its `jq` path, which you can use as in
+`milepost group list --lag --format json | jq '.groups[].totals.lag'`. A field that
 is *optional* may be absent. Every other field is always present, and null if it has no value. An offset, a lag or a time
 that is not known is null, never 0.
 

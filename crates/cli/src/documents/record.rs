@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::{OldAndNew, VERSION};
 
-/// An event as the recorder has stored it. `group history` joins related events, and leaves out the first
-/// commits of consumers that use `assign()`.
+/// An event, such as an offset reset, that `milepost record` has stored. `group history` may show fewer
+/// events, because it merges related ones, and hides the first commits of consumers that use `assign()`.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct RecordedEvent {

@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use super::VERSION;
 
-/// Protected groups: all, or one after the change, or in a dry run as it would be.
+/// The groups that a milepost server protects from record loss. If the command changes a group, the output
+/// has only that group, with its new settings, even in a dry run.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct GroupProtect {
     /// Version of the document.

@@ -7,7 +7,8 @@ use serde::Serialize;
 use super::VERSION;
 use super::offset_change::OffsetExpiry;
 
-/// How long the unused offsets of a group are kept: after the change, or in a dry run as it would be.
+/// The offset retention of a group: how long its offsets are kept once they are no longer in use. If the
+/// command changes the retention, the output has the new value, even in a dry run.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct GroupRetention {
     /// Version of the document.

@@ -164,7 +164,8 @@ impl Release {
     }
 }
 
-/// The keepers that `group delete` releases.
+/// The keepers that `group delete` removes. A keeper is an idle consumer, or its equivalent, that milepost
+/// created to retain skipped records for an undo.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct Released {
     /// Version of the document.

@@ -9,7 +9,7 @@ use super::Position;
 use crate::documents::VERSION;
 use crate::documents::snapshots::About;
 
-/// The contents of a snapshot of addresses.
+/// The positions saved in a snapshot of consumers that were named by URL, such as `nats://HOST/STREAM/NAME`.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct SavedReaders {
     /// Version of the document.
@@ -35,7 +35,7 @@ pub struct SavedLane {
     pub keeper: Option<String>,
 }
 
-/// The differences between a snapshot of addresses, and another one or the present.
+/// How the positions in a snapshot differ from those in another snapshot, or from the current positions.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct Differences {
     /// Version of the document.
@@ -59,7 +59,7 @@ pub struct Difference {
     pub moved: &'static str,
 }
 
-/// The history of readers with addresses.
+/// The recorded events of the consumers that a URL names, such as `nats://HOST/STREAM/NAME`.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct Events {
     /// Version of the document.
