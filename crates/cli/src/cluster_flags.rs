@@ -56,10 +56,12 @@ pub(crate) struct ClusterFlags {
     bootstrap: Option<String>,
     /// Use this profile of ~/.config/milepost/config.toml [env: MILEPOST_PROFILE]
     ///
-    /// A profile is a table [profiles.NAME] with the settings of Kafka's clients: bootstrap.servers,
-    /// security.protocol, sasl.* and ssl.*. If XDG_CONFIG_HOME is set, the file is
-    /// $XDG_CONFIG_HOME/milepost/config.toml. `MILEPOST_PROFILE` is ignored if --bootstrap, --client-config
-    /// or MILEPOST_BOOTSTRAP is set.
+    /// A profile is a named set of connection settings. Write it as a section `[profiles.NAME]` of
+    /// config.toml, with Kafka's client settings: bootstrap.servers, security.protocol, sasl.* and ssl.*. If
+    /// XDG_CONFIG_HOME is set, milepost reads $XDG_CONFIG_HOME/milepost/config.toml.
+    ///
+    /// The variable MILEPOST_PROFILE selects a default profile. It is ignored if you name a cluster with
+    /// --bootstrap, --client-config or MILEPOST_BOOTSTRAP.
     #[arg(long, value_name = "PROFILE", conflicts_with = "client_config", help_heading = CONNECTION_HEADING, hide_short_help = true)]
     profile: Option<String>,
     /// Read the connection settings from a Kafka client's properties file
@@ -153,9 +155,11 @@ impl ClusterFlags {
 pub(crate) struct RecordedFlags {
     /// Folder or topic of `milepost record` [env: MILEPOST_RECORDED]
     ///
-    /// --recorded says where the offset history is stored. `topic:` without a name means the topic
-    /// __milepost_history. By default, commands look in that topic and in ~/.local/share/milepost/history,
-    /// and `milepost record` writes to that folder. In a profile, the setting is `recorded`.
+    /// --recorded says where the offset history is stored: in a folder, or in a Kafka topic. `--recorded
+    /// topic:` is short for `--recorded topic:__milepost_history`. In a profile, the setting is `recorded`.
+    ///
+    /// Without --recorded, `milepost record` writes the history to ~/.local/share/milepost/history. Other
+    /// commands look for it both in that folder and in the topic __milepost_history.
     #[arg(long, value_name = "DIR|topic:NAME", value_parser = parse_history, help_heading = CONNECTION_HEADING, hide_short_help = true)]
     recorded: Option<Location>,
 }

@@ -11,10 +11,10 @@ const INTRODUCTION: &str = "\
 # Command reference
 
 `milepost COMMAND -h` prints a summary of a command, and `milepost COMMAND --help` prints the details. Options that many commands
-share are at the end of the page. `milepost help NAME` prints the topics [`connection`](#connection-options), [`output`](#output-options),
+share are at the end of the page. `milepost help NAME` prints the help pages [`connection`](#connection-options), [`output`](#output-options),
 [`addresses`](#addresses-and-exit-codes) and [`exit-codes`](#addresses-and-exit-codes).
 
-To name a partition, write `TOPIC:PARTITION`, as in `--topic orders:0`. To take a change of a group back, run
+To name a partition, write `TOPIC:PARTITION`, as in `--topic orders:0`. To revert a change to a group's offsets, run
 [`milepost group undo`](#milepost-group-undo).
 
 <!-- A test generates this page from the program. To update it:

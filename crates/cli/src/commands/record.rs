@@ -55,9 +55,9 @@ pub(crate) struct Record {
 pub(super) struct RecordingFlags {
     /// Time between two samples of ordinary progress
     ///
-    /// A sample records the committed offsets of all groups and the log end offsets. milepost takes a fine
-    /// sample at every --sample-interval, by default each minute. For long-term storage, it takes a coarse
-    /// sample at 60 times that interval, but at least once an hour.
+    /// At every --sample-interval, milepost saves the committed offsets of all groups and the log end
+    /// offsets. It keeps these samples for a day by default. It also saves a long-term sample every 60
+    /// intervals, and at least once an hour.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     sample_interval: Duration,
     /// Time between two polls

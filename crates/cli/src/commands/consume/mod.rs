@@ -79,9 +79,11 @@ pub(crate) struct Consume {
     until: Option<Start>,
     /// Read only the records that this group has skipped
     ///
-    /// By default, --skipped prints the records of all unintended skips: those that nobody requested or
-    /// acknowledged in milepost. If there are none, it prints those of the last intended skip. You need not
-    /// name a topic, and the group's offsets do not change.
+    /// --skipped prints the records that a group has skipped, for example because another tool reset its
+    /// offsets. You need not name a topic, and the group's offsets do not change.
+    ///
+    /// By default, --skipped leaves out deliberate skips, which somebody made or acknowledged with milepost.
+    /// If all skips were deliberate, it prints the records of the latest one.
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "from", "until", "until_end"])]
     skipped: Option<String>,
     /// With --skipped: the event that has skipped them

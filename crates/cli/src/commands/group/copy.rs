@@ -63,8 +63,10 @@ pub(super) struct PlaceFlags {
     /// Find positions by record time instead of offset
     ///
     /// Use --by-time if the same records have different offsets in the destination, as in a mirrored cluster.
-    /// The group may read some records again. If the record timestamp for a partition is unknown, that
-    /// partition gets no offset, and the exit code is 1. CSV files contain no timestamps.
+    /// milepost then finds each offset by its record's timestamp, so the group may read some records again.
+    ///
+    /// If --by-time has no timestamp for a partition, as in an import from a CSV file, it commits no offset
+    /// there, and the command exits with 1.
     #[arg(long)]
     by_time: bool,
     /// Find positions by the content of records

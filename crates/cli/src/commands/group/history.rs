@@ -51,8 +51,9 @@ pub(crate) struct History {
     group: Option<String>,
     /// Begin at this time, such as -2h or 2026-01-31T12:00Z
     ///
-    /// By default, the command shows all events of a group. It shows its progress and rebalances, and the
-    /// events of all groups, for seven days.
+    /// If you name a group and omit --since, you see all its recorded events, such as resets, but only the
+    /// last seven days of its progress and rebalances. If you name no group, you see the events of the last
+    /// seven days.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time)]
     since: Option<Timestamp>,
     /// Show at most this many events, the newest ones

@@ -21,9 +21,11 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(300);
 pub(super) struct InterruptionFlags {
     /// Wait this long for busy members, then leave without a change
     ///
-    /// To change a running group, milepost removes its members and waits for them to rejoin, because a member
-    /// that has not rejoined may still be processing records. By default, it gives up after 5 minutes. With
-    /// --yes and no --wait-for-members, it waits only 12 seconds, and then continues with a warning.
+    /// Before milepost changes the offsets of a running group, it removes the consumers from the group. It
+    /// then waits until they rejoin, which shows that they have stopped processing their old records.
+    ///
+    /// By default, milepost waits 5 minutes for the consumers to rejoin, and then gives up. With --yes, the
+    /// default is to wait 12 seconds, and then to make the change anyway, with a warning.
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = SAFETY_HEADING, hide_short_help = true)]
     wait_for_members: Option<Duration>,
     /// Go on after 12s, because missing members are dead

@@ -40,9 +40,11 @@ transactional topic. Tables shorten long keys and values; --format json does not
 
 Keys and values that begin with a schema id appear as JSON if a schema registry is named. Other binary data appears in hex.
 
-Outside Kafka, --before and --after count NATS messages, Pulsar entries or PostgreSQL changes. PostgreSQL \
-cannot show changes before a slot's position. For NATS, the column PLACE says `delivered` if the server does \
-not report whether a message was acknowledged.";
+In other systems, --before and --after count NATS messages, Pulsar entries or PostgreSQL changes instead of \
+offsets. PostgreSQL cannot show the changes before a replication slot's position.
+
+NATS does not always report whether a consumer has acknowledged a message that it received. `group peek` \
+marks such a message as `delivered`.";
 
 /// The flags of `group peek`.
 #[derive(Debug, Args)]

@@ -14,12 +14,14 @@ const EXAMPLE: &str = "Example: milepost group protect billing --max-bytes 20GB"
 
 const HELP: &str = "\
 `group protect` works only if your broker is a milepost server. A protected group's offsets never expire, \
-and the group reads a partition without a committed offset from the beginning.
+and in a partition without a committed offset, its consumers start at the oldest record, regardless of \
+auto.offset.reset.
 
 Retention does not delete the records that a protected group has yet to read, up to --max-bytes. The server \
 still deletes them if its disk is nearly full, or if somebody deletes records explicitly.
 
-The protection belongs to the name of the group, and stays when the group is deleted. Run the command again when the group reads another topic.";
+Deleting a group does not end its protection. By default, `group protect` covers only the topics that the \
+group reads now, so run it again when the group subscribes to another topic.";
 
 /// The flags of `group protect`.
 #[derive(Debug, Args)]

@@ -12,12 +12,14 @@ use crate::failure::Failure;
 const EXAMPLE: &str = "Example: milepost group replay billing --dry-run";
 const HELP: &str = "\
 `group replay` rewinds a running group to the records that it skipped, waits until it has committed them, \
-and then moves it forward to where it was. If you interrupt the command, or somebody else resets the group, \
-the group continues from its current offset. It then reads some records twice, but loses none.
+and then moves it forward to where it was.
 
-milepost looks up the skipped records in the group's offset history. By default, it replays all unintended \
-skips: those that nobody requested or acknowledged in milepost. If there are none, it replays the last \
-intended skip. Use --event to choose a skip from `milepost group history`.
+If you interrupt `group replay`, or somebody else resets the group meanwhile, milepost does not move the \
+group forward again. The group keeps reading from its current offset, so it processes some records twice.
+
+milepost looks up the skipped records in the group's offset history. By default, it leaves out deliberate \
+skips, which somebody made or acknowledged with milepost. If all skips were deliberate, it replays the \
+latest one. Use --event to choose a skip from `milepost group history`.
 
 To reprocess records that the group has read, use `milepost group reset`.";
 

@@ -74,9 +74,10 @@ pub(crate) struct Reset {
     /// Move all topics with committed offsets
     ///
     /// --all-topics resets every partition in which the group has a committed offset, except in the
-    /// repartition topics of Kafka Streams. If the new offsets come from a past position, another group, a
-    /// file or a snapshot, it resets every partition that this source has an offset for. --all is an older
-    /// name for --all-topics.
+    /// repartition topics of Kafka Streams. --all is an older name for this flag.
+    ///
+    /// If you take the new offsets from a file, a snapshot, another group or the offset history, --all-topics
+    /// resets every partition that has an offset there.
     #[arg(long, alias = "all", conflicts_with = "topics")]
     all_topics: bool,
     /// Move only the partitions that go back
@@ -99,8 +100,9 @@ pub(crate) struct Reset {
     keep_metadata: bool,
     /// Commit all offsets again, so that they expire later
     ///
-    /// In a group with the classic protocol, an ordinary commit does not delay the expiry. --renew therefore
-    /// uses an old version of the commit request, which can set a retention time but drops the leader epoch.
+    /// With the classic group protocol, Kafka counts the offset retention from when the last member left, so
+    /// a new commit does not delay the expiry. For such a group, --renew uses an old version of OffsetCommit
+    /// that can ask for a longer retention. As a side effect, the offsets lose their leader epochs.
     #[arg(long, hide_short_help = true)]
     renew: bool,
     #[command(flatten)]

@@ -18,9 +18,9 @@ case, find the bad record's offset in the consumer's log, and pass it to --offse
 You can skip a record while a Kafka group is running. Its consumers then pause for some seconds, and repeat \
 their work since the last commit.
 
-Before it moves the group, `group skip` saves all skipped records to a file in the snapshot folder. Only you \
-can read that file. If the command also skips good records before the bad one, it prints a command that \
-produces them to a topic again.";
+Before it moves the group, `group skip` saves all skipped records to a file in the snapshot folder. Only \
+you can read that file. If --offset is past the committed offset, the good records in between are skipped \
+too, so milepost prints a command that produces them to a topic again.";
 
 /// The flags of `group skip`.
 #[derive(Debug, Args)]

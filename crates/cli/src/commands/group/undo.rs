@@ -13,17 +13,21 @@ use crate::failure::Failure;
 const EXAMPLE: &str = "Example: milepost group undo billing --dry-run";
 
 const HELP: &str = "\
-The command commits the offsets, leader epochs and metadata that the group had before the event. It deletes the offset of a partition \
-that had none. This also works after the consumers have moved on: the command lists the skipped records that come back, and those that \
-the group reads twice. `milepost group history` shows the events.
+`group undo` restores the offsets, leader epochs and metadata that a group had before a reset, deletion or \
+expiry. If a partition had no committed offset at that time, the command deletes its current one.
 
-The events come from the history. A milepost server keeps one by itself; on any other cluster, run `milepost record`. Without a history, \
-the command finds only what Kafka has not yet compacted in __consumer_offsets.
+You can undo a reset even if the consumers have read further since. `group undo` then shows which skipped \
+records the group will recover, and which records it will read twice.
 
-The undo of an expiry restores all offsets that expired during that stop. An event that was undone already is left as it is.
+`group undo` takes the old offsets from the offset history, which `milepost group history` shows. A \
+milepost server keeps this history by itself; for any other cluster, run `milepost record`. Without a \
+history, the command finds only what Kafka has not yet compacted in __consumer_offsets.
 
-The undo of a reset is an event too, so a second undo without --event takes back the first. If that would skip records again, the command \
-refuses --yes.
+A stopped group's offsets can expire at different times. One `group undo` restores all offsets that expired \
+while the group was stopped, and repeating it changes nothing.
+
+If you undo a reset and then run `group undo` again, the second undo takes back the first. If that would \
+skip records again, --yes alone is not enough: you must also name the first undo with --event.
 
 The command restores no old offsets in topics that were deleted and recreated.";
 

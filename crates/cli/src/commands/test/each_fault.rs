@@ -49,11 +49,13 @@ pub(super) struct Flags {
     scenario: Vec<Scenario>,
     /// Run these scenarios too, such as failed-record
     ///
-    /// --also adds optional test scenarios. `failed-record` returns an error when the consumer reports
-    /// certain records as processed, and your handler must then fail with that error. `second-member` lets a
-    /// second copy of the consumer join and leave the group. `gaps` leaves gaps between record offsets.
-    /// `new-leader` restarts the server with a new leader epoch. `truncated-log` replaces records that the
-    /// consumer has already processed.
+    /// --also adds optional faults to --each-fault. With `second-member`, a second copy of your consumer
+    /// joins and leaves the group. With `gaps`, record offsets are not consecutive. `new-leader` restarts the
+    /// server with a new leader epoch, and `truncated-log` simulates an unclean leader election.
+    ///
+    /// `--also failed-record` simulates a processing error. When your handler tells the test server that it
+    /// has processed a record, that call sometimes fails. Let your handler raise the error, as it would a
+    /// real one.
     #[arg(
         long,
         value_name = "NAMES",

@@ -53,8 +53,9 @@ pub(crate) struct Test {
     /// a different fault, such as a rebalance. It then prints a table of common consumer mistakes, and exits
     /// with 5 if your command or the server's checks failed in any run.
     ///
-    /// For --each-fault, your command must produce a few dozen records, and keep the consumer running until
-    /// it has finished them. To wait for that, call `milepost control verdict --wait 10m`.
+    /// With --each-fault, your test must produce a few dozen records, and keep the consumer running until it
+    /// has processed them all. Your test can call `milepost control verdict --wait 10m`, which blocks until
+    /// the consumer is done, for up to ten minutes.
     #[arg(long, conflicts_with_all = ["keep", "verdict", "ui"])]
     each_fault: bool,
     /// Serve until standard input ends, without a command

@@ -68,8 +68,9 @@ pub(crate) struct Ui {
     interval: Duration,
     /// Serve the metrics of `milepost exporter` on this port
     ///
-    /// Each series has the label cluster_name. The port has no authentication, and only this machine can
-    /// reach it, unless you specify an address: `--metrics 0.0.0.0:9308`.
+    /// The --metrics port has no authentication, so by default only this machine can reach it. To let
+    /// Prometheus scrape it from elsewhere, add a host: `--metrics 0.0.0.0:9308`. The label cluster_name says
+    /// which cluster a metric describes.
     #[arg(long, value_name = "[HOST:]PORT", value_parser = parse_metrics_address, help_heading = TEAM)]
     metrics: Option<Endpoint>,
     /// Maximum number of time series for each cluster
@@ -80,17 +81,19 @@ pub(crate) struct Ui {
     record: bool,
     /// Keep the offsets of these groups from expiring
     ///
-    /// --keep-offsets takes a pattern such as `payments-*`, and can be repeated. milepost commits the offsets
-    /// of each matching stopped group again before they expire, and restores them if it was too late. It
-    /// needs Read permission on the groups, their topics and `__consumer_offsets`.
+    /// --keep-offsets takes a pattern such as `payments-*`, and can be repeated. While a matching group is
+    /// stopped, milepost recommits its offsets before they expire. If they expire anyway, milepost restores
+    /// them. It needs Read permission on the groups, their topics and `__consumer_offsets`.
     #[arg(long, value_name = "PATTERN", value_parser = NonEmptyStringValueParser::new(), help_heading = TEAM)]
     keep_offsets: Vec<String>,
     /// Keep offsets also without __consumer_offsets
     ///
-    /// When --keep-offsets commits offsets again, it can overwrite a reset or deletion that somebody makes at
-    /// the same moment. milepost can detect that only by reading `__consumer_offsets`.
-    /// --risk-overwriting-moves lets it work without that topic: it then commits rarely, and never restores
-    /// expired offsets. The flag requires --record, so that lost offsets are still reported.
+    /// --keep-offsets recommits a group's offsets, which can overwrite a reset or deletion that somebody
+    /// makes at the same moment. milepost reads `__consumer_offsets` to detect that. If you cannot read that
+    /// topic, pass --risk-overwriting-moves to accept the risk.
+    ///
+    /// With --risk-overwriting-moves, milepost recommits offsets less often, and does not restore those that
+    /// have expired. The flag requires --record, so that lost offsets are still reported.
     #[arg(long, requires_all = ["keep_offsets", "record"], help_heading = TEAM, hide_short_help = true)]
     risk_overwriting_moves: bool,
     /// Tell the webhooks in this file of findings

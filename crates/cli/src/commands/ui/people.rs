@@ -24,9 +24,11 @@ pub(super) struct PeopleFlags {
     login: Vec<String>,
     /// Let the people in this file log in: NAME=PASSWORD
     ///
-    /// Everybody in the --users file acts with the web UI's own Kafka credentials, unless --roles restricts
-    /// them. A password may be a placeholder, such as ${env:PASSWORD}. After a line `[hashed]`, the file
-    /// holds bcrypt hashes instead of passwords, as `htpasswd -nB NAME` prints them.
+    /// With --users, people log in with a password from the file, and the web UI connects to Kafka with its
+    /// own credentials for all of them. Use --roles to limit what each person may do.
+    ///
+    /// To keep plain passwords out of the --users file, write placeholders such as ${env:PASSWORD}. Or add
+    /// the line `[hashed]`, and put the output of `htpasswd -nB NAME` (a bcrypt hash) below it.
     #[arg(long, value_name = "FILE", conflicts_with = "login", help_heading = SECURITY, hide_short_help = true)]
     users: Option<PathBuf>,
     /// Take the user from this header of the proxy

@@ -16,9 +16,9 @@ use crate::help_topics::ADDRESS_HEADING;
 pub(super) struct MoveFlags {
     /// Move only this lane of the reader
     ///
-    /// A lane is milepost's general term for a partition, shard or stream, and `group describe` shows their
-    /// names. Repeat --lane to select several. If you also pass --topic, the command moves everything that
-    /// either flag selects.
+    /// --lane limits the change to one partition, or to its equivalent in another system, such as a Kinesis
+    /// shard. Use the name that `group describe` shows, and repeat the flag to select several. If you also
+    /// pass --topic, the command changes everything that either flag selects.
     #[arg(long = "lane", value_name = "LANE", help_heading = ADDRESS_HEADING, hide_short_help = true)]
     pub(super) lanes: Vec<String>,
     /// Allow a move that cannot be undone
@@ -26,8 +26,9 @@ pub(super) struct MoveFlags {
     pub(super) irreversible: bool,
     /// Move a reader by deleting it and creating it at the target
     ///
-    /// Old NATS servers cannot change the position of an existing consumer. With --recreate, milepost deletes
-    /// the consumer and creates it again at the new position, which changes the consumer's configuration.
+    /// NATS cannot always reset an existing consumer, and before version 2.14 it never can. With --recreate,
+    /// milepost deletes the consumer and creates it again at the new position. That can change the consumer's
+    /// deliver policy to by_start_sequence.
     #[arg(long, help_heading = ADDRESS_HEADING, hide_short_help = true)]
     pub(super) recreate: bool,
 }

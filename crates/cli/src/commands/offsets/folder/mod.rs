@@ -19,14 +19,15 @@ pub(crate) enum Folder {
     List(list::List),
     /// Set one committed offset in a data folder
     ///
-    /// Stop the program that uses the data folder first. The command fences the group's earlier workers, so
-    /// that they can no longer commit and overwrite your change. It also prints how to undo the change.
+    /// Stop the program that uses the data folder first. The command starts a new generation of the group, so
+    /// that a worker with an older generation can no longer commit and overwrite your change. It also prints
+    /// how to undo the change.
     Set(change::Set),
     /// Delete committed offsets in a data folder
     ///
-    /// Stop the program that uses the data folder first. The command fences the group's earlier workers, so
-    /// that they can no longer commit and overwrite your change. It also prints how to undo the change. The
-    /// group itself is not deleted, so that its old workers remain fenced.
+    /// Stop the program that uses the data folder first. The command starts a new generation of the group, so
+    /// that a worker with an older generation can no longer commit and overwrite your change. It also prints
+    /// how to undo the change. It deletes only offsets, and keeps the group.
     Delete(change::Delete),
 }
 
