@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Signal;
 use super::backlog::{self, Backlog, Sample};
 use super::flow::Flow;
-use super::lane::{LaneState, Movement, Turn, standstill_limit_ms};
+use super::lane::{BEHIND_MIN_MS, LaneState, Movement, Turn, standstill_limit_ms};
 use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting, short_id};
 use super::peaks::Peaks;
 use super::rewind::Rewinds;
@@ -158,7 +158,7 @@ struct Change {
     /// The distance that all lanes together have advanced.
     passed: i64,
     turns: Vec<Turn>,
-    /// The number of lanes that have stood before a record.
+    /// The number of lanes that have stood before a record for longer than between two commits.
     standing_lanes: usize,
 }
 
@@ -284,7 +284,7 @@ impl Behaviour {
         for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
             self.note_positions(lanes, &mut change);
         }
-        change.standing_lanes = self.waits().count();
+        change.standing_lanes = self.waits().filter(|wait| wait.waited_ms >= BEHIND_MIN_MS).count();
         let has_advanced = change.advance_gap_ms.is_some();
         if has_advanced {
             self.advanced_ms = Some(change.now_ms);
