@@ -49,9 +49,9 @@ pub(crate) struct ClusterFlags {
     ///
     /// `MILEPOST_BOOTSTRAP` is ignored if --profile or --client-config names the brokers.
     ///
-    /// In commands that support other systems, --bootstrap also accepts such a system's address, and names
-    /// are appended to it. For example, with `--bootstrap nats://HOST/ORDERS`, the name `billing` means
-    /// `nats://HOST/ORDERS/billing`.
+    /// --bootstrap can also point to a system other than Kafka, if the command supports it. For example,
+    /// `milepost group describe billing --bootstrap nats://HOST/ORDERS` describes the NATS consumer `billing`
+    /// of the stream ORDERS.
     #[arg(long, short, value_name = "HOST:PORT", help_heading = CONNECTION_HEADING, hide_short_help = true)]
     bootstrap: Option<String>,
     /// Use this profile of ~/.config/milepost/config.toml [env: MILEPOST_PROFILE]
@@ -73,8 +73,8 @@ pub(crate) struct ClusterFlags {
     client_config: Option<PathBuf>,
     /// Give up on an operation after this many seconds, retries included [default: 30]
     ///
-    /// The default --timeout is 5 seconds for `group watch` and 10 seconds for `exporter`, because these
-    /// commands try again after each timeout.
+    /// `group watch` and `exporter` retry after a timeout, so their default --timeout is shorter: 5 seconds
+    /// for `group watch`, and 10 for `exporter`.
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds, help_heading = CONNECTION_HEADING, hide_short_help = true)]
     timeout: Option<Duration>,
     /// Set after the warnings about the settings, because some commands make several sessions.
@@ -188,10 +188,10 @@ impl RegistryFlags {
 pub(crate) struct LagLimitFlags {
     /// How far readers may be behind, such as 'payments-*=5m'
     ///
-    /// With `--lag-limit 'payments-*=5m'`, milepost warns if a group whose name begins with `payments-` has
-    /// left a record unread for more than five minutes. Within its limit, a group is not reported just for
-    /// being stopped or making no progress. You can repeat the flag, and the first matching pattern applies.
-    /// In a profile, the setting is `lag_limits`.
+    /// For example, `--lag-limit 'payments-*=5m'` warns when a group that matches `payments-*` is more than
+    /// five minutes behind. Until then, milepost does not warn just because the group is stopped or makes no
+    /// progress. If you repeat the flag, the first matching pattern applies. In a profile, the setting is
+    /// `lag_limits`.
     #[arg(long = "lag-limit", value_name = "PATTERN=TIME", hide_short_help = true)]
     lag_limits: Vec<LagLimit>,
 }

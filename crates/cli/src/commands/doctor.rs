@@ -49,9 +49,9 @@ pub(crate) struct Doctor {
     filter: FilterFlags,
     /// Longest time to read __consumer_offsets; 0 skips it
     ///
-    /// doctor reads `__consumer_offsets` to learn when and how often groups commit. By default, it reads the
-    /// whole topic. If --history or Ctrl-C stops it early, it uses only the partitions that it has read to
-    /// the end.
+    /// By default, doctor reads all of `__consumer_offsets` to learn when and how often groups commit.
+    /// `--history 10` stops that after ten seconds, and Ctrl-C at once. doctor then ignores the partitions of
+    /// that topic that it has not finished reading.
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds_or_none)]
     history: Option<Duration>,
     /// Watch the groups for this long, and report what is stuck

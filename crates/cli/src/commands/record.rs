@@ -55,15 +55,14 @@ pub(crate) struct Record {
 pub(super) struct RecordingFlags {
     /// Time between two samples of ordinary progress
     ///
-    /// At every --sample-interval, milepost saves the committed offsets of all groups and the log end
-    /// offsets. It keeps these samples for a day by default. It also saves a long-term sample every 60
-    /// intervals, and at least once an hour.
+    /// By default, milepost samples all committed offsets and log end offsets once a minute, and keeps the
+    /// samples for a day. For the long term, it keeps one sample in 60, but at least one per hour.
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     sample_interval: Duration,
     /// Time between two polls
     ///
-    /// milepost always records systems other than Kafka by polling. It also polls a Kafka cluster if
-    /// __consumer_offsets is forbidden or hidden.
+    /// milepost normally records offsets by reading `__consumer_offsets`. It polls them instead if it cannot
+    /// read that topic, or if the system is not Kafka.
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_interval, help_heading = HEADING, hide_short_help = true)]
     poll_interval: Duration,
     /// Poll a Kafka cluster, even if __consumer_offsets can be read
@@ -77,9 +76,9 @@ pub(super) struct RecordingFlags {
     fine_retention: i64,
     /// Maximum size of the history, in units of 1,048,576 bytes
     ///
-    /// When the offset history exceeds --max-megabytes, milepost deletes its oldest data. It never deletes
-    /// events, such as resets, to make room for the periodic samples of offsets. For a history in a topic,
-    /// the limit is set when milepost creates the topic.
+    /// When the offset history exceeds --max-megabytes, milepost deletes its oldest data. Routine samples of
+    /// the offsets never push out events such as resets. If the history is stored in a topic, the flag takes
+    /// effect only when milepost creates that topic.
     #[arg(long, value_name = "NUMBER", default_value_t = Limits::default().size_bytes >> 20, value_parser = clap::value_parser!(u64).range(MEGABYTES_MIN..=1 << 20), help_heading = HEADING, hide_short_help = true)]
     max_megabytes: u64,
 }

@@ -71,9 +71,10 @@ pub(crate) struct Serve {
     settings: Vec<String>,
     /// Read settings from the variables KAFKA_* of Kafka's images
     ///
-    /// KAFKA_NUM_PARTITIONS and KAFKA_CFG_NUM_PARTITIONS both set num.partitions. The server ignores
-    /// variables that name no setting, and logs a warning. With --kafka-environment, it also prints the
-    /// startup message that Testcontainers waits for. milepost's container image sets this flag.
+    /// With --kafka-environment, you configure the server like a Kafka container: `KAFKA_NUM_PARTITIONS` or
+    /// `KAFKA_CFG_NUM_PARTITIONS` sets num.partitions. Unknown variables cause only a warning. The server
+    /// also prints the startup message that Testcontainers waits for. milepost's container image sets this
+    /// flag.
     #[arg(long, hide_short_help = true)]
     kafka_environment: bool,
     /// Create a SCRAM user when the server starts; repeatable

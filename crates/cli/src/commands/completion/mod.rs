@@ -29,8 +29,8 @@ Setup:
                             milepost completion fish | source";
 
 const LONG_HELP: &str = "\n\n\
-The names of groups and topics come from the cluster that the command line names, or else from the cluster of MILEPOST_PROFILE or \
-MILEPOST_BOOTSTRAP.";
+Tab completion looks up group and topic names in the cluster that you have typed on the command line. If \
+you have typed none, it uses `MILEPOST_PROFILE` or `MILEPOST_BOOTSTRAP`.";
 
 /// The flags of `completion`.
 #[derive(Debug, Args)]

@@ -82,8 +82,9 @@ pub(crate) struct Consume {
     /// --skipped prints the records that a group has skipped, for example because another tool reset its
     /// offsets. You need not name a topic, and the group's offsets do not change.
     ///
-    /// By default, --skipped leaves out deliberate skips, which somebody made or acknowledged with milepost.
-    /// If all skips were deliberate, it prints the records of the latest one.
+    /// By default, --skipped prints only records that were skipped by accident. A skip counts as deliberate
+    /// if you made it with milepost, or accepted it with `group acknowledge`. If the group has only
+    /// deliberate skips, you get the records of the latest one.
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["group", "from", "until", "until_end"])]
     skipped: Option<String>,
     /// With --skipped: the event that has skipped them

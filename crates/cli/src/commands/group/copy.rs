@@ -65,16 +65,16 @@ pub(super) struct PlaceFlags {
     /// Use --by-time if the same records have different offsets in the destination, as in a mirrored cluster.
     /// milepost then finds each offset by its record's timestamp, so the group may read some records again.
     ///
-    /// If --by-time has no timestamp for a partition, as in an import from a CSV file, it commits no offset
-    /// there, and the command exits with 1.
+    /// --by-time needs the timestamp of the record at each source offset. If one is unknown, the command
+    /// leaves that partition unchanged, and exits with 1. CSV files contain no timestamps.
     #[arg(long)]
     by_time: bool,
     /// Find positions by the content of records
     ///
-    /// --by-record searches a mirrored topic for the last record that the group has read, and commits the
-    /// offset after it. The command prints what it assumes about the mirror. If it cannot find a safe offset
-    /// for a partition, it commits none there, and exits with 1. For `group import`, the file must come from
-    /// `group export --fingerprints`.
+    /// Use --by-record for a mirrored topic, where records have different offsets. milepost finds the copy of
+    /// the last record that the group read, and commits the offset after it. If it finds no safe offset in a
+    /// partition, it leaves that partition unchanged, and exits with 1. To import a file this way, create it
+    /// with `group export --fingerprints`.
     #[arg(long, conflicts_with = "by_time")]
     by_record: bool,
     /// With --by-record, wait this long for a mirror that lags

@@ -13,13 +13,12 @@ The cluster does not delete a group that has members.
 
 Before it deletes anything, the command saves the committed offsets as a snapshot. For a share group, it saves the start offsets.
 
-To take the deletion back, run `milepost group undo GROUP`. If no offset history is available for the \
-cluster, run the command in the output's `undo:` line instead. It restores the offsets that milepost saved \
-beforehand.
+To restore a deleted group, run the command that milepost prints after `undo:`. If the cluster's offset \
+history is being recorded, `milepost group undo GROUP` works too.
 
-In systems other than Kafka, `group delete` can delete only keepers. A keeper is an extra consumer, \
-subscription or slot that milepost creates before it skips data, so that the system retains that data for an \
-undo. Once you delete the keeper, the system may discard the data.";
+Outside Kafka, `group delete` cannot delete your own consumers. It deletes only keepers: the idle \
+consumers, subscriptions or slots that milepost creates to retain skipped data for an undo. The system may \
+then discard that data.";
 
 /// The flags of `group delete`.
 #[derive(Debug, Args)]

@@ -66,9 +66,9 @@ pub(crate) struct Describe {
     only_with_lag: bool,
     /// Always show how long the next record has been waiting
     ///
-    /// TIME-LAG is the age of the next record to read, by its timestamp. milepost fetches that record from
-    /// each partition with lag. Without --time-lag, it checks at most 500 partitions, and shows the column
-    /// only if an unread record is at least a minute old.
+    /// The column TIME-LAG shows the age of the oldest unread record, which costs one fetch per partition
+    /// with lag. By default, milepost checks up to 500 partitions, and hides the column if all are less than
+    /// a minute behind. --time-lag checks all partitions, and always shows it.
     #[arg(long)]
     time_lag: bool,
     /// Show when offsets were committed and when they expire

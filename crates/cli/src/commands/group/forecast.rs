@@ -26,9 +26,9 @@ The column START is the offset at which the forecast begins, and FROM says where
   history    the offset has expired or was deleted; this was the last one
   earliest   there is no offset, so the forecast starts with the log
 
-The column DELETED counts unread records that retention has already deleted. LOSS-IF-STOPPED says when \
-retention may delete the next unread record if the group does not run, and LOSS-AT-PACE if it consumes at \
-its recorded rate. The most urgent partitions are listed first, and `-` means unknown.";
+Two columns predict when retention may start to delete unread records: LOSS-IF-STOPPED if the group does \
+not run, and LOSS-AT-PACE if it consumes as fast as in the past. DELETED counts the unread records that are \
+already gone. The most urgent partitions come first, and `-` means unknown.";
 
 /// The flags of `group forecast`.
 #[derive(Debug, Args)]

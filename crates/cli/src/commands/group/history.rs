@@ -51,9 +51,8 @@ pub(crate) struct History {
     group: Option<String>,
     /// Begin at this time, such as -2h or 2026-01-31T12:00Z
     ///
-    /// If you name a group and omit --since, you see all its recorded events, such as resets, but only the
-    /// last seven days of its progress and rebalances. If you name no group, you see the events of the last
-    /// seven days.
+    /// Without --since, the command shows the last seven days. If you name a group, it also shows that
+    /// group's older events, such as resets, deletions and expiries.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time)]
     since: Option<Timestamp>,
     /// Show at most this many events, the newest ones

@@ -36,9 +36,8 @@ With --lag:
   WAITING          LAG, plus all records of partitions without a committed offset
   TIME-LAG         age of the oldest unread record, if it is a minute or more
 
-WAITING includes the records of partitions without a committed offset. Consumers read those records if they \
-have auto.offset.reset=earliest, and skip them with latest. In the table, `-` means that the lag is unknown, \
-not that it is 0.";
+The column WAITING is the number of records that the group has yet to read with auto.offset.reset=earliest. \
+With latest, it skips those in partitions without a committed offset. A `-` means unknown, not 0.";
 
 const EXAMPLE: &str = "Example: milepost group list --lag --match '^billing'";
 
@@ -64,8 +63,8 @@ pub(crate) struct List {
     lag: bool,
     /// Like --lag, and always show the lag in time
     ///
-    /// The lag in time is the age of the oldest unread record. To find it, --time-lag fetches one record from
-    /// every partition with lag. With only --lag, milepost does that for at most 500 partitions.
+    /// Time lag is the age of a group's oldest unread record. Measuring it costs one fetch per partition with
+    /// lag, so --lag stops after 500 partitions. --time-lag measures them all.
     #[arg(long, hide_short_help = true)]
     time_lag: bool,
     /// Only groups with lag, or whose lag is not known

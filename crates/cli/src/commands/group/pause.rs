@@ -11,10 +11,9 @@ use crate::failure::Failure;
 
 const EXAMPLE: &str = "Example: milepost group pause billing --for 10m";
 const HELP: &str = "\
-The consumers keep running, but have no partitions while the command runs. They still finish the records \
-that they have polled. Ctrl-C ends the pause at once. If the command is killed, the pause ends when the \
-command's group session times out: after 10 s in a classic group, and by default after 45 s with \
-group.protocol=consumer.";
+`group pause` takes all partitions away from the running consumers. They still finish the records that they \
+have polled. Ctrl-C ends the pause. If the command is killed, the consumers resume after a session timeout: \
+10 s in a classic group, and by default 45 s with group.protocol=consumer.";
 
 /// The flags of `group pause`.
 #[derive(Debug, Args)]

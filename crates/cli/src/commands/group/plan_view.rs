@@ -24,12 +24,11 @@ use crate::visible::visible;
 
 /// How a plan is carried out, for `--help`.
 pub(super) const HELP: &str = "\
-The command first prints a table of the planned offset changes, whose columns `milepost group reset --help` \
-explains. Before it applies them, it saves the current offsets in a snapshot file.
+Before it changes anything, the command shows the old and new offsets in a table, and backs up the old ones \
+to a file. `milepost group reset --help` explains the table's columns.
 
-To take the change back, run `milepost group undo GROUP`. If no offset history is available for the cluster, \
-run the command in the output's `undo:` line instead. It restores the offsets that milepost saved \
-beforehand.";
+To revert the change, run the command that milepost prints after `undo:`. If the cluster's offset history \
+is being recorded, `milepost group undo GROUP` works too.";
 
 /// Like [`HELP`], but it also explains the columns of the plan.
 pub(super) const LONG_HELP: &str = "\
@@ -41,16 +40,15 @@ The command shows its plan first. CHANGE says what happens to a partition:
   none         nothing changes
   deletes      the committed offset is deleted
 
-The plan lists only the partitions that change. If there are many, it shows totals per topic instead. \
-`--format wide` lists every partition, and adds the columns FROM and TO: the timestamps of the first and the \
-last record that the group will read again or skip.
+The preview table lists the partitions whose offsets change, or totals per topic if there are many. \
+`--format wide` lists every partition, with the time range (FROM and TO) of the records that the group will \
+reread or skip.
 
 Before it writes anything, the command saves the current offsets as a snapshot. Afterwards \
 it reads the new offsets back to verify them. It writes nothing for partitions where nothing changes.
 
-To take the change back, run `milepost group undo GROUP`. If no offset history is available for the cluster, \
-run the command in the output's `undo:` line instead. It restores the offsets that milepost saved \
-beforehand.";
+To revert the change, run the command that milepost prints after `undo:`. If the cluster's offset history \
+is being recorded, `milepost group undo GROUP` works too.";
 
 const STEPS: &[Column<Step>] = &[
     Column::new("READER", |row| row.address.as_str().into()),

@@ -14,12 +14,13 @@ const HELP: &str = "\
 `group replay` rewinds a running group to the records that it skipped, waits until it has committed them, \
 and then moves it forward to where it was.
 
-If you interrupt `group replay`, or somebody else resets the group meanwhile, milepost does not move the \
-group forward again. The group keeps reading from its current offset, so it processes some records twice.
+After replaying the skipped records, `group replay` normally moves the group forward to where it was. If \
+you interrupt the command, or somebody else resets the group, that step is left out. The group then \
+processes some records twice, but the replay loses none.
 
-milepost looks up the skipped records in the group's offset history. By default, it leaves out deliberate \
-skips, which somebody made or acknowledged with milepost. If all skips were deliberate, it replays the \
-latest one. Use --event to choose a skip from `milepost group history`.
+By default, `group replay` replays the records that the group skipped by accident, and not those that you \
+skipped with milepost or accepted with `group acknowledge`. If there are none, it replays the latest \
+deliberate skip. To choose a skip, pass its id from `milepost group history` to --event.
 
 To reprocess records that the group has read, use `milepost group reset`.";
 

@@ -76,8 +76,8 @@ pub(crate) struct Reset {
     /// --all-topics resets every partition in which the group has a committed offset, except in the
     /// repartition topics of Kafka Streams. --all is an older name for this flag.
     ///
-    /// If you take the new offsets from a file, a snapshot, another group or the offset history, --all-topics
-    /// resets every partition that has an offset there.
+    /// When you reset a group to saved offsets, --all-topics resets every partition for which an offset was
+    /// saved. This applies to offsets from a file, a snapshot, another group or the offset history.
     #[arg(long, alias = "all", conflicts_with = "topics")]
     all_topics: bool,
     /// Move only the partitions that go back
@@ -100,9 +100,9 @@ pub(crate) struct Reset {
     keep_metadata: bool,
     /// Commit all offsets again, so that they expire later
     ///
-    /// With the classic group protocol, Kafka counts the offset retention from when the last member left, so
-    /// a new commit does not delay the expiry. For such a group, --renew uses an old version of OffsetCommit
-    /// that can ask for a longer retention. As a side effect, the offsets lose their leader epochs.
+    /// A stopped classic group's offsets expire a fixed time after its last member left, even if you commit
+    /// them again. --renew gets around this by requesting a longer retention in the commit. Only old versions
+    /// of OffsetCommit allow that, and they do not store the leader epoch.
     #[arg(long, hide_short_help = true)]
     renew: bool,
     #[command(flatten)]

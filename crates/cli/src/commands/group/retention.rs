@@ -14,9 +14,9 @@ const MINUTE_MS: i64 = 60_000;
 const EXAMPLE: &str = "Example: milepost group retention billing never";
 
 const HELP: &str = "\
-On Kafka, `group retention` needs a stopped group. It commits the group's offsets again with the retention \
-time that you give, which must be at least the cluster's offset retention. This removes their leader epochs. \
-The next ordinary commit in a partition returns that partition to the cluster's retention.
+On Apache Kafka, stop the group first. `group retention` recommits its offsets with your retention time, \
+which cannot be shorter than the cluster's. The new retention lasts until a consumer next commits in the \
+partition. The recommitted offsets have no leader epochs.
 
 On a milepost server, the command sets offsets.retention.minutes for this one group. The setting is tied to \
 the group's name: you can set it before the group exists, and it stays when the group is deleted. If a \

@@ -18,9 +18,9 @@ case, find the bad record's offset in the consumer's log, and pass it to --offse
 You can skip a record while a Kafka group is running. Its consumers then pause for some seconds, and repeat \
 their work since the last commit.
 
-Before it moves the group, `group skip` saves all skipped records to a file in the snapshot folder. Only \
-you can read that file. If --offset is past the committed offset, the good records in between are skipped \
-too, so milepost prints a command that produces them to a topic again.";
+`group skip` first saves the skipped records to a file in the snapshot folder. Only you can read the file. \
+If the group is at offset 10 and you pass `--offset 13`, the good records 10 to 12 are skipped too. \
+milepost then prints a command to produce them again.";
 
 /// The flags of `group skip`.
 #[derive(Debug, Args)]
@@ -37,10 +37,10 @@ pub(crate) struct Skip {
     offset: Option<String>,
     /// Make no keeper in NATS
     ///
-    /// A NATS stream with interest retention deletes a message once all consumers have acknowledged it. So
-    /// that you can undo a skip, milepost creates a keeper: an idle consumer that retains the skipped message
-    /// and all later ones until you delete it. With --no-keeper, the skip cannot be undone, and milepost
-    /// prints how to publish its saved copy of the message instead.
+    /// A NATS stream with interest retention deletes a skipped message once no consumer needs it. To allow an
+    /// undo, milepost adds an idle consumer, the keeper, which retains that message and all later ones until
+    /// you delete it. --no-keeper turns this off, so you can only republish the message from milepost's saved
+    /// copy.
     #[arg(long, conflicts_with = "no_snapshot", hide_short_help = true)]
     no_keeper: bool,
     #[command(flatten)]

@@ -70,8 +70,8 @@ pub(crate) struct Import {
     /// and the command reports how many it has skipped. If a group's name starts with #, put the name in
     /// double quotes.
     ///
-    /// The table of `kafka-consumer-groups --describe` does not preserve trailing spaces in a group's name,
-    /// so import such a group from another format.
+    /// If a group's name ends in a space, do not import it from the output of
+    /// `kafka-consumer-groups --describe`, which loses that space. Use `milepost group export` instead.
     file: PathBuf,
     /// Group for a file that does not name one
     ///

@@ -17,9 +17,9 @@ it, which restores only missing offsets and never overwrites an existing one.
 its leader epoch and metadata. If no history was recorded, it searches __consumer_offsets instead. In that \
 case, run it soon, before compaction removes the old commit.
 
-`group undelete` does not restore offsets in a topic that was deleted and recreated. It also leaves a \
-partition alone if the group has committed there since the deletion. For such a partition, it reports which \
-records the group has skipped, and prints a `milepost group undo` command that rewinds to them.";
+If the group has committed a new offset since the deletion, `group undelete` keeps it. It reports any \
+records that the group has skipped as a result, and prints a `milepost group undo` command that rewinds to \
+them. Offsets in a topic that was deleted and recreated are never restored.";
 
 fn help() -> String {
     format!("{HELP}\n\n{}", plan_view::HELP)

@@ -23,11 +23,11 @@ records the group will recover, and which records it will read twice.
 milepost server keeps this history by itself; for any other cluster, run `milepost record`. Without a \
 history, the command finds only what Kafka has not yet compacted in __consumer_offsets.
 
-A stopped group's offsets can expire at different times. One `group undo` restores all offsets that expired \
-while the group was stopped, and repeating it changes nothing.
+If a stopped group's offsets have expired, one `group undo` restores them all, even if they expired at \
+different times. Running it again changes nothing.
 
-If you undo a reset and then run `group undo` again, the second undo takes back the first. If that would \
-skip records again, --yes alone is not enough: you must also name the first undo with --event.
+Running `group undo` twice reapplies the reset that you undid. If that would skip records, the command \
+refuses to run with --yes, and prints the --event flag that forces it.
 
 The command restores no old offsets in topics that were deleted and recreated.";
 

@@ -53,9 +53,9 @@ pub(super) struct Flags {
     /// joins and leaves the group. With `gaps`, record offsets are not consecutive. `new-leader` restarts the
     /// server with a new leader epoch, and `truncated-log` simulates an unclean leader election.
     ///
-    /// `--also failed-record` simulates a processing error. When your handler tells the test server that it
-    /// has processed a record, that call sometimes fails. Let your handler raise the error, as it would a
-    /// real one.
+    /// `--also failed-record` tests how your consumer handles a processing error. Your handler reports each
+    /// record to the test server, which answers some reports with an error. Let the handler fail with that
+    /// error, as if the processing had failed.
     #[arg(
         long,
         value_name = "NAMES",

@@ -92,8 +92,9 @@ pub(crate) struct Ui {
     /// makes at the same moment. milepost reads `__consumer_offsets` to detect that. If you cannot read that
     /// topic, pass --risk-overwriting-moves to accept the risk.
     ///
-    /// With --risk-overwriting-moves, milepost recommits offsets less often, and does not restore those that
-    /// have expired. The flag requires --record, so that lost offsets are still reported.
+    /// --risk-overwriting-moves makes --keep-offsets more cautious: it recommits offsets less often, and does
+    /// not restore expired ones. You must also pass --record, so that milepost can still warn you of lost
+    /// offsets.
     #[arg(long, requires_all = ["keep_offsets", "record"], help_heading = TEAM, hide_short_help = true)]
     risk_overwriting_moves: bool,
     /// Tell the webhooks in this file of findings

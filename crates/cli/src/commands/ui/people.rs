@@ -13,9 +13,9 @@ use crate::failure::Failure;
 pub(super) struct PeopleFlags {
     /// Let people log in as users of the Kafka cluster
     ///
-    /// With --login, the web UI connects to Kafka with each person's own name and password, so the cluster's
-    /// ACLs and audit log apply. It tries the given SASL mechanisms in order. The credentials in the profile
-    /// are then used only for --metrics, --record, --notify and --keep-offsets.
+    /// With --login, people log in to the web UI with their own Kafka user name and password, so the
+    /// cluster's ACLs and audit log apply to them. The listed SASL mechanisms are tried in order. The web UI
+    /// uses its own credentials only for background work: --metrics, --record, --notify and --keep-offsets.
     #[arg(
         long, value_name = "MECHANISM,...", num_args = 0..=1, require_equals = true, value_delimiter = ',',
         default_missing_value = "SCRAM-SHA-512,SCRAM-SHA-256", value_parser = MECHANISMS,

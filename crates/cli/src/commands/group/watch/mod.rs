@@ -61,13 +61,12 @@ CONSUMED/S and PRODUCED/S, and ignores partitions whose lag is unknown:
                       one partition with old records does
   -                   not known
 
-The column STATUS shows a group's problem, such as `stuck for 10m`, or else an observation, such as \
-`still for 2m`. If retention may delete an unread record within a day, STATUS says when, as in \
-`loss in 14m`.
+The column STATUS shows how a group is doing. `still for 2m` means that its offsets have not moved for two \
+minutes, and `stuck for 10m` that milepost considers this a problem. `loss in 14m` means that retention may \
+delete an unread record in 14 minutes, and appears up to a day ahead.
 
-STATUS also counts the partitions whose committed offset is missing, out of range or unknown, in the terms \
-that `milepost group describe --help` explains. It does not show whether a group has skipped records; run \
-`milepost doctor` for that.
+The column STATUS also says how many partitions have a missing, out-of-range or unknown committed offset. \
+To see whether a group has skipped records, run `milepost doctor`.
 
 If a refresh fails, the screen keeps the last values. A line at the bottom shows the error, and how old the \
 values are.";

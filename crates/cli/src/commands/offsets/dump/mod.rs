@@ -32,9 +32,9 @@ Formats:
   kafka    the output of Kafka 4's OffsetsMessageFormatter and GroupMetadataMessageFormatter
   kafka3   the output of Kafka 3's formatters
 
-The formats text and json show all record types of Kafka 4.4, and the bytes of records that they cannot \
-decode. The formats kafka and kafka3 show only committed offsets and classic groups, as Kafka's formatters \
-do.
+`--format text` and `--format json` decode every record type of Kafka 4.4, and show unknown records as \
+bytes. `--format kafka` and `--format kafka3` imitate Kafka's own formatters, which show only committed \
+offsets and classic groups.
 
 `offsets dump` prints transactional records even if their transaction was aborted. The commit or abort \
 marker appears later in the output.

@@ -19,15 +19,14 @@ pub(crate) enum Folder {
     List(list::List),
     /// Set one committed offset in a data folder
     ///
-    /// Stop the program that uses the data folder first. The command starts a new generation of the group, so
-    /// that a worker with an older generation can no longer commit and overwrite your change. It also prints
-    /// how to undo the change.
+    /// Stop the program that uses the data folder first. The command sets the offset, and prints how to undo
+    /// the change. As after a rebalance, commits from the group's previous generation are then rejected.
     Set(change::Set),
     /// Delete committed offsets in a data folder
     ///
-    /// Stop the program that uses the data folder first. The command starts a new generation of the group, so
-    /// that a worker with an older generation can no longer commit and overwrite your change. It also prints
-    /// how to undo the change. It deletes only offsets, and keeps the group.
+    /// Stop the program that uses the data folder first. The command deletes the offsets, keeps the group,
+    /// and prints how to undo the change. As after a rebalance, commits from the group's previous generation
+    /// are then rejected.
     Delete(change::Delete),
 }
 
