@@ -63,8 +63,8 @@ pub(crate) struct Import {
     ///
     /// The command recognises the format of the file: an export of `milepost group export`, the CSV of
     /// `kafka-consumer-groups --export`, the text of `rpk group seek`, the table of
-    /// `kafka-consumer-groups --describe`, the CSV of a spreadsheet, and what `milepost group describe`,
-    /// `milepost group snapshot show` and plans print as CSV or JSON.
+    /// `kafka-consumer-groups --describe`, the CSV of a spreadsheet, or the CSV or JSON output of a dry run,
+    /// `milepost group describe` or `milepost group snapshot show`.
     ///
     /// If any row of the file is invalid, the import changes nothing. Lines that start with # are comments,
     /// and the command reports how many it has skipped. If a group's name starts with #, put the name in
