@@ -184,12 +184,25 @@ impl Case {
     }
 
     async fn expect_end_of_alerts(&mut self) {
+        if !self.needs_acknowledgement {
+            self.wait_for_end_of_alerts().await;
+            // The team may hear of a fair doubt only from the webhook.
+            let open = self.alerts_to_end();
+            self.needs_acknowledgement = open.iter().any(|alert| self.evidence().is_fair_doubt(alert));
+        }
         if std::mem::take(&mut self.needs_acknowledgement) {
             self.wait_for_commits().await;
             self.machine = Machine::Team;
             self.acknowledgements_ms.push(self.now_ms());
             self.recipe("group acknowledge GROUP --reason accepted", Risk::MayWarn).await;
+            self.wait_for_end_of_alerts().await;
         }
+        for alert in self.alerts_to_end() {
+            self.fail(Symptom::NeverEnded, &alert.rule, alert.cost);
+        }
+    }
+
+    async fn wait_for_end_of_alerts(&mut self) {
         // The watcher's next check sees how the trouble has ended.
         self.wait(CHECK_INTERVAL_MS).await;
         let begin_ms = self.now_ms();
@@ -198,9 +211,6 @@ impl Case {
         // An end needs five minutes of polls without the alert, and they begin again after an outage.
         if self.world.setup.blind_ms(begin_ms..self.now_ms()) > 0 {
             self.wait_until(5 * MINUTE, has_ended).await;
-        }
-        for alert in self.alerts_to_end() {
-            self.fail(Symptom::NeverEnded, &alert.rule, alert.cost);
         }
     }
 
