@@ -412,7 +412,11 @@ impl Behaviour {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
             first_commit::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
-            let Movement::Advanced(step) = state.move_to(position) else { continue };
+            let movement = state.move_to(position);
+            if let (Movement::WentBack, Some(flow)) = (movement, &mut source.flow) {
+                flow.note_move_back();
+            }
+            let Movement::Advanced(step) = movement else { continue };
 
             let advance = advance.get_or_insert_default();
             let previous_ms = state.advanced_ms;

@@ -156,6 +156,11 @@ impl Flow {
         }
     }
 
+    /// Notes that a position has gone back. A rate across that move would lack the repeated records.
+    pub(super) fn note_move_back(&mut self) {
+        self.recent.clear();
+    }
+
     fn note_lag(&mut self, lag: u64, now_ms: i64) {
         if lag >= self.peak.1 {
             self.peak = (now_ms, lag);
