@@ -31,6 +31,8 @@ pub struct Facts {
     pub overwritten: Vec<OverwrittenFacts>,
     /// The ids of the events that have made a valid offset negative, by group and `topic:partition`.
     pub negative_commits: BTreeMap<(String, String), String>,
+    /// The groups that have begun again after losing their offsets, and have skipped records ahead of them.
+    pub useful_replays: BTreeSet<String>,
 }
 
 impl Facts {

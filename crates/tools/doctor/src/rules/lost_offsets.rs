@@ -29,7 +29,7 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    facts.removed.iter().filter_map(|(group, removed)| hit(group, removed)).collect()
+    facts.removed.iter().filter_map(|(group, removed)| hit(facts, group, removed)).collect()
 }
 
 /// Whether somebody must restore this offset.
@@ -41,7 +41,7 @@ pub(super) fn is_needed(removed: &RemovedFacts) -> bool {
     removed.waiting_records > 0 && ((removed.has_reader && !removed.is_confirmed) || may_return)
 }
 
-fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
+fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     let needed: Vec<&RemovedFacts> = removed.iter().filter(|removed| is_needed(removed)).collect();
     let first = *needed.iter().min_by_key(|removed| removed.time)?;
     let waiting: i64 = needed.iter().map(|removed| removed.waiting_records).sum();
@@ -72,11 +72,15 @@ fn hit(group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
     // An undo covers all expiries of one stop, but only one deletion.
     let named = needed.iter().copied().find(|removed| removed.is_deletion).unwrap_or(first);
     let has_other_deletion = needed.iter().any(|other| other.is_deletion && other.event != named.event);
-    let fix = if named.is_deletion && repeated > 0 {
+    // An undo would also end the replay in the partitions that need it.
+    let is_replay_useful = facts.useful_replays.contains(group);
+    let fix = if is_replay_useful && waiting == 0 {
+        Fix::ByHand("let the replay run, because it also brings back skipped records".to_owned())
+    } else if named.is_deletion && repeated > 0 {
         let advice = "find out whether somebody has deleted the offsets in order to read again; \
             if so, run milepost group acknowledge, and otherwise milepost group undo";
         Fix::ByHand(advice.to_owned())
-    } else if has_other_deletion {
+    } else if has_other_deletion || is_replay_useful {
         moves::undelete(group).into()
     } else if named.has_other_topics && removed.iter().all(|other| other.topic == named.topic) {
         // The other topics need no undo, or were created again, which would fail it.
@@ -165,6 +169,19 @@ mod tests {
                 "{finding:?}"
             );
         }
+    }
+
+    #[test]
+    fn no_fix_ends_a_replay_that_brings_back_skipped_records() {
+        let fix = |all| {
+            let mut facts = well();
+            facts.removed.insert("gone".to_owned(), all);
+            facts.useful_replays.insert("gone".to_owned());
+            RULE.find(&facts).pop().unwrap().fix
+        };
+        let replaying = RemovedFacts { waiting_records: 0, repeated_records: 3, ..removed(0) };
+        assert!(matches!(fix(vec![replaying.clone()]), Fix::ByHand(_)));
+        assert_eq!(fix(vec![replaying, removed(1)]), Command::new("group undelete", &["gone"]).into());
     }
 
     #[test]

@@ -172,6 +172,23 @@ fn note_negative_commits(found: &Found, checkup: &mut Checkup) {
     }
 }
 
+/// Adds the groups in which the undo of a removal would pass unread records.
+fn note_useful_replays(found: &Found, checkup: &mut Checkup) {
+    if checkup.facts.removed.is_empty() {
+        return;
+    }
+    for timeline in found.history.all_timelines() {
+        let Some(removal) = timeline.steps.iter().rfind(|step| step.event.kind.is_removal()) else {
+            continue;
+        };
+        let Some(removed) = removal.from else { continue };
+        if !removal.enters_new_log() && !timeline.ranges().unread(&(timeline.position()..removed)).is_empty()
+        {
+            checkup.facts.useful_replays.insert(removal.event.group.to_string());
+        }
+    }
+}
+
 /// Adds the offsets that groups have lost, also for groups that no longer exist, and the moves that a renewal
 /// has overwritten.
 pub(super) fn note_lost_offsets(
@@ -191,6 +208,7 @@ pub(super) fn note_lost_offsets(
 
     let removed = removed::find(scope.session, cluster, &found.history, is_wanted)?;
     checkup.facts.removed = removed.by_group;
+    note_useful_replays(found, checkup);
     note_negative_commits(found, checkup);
     for (what, reason) in removed.unseen {
         checkup.miss(&what, reason);
