@@ -198,10 +198,11 @@ impl Recorder {
                 self.write_stop(index, polled, stop, unmoved, context);
                 self.observe(name, Members::Active, positions, time, context);
             } else if is_self_assigned && !advances.iter().any(Move::drops_epoch) {
-                // A consumer with `assign()` shows its stop only by a pause of its commits.
+                // A consumer with `assign()` shows its stop only by a pause, or by a leap within a backlog.
                 let has_paused = polled.advanced_at != polled.polled_at;
+                let may_have_stopped = has_paused || polled.pace.is_some_and(|pace| pace.has_backlog);
                 is_progress = !has_paused || !polled.is_implausible(&advances, time);
-                if has_paused && !polled.is_usual(&advances) && polled.unjudged.is_none() {
+                if may_have_stopped && !polled.is_usual(&advances) && polled.unjudged.is_none() {
                     let stop = Event { members: Members::Never, ..stop };
                     self.write_stop(index, polled, stop, Vec::new(), context);
                 }
