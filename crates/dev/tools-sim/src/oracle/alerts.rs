@@ -90,6 +90,7 @@ impl Harm {
     pub(crate) fn permitted_rules(self, has_membership: bool) -> Vec<&'static str> {
         let others: &[&str] = match self {
             Self::ComingExpiry => &["expires-at-stop"],
+            Self::HangInBacklog => &["too-slow"],
             Self::BeyondLimit | Self::Stop | Self::NoFirstCommit => &["uncertain-start"],
             _ => &[],
         };
