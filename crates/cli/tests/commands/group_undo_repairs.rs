@@ -270,3 +270,71 @@ fn an_empty_undo_warns_if_a_later_commit_may_be_a_reset() {
     reset(&server, &[(0, 9)]);
     assert_says(&run(&server, "group undo g --yes"), 0, &["check that you mean that change", "from 1 to 9"]);
 }
+
+/// Lets a recorder poll once, and store its samples.
+fn poll(server: &Server) {
+    let mut recorder = server.spawn(&["record", "--poll", "--poll-interval=1", "--format=json"]);
+    recorder.line();
+    recorder.signal("TERM");
+    recorder.end().ok();
+}
+
+#[test]
+fn polls_replace_no_exact_event_and_the_fixes_from_both_sources_work() {
+    let server = server_without_history();
+    consume(&server, &[(0, 1)]);
+    poll(&server);
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 9)]);
+    let doctor = |flags| run(&server, &format!("doctor g{flags} --format csv --columns rule,fix")).stdout;
+    let before = doctor("");
+    poll(&server);
+    assert_eq!(line_with(&doctor(""), "skipped-records"), line_with(&before, "skipped-records"));
+
+    for (flags, count) in [("", 6), (" --history 0", 8)] {
+        let plan = run_printed(&server, line_with(&doctor(flags), "skipped-records"), &["--dry-run"]);
+        assert_says(&plan, 0, &[&format!("recovers up to {count} records")]);
+    }
+    run(&server, "group acknowledge g --reason test").ok();
+    for flags in ["", " --history 0"] {
+        assert!(!doctor(flags).contains("skipped-records"), "{flags}");
+    }
+    run(&server, "group undo g --yes --strict").ok();
+    assert_eq!(committed(&server, "g"), at(3));
+}
+
+#[test]
+fn the_undo_of_another_tools_rewind_over_a_skip_warns_and_does_not_ask() {
+    for server in [server(), server_without_history()] {
+        consume(&server, &[(0, 3)]);
+        change(&server, "group reset g +1 --topic t:0");
+        consume(&server, &[(0, 8)]);
+        reset(&server, &[(0, 0)]);
+        assert_says(&run(&server, "group undo g --yes --strict"), 1, &["never have read (offset 3)"]);
+        run(&server, "group undo g --yes").ok();
+        assert_eq!(offsets(&server), [8]);
+    }
+}
+
+#[test]
+fn a_second_undo_is_refused_without_the_operation_log_of_the_first() {
+    let server = server_without_history();
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 9)]);
+    let elsewhere = server.folder.path().join("elsewhere");
+    run(&server, &format!("group undo g --yes --snapshots {}", elsewhere.display())).ok();
+    assert_says(&run(&server, "group undo g --yes"), 1, &["would skip 6 records again"]);
+}
+
+#[test]
+fn the_undo_of_another_tools_deletion_warns_before_it_ends_a_replay() {
+    for server in [server(), server_without_history()] {
+        server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
+        consume(&server, &[(0, 8), (1, 3)]);
+        delete(&server);
+        run(&server, "group undo g --dry-run --strict").ok();
+        consume(&server, &[(0, 2)]);
+        assert_says(&run(&server, "group undo g --yes --strict"), 1, &["up to 9 records left"]);
+        assert_says(&run(&server, "group undelete g --yes --strict"), 1, &["up to 3 records left"]);
+    }
+}

@@ -255,6 +255,23 @@ pub struct Actor {
 pub struct EventId(u32);
 
 impl Event {
+    /// An event of which nothing else is known, so that it is not exact.
+    #[must_use]
+    pub fn new(group: &str, kind: EventKind, time: Timestamp, members: Members, moves: Vec<Move>) -> Self {
+        Self {
+            group: group.into(),
+            kind,
+            time,
+            previous: None,
+            record: None,
+            members,
+            is_exact: false,
+            is_group_gone: false,
+            actor: None,
+            moves,
+        }
+    }
+
     /// The id of the event: a checksum of its group, its time and its first record.
     #[must_use]
     pub fn id(&self) -> EventId {

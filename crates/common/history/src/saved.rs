@@ -23,8 +23,8 @@ pub trait Saved: Sized {
 /// Implements [`Saved`](crate::saved::Saved) for a struct. It does not compile if a field is left out.
 #[macro_export]
 macro_rules! save_fields {
-    ($type:ident { $($field:ident),+ $(,)? }) => {
-        impl $crate::saved::Saved for $type {
+    ($type:ident $(<$item:ident>)? { $($field:ident),+ $(,)? }) => {
+        impl$(<$item: $crate::saved::Saved>)? $crate::saved::Saved for $type$(<$item>)? {
             fn save(&self, out: &mut Vec<u8>) {
                 $($crate::saved::Saved::save(&self.$field, out);)+
             }

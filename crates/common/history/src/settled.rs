@@ -7,8 +7,6 @@ use milepost_batch::{BatchError, BatchView, ControlType};
 use milepost_model::{Offset, PartitionIndex, ProducerId, Timestamp, TransactionEnd};
 use milepost_records::offsets::Record;
 
-use crate::saved::Saved;
-
 /// The maximum number of kept records of open transactions. Further ones are counted and dropped.
 const HELD_MAX: usize = 1_000_000;
 
@@ -38,21 +36,7 @@ impl<T> Default for Open<T> {
     }
 }
 
-impl<T: Saved> Saved for Open<T> {
-    fn save(&self, out: &mut Vec<u8>) {
-        self.by_producer.save(out);
-        self.room.save(out);
-        self.left_out.save(out);
-    }
-
-    fn load(input: &mut &[u8]) -> Option<Self> {
-        Some(Self {
-            by_producer: Saved::load(input)?,
-            room: Saved::load(input)?,
-            left_out: Saved::load(input)?,
-        })
-    }
-}
+crate::save_fields!(Open<T> { by_producer, room, left_out });
 
 impl<T> Open<T> {
     /// Reads a batch. `read` converts each record to the value to keep, if any, and `settle` receives that

@@ -216,19 +216,6 @@ impl Reader {
         }
     }
 
-    /// Drops the polled events that `__consumer_offsets`, just read to its end, has shown again and exactly.
-    pub fn drop_polled_copies(&mut self) {
-        let mut logged_since = BTreeMap::new();
-        for event in std::mem::take(&mut self.events).into_iter().rev() {
-            if event.record.is_some() && event.is_exact {
-                logged_since.insert(Arc::clone(&event.group), event.time);
-            }
-            if !event.is_polled() || logged_since.get(&event.group).is_none_or(|since| event.time < *since) {
-                self.events.push_front(event);
-            }
-        }
-    }
-
     /// Takes an acknowledgement without its chunk.
     pub fn take_acknowledgement(&mut self, acknowledgement: Acknowledgement) {
         self.acknowledged += 1 + acknowledgement.ranges.len();

@@ -35,18 +35,8 @@ impl Event {
         } else {
             EventKind::Reset
         };
-        Self {
-            group: group.into(),
-            kind,
-            time,
-            previous: None,
-            record: None,
-            members: Members::Empty,
-            is_exact: true,
-            is_group_gone: false,
-            actor: Some(Actor { client_id: OWN_CLIENT_ID.to_owned(), ..Actor::default() }),
-            moves,
-        }
+        let actor = Some(Actor { client_id: OWN_CLIENT_ID.to_owned(), ..Actor::default() });
+        Self { is_exact: true, actor, ..Self::new(group, kind, time, Members::Empty, moves) }
     }
 }
 
@@ -120,11 +110,8 @@ impl Reader {
 
         // The true times are unknown. These are part of the events' ids, so they must stay as released.
         let [mut rewind, mut reset] = [1, 2].map(|ms| Event {
-            kind: EventKind::Reset,
             previous: Some(time.plus_ms(ms - 1)),
-            is_exact: false,
-            actor: None,
-            ..Event::from_operation(group, time.plus_ms(ms), Vec::new())
+            ..Event::new(group, EventKind::Reset, time.plus_ms(ms), Members::Empty, Vec::new())
         });
         for moved in moves.iter().filter(|moved| moved.is_backward()) {
             let Move { place, after: target, .. } = moved;

@@ -1,8 +1,6 @@
 //! Finds the groups that a loss in `__consumer_offsets` has moved. No record shows such a move: only a sample
 //! has the lost commit.
 
-use std::sync::Arc;
-
 use milepost_model::Timestamp;
 
 use super::Recorder;
@@ -22,20 +20,11 @@ impl Recorder {
         for group in (0..remaining.groups.places()).filter_map(|index| remaining.groups.get(index)) {
             let Some(index) = self.groups.find(&group.name) else { continue };
             let sampled = &self.groups.at(index).series;
+            let members = group.series.membership.members();
             for moves in lost_moves(sampled, &group.series).chunks(MOVES_MAX) {
-                events.push(Event {
-                    group: Arc::clone(&group.name),
-                    kind: EventKind::Reset,
-                    time,
-                    previous: Some(sampled.time),
-                    record: None,
-                    members: group.series.membership.members(),
-                    // Commits after the sample may be lost too.
-                    is_exact: false,
-                    is_group_gone: false,
-                    actor: Some(actor.clone()),
-                    moves: moves.to_vec(),
-                });
+                // The event is not exact, because commits after the sample may be lost too.
+                let reset = Event::new(&group.name, EventKind::Reset, time, members, moves.to_vec());
+                events.push(Event { previous: Some(sampled.time), actor: Some(actor.clone()), ..reset });
             }
         }
         events

@@ -386,7 +386,6 @@ impl Recorder {
         // A group without any commit may have been added only for its quota, and must not keep its memory for
         // good.
         self.groups.note_if_gone(index);
-        let group = self.groups.at(index);
 
         let jump = |(place, offsets): &(Place, Range<Offset>)| Move {
             began: Some(offsets.end),
@@ -395,20 +394,14 @@ impl Recorder {
         };
         let mut moves: Vec<Move> = jumps.iter().map(jump).collect();
         moves.sort_by(|left, right| left.place.cmp(&right.place));
-        let event = Event {
-            group: Arc::clone(&group.name),
-            kind: EventKind::Jump,
-            time,
-            previous: None,
-            record: None,
-            members: Members::Active,
-            is_exact: true,
-            is_group_gone: false,
-            actor: Some(actor),
-            moves,
-        };
-        if self.outbox.push_event(&event, group.quotas.consumers()) {
-            context.on_event(&event);
+        let event = Event::new(name, EventKind::Jump, time, Members::Active, moves);
+        self.write_consumer_event(index, &Event { is_exact: true, actor: Some(actor), ..event }, context);
+    }
+
+    /// Writes an event that no record has caused, within the quota for the consumers of its group.
+    fn write_consumer_event(&mut self, group_index: usize, event: &Event, context: &mut dyn Context) {
+        if self.outbox.push_event(event, self.groups.at(group_index).quotas.consumers()) {
+            context.on_event(event);
         }
     }
 

@@ -307,7 +307,7 @@ impl Restore {
 
         // The latest cursor says which events are written, even if the recorder has to resume at an earlier
         // one.
-        if let Some(cursor) = latest {
+        for cursor in latest.into_iter().chain(&resumed) {
             for position in self.unreplaced_sources(cursor) {
                 let source = recorder.sources.get_or_insert(position.source, Source::new);
                 source.recorded_until = source.recorded_until.max(position.next);
@@ -316,7 +316,6 @@ impl Restore {
         if let Some(cursor) = &resumed {
             for position in self.unreplaced_sources(cursor) {
                 let source = recorder.sources.get_or_insert(position.source, Source::new);
-                source.recorded_until = source.recorded_until.max(position.next);
                 source.resume(position.resume, position.is_uncertain, cursor.through);
             }
         }

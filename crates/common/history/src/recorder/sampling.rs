@@ -289,21 +289,10 @@ impl Recorder {
             return;
         }
 
-        let event = Event {
-            group: Arc::clone(&group.name),
-            kind: EventKind::Overtaken,
-            time,
-            previous: Some(group.series.time),
-            record: None,
-            members: group.series.membership.members(),
-            is_exact: true,
-            is_group_gone: false,
-            actor: None,
-            moves,
-        };
-        if self.outbox.push_event(&event, group.quotas.consumers()) {
-            context.on_event(&event);
-        }
+        let members = group.series.membership.members();
+        let loss = Event::new(&group.name, EventKind::Overtaken, time, members, moves);
+        let loss = Event { previous: Some(group.series.time), is_exact: true, ..loss };
+        self.write_consumer_event(index, &loss, context);
     }
 }
 

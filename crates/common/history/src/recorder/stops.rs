@@ -19,7 +19,6 @@
 //! poll before the consumers return, which has no earlier time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use milepost_model::{Offset, Timestamp};
 use milepost_records::consumer_protocol::is_moving_guest;
@@ -174,18 +173,9 @@ impl Recorder {
             let is_self_assigned = series.membership.is_self_assigned;
             let has_only_advanced = advances.len() + unmoved.len() == series.slot_count();
             let has_members = !member_ids.is_empty();
-            let stop = Event {
-                group: Arc::from(name),
-                kind: EventKind::Start,
-                time,
-                previous: Some(series.time),
-                record: None,
-                members: if has_members { Members::Active } else { Members::Empty },
-                is_exact: false,
-                is_group_gone: false,
-                actor: None,
-                moves: advances.clone(),
-            };
+            let members = if has_members { Members::Active } else { Members::Empty };
+            let mut stop = Event::new(name, EventKind::Start, time, members, advances.clone());
+            stop.previous = Some(series.time);
 
             if was_empty && has_members {
                 self.write_end_of_stop(index, polled, &stop);
@@ -316,9 +306,7 @@ impl Recorder {
         for moved in &mut jump.moves {
             moved.began = moved.offset_after();
         }
-        if self.outbox.push_event(&jump, self.groups.at(index).quotas.consumers()) {
-            context.on_event(&jump);
-        }
+        self.write_consumer_event(index, &jump, context);
     }
 
     /// Writes the suspect advances of `stop` as a jump, and the others with `unmoved` as a stop.

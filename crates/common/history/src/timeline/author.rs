@@ -164,6 +164,17 @@ pub(super) fn suspect(steps: &mut [Step<'_>]) {
     }
 }
 
+/// Marks the unknown steps that are like a consumer's commit, a restart, or a run of a job. The group is a
+/// job if it has advanced twice from outside with no reading between.
+pub(super) fn mark_usual(steps: &mut [Step<'_>]) {
+    let is_run = |step: &&Step<'_>| step.may_hide_reset() && !step.is_stop && !step.event.is_in_live_move();
+    let runs = steps.iter().filter(is_run);
+    let is_job = runs.clone().zip(runs.skip(1)).any(|(run, next)| run.to == next.from);
+    for step in steps.iter_mut().filter(|step| step.may_hide_reset() && !step.moved.delivery.is_miss()) {
+        step.is_usual = !step.by.is_tool() && (step.by == Author::LikelyConsumer || step.is_stop || is_job);
+    }
+}
+
 /// Decides who has made a step that is not ours. `row` ends with that step.
 fn author(step: &Step<'_>, last: Option<&Step<'_>>, row: Row, epochs: Epochs) -> Author {
     let Step { event, moved, .. } = step;

@@ -74,7 +74,7 @@ impl<'a> Fold<'a> {
 
     /// Notes that a step has passed these offsets. Without evidence of a skip, the group has read them.
     fn pass(&mut self, step: &Step<'a>, offsets: Range<Offset>, evidence: Option<Evidence>, is_bound: bool) {
-        let skip = evidence.map(|evidence| skip(step, offsets.clone(), evidence, is_bound));
+        let skip = evidence.map(|evidence| Skip::new(step, offsets.clone(), evidence, is_bound));
         self.ranges.pass(offsets, skip.as_ref());
     }
 
@@ -169,7 +169,7 @@ impl<'a> Fold<'a> {
             evidence_of(delivery, Evidence::Certain).unwrap_or(Evidence::Possible)
         };
         let mut loss =
-            Skip { is_deleted: true, time: event.time, ..skip(step, from..log_start, evidence, true) };
+            Skip { is_deleted: true, time: event.time, ..Skip::new(step, from..log_start, evidence, true) };
         if let Some(resumed) = &moved.resumed {
             doubt_if_running(&mut loss, resumed.time, delivery);
         }
@@ -213,18 +213,6 @@ impl<'a> Fold<'a> {
             }
         }
     }
-}
-
-fn skip<'a>(step: &Step<'a>, offsets: Range<Offset>, evidence: Evidence, is_bound: bool) -> Skip<'a> {
-    let Step { event, moved, .. } = *step;
-    // A group that had no usable offset passes over the records only with its next commit.
-    let time = moved.resumed.as_ref().map_or(event.time, |resumed| resumed.time);
-    let mut skip = Skip { event, place: &moved.place, offsets, time, evidence, is_bound, is_deleted: false };
-    // Before an event that is not exact, the group may have made commits that the recorder has not seen.
-    if evidence != Evidence::Certain || !event.is_exact {
-        skip.doubt(Evidence::Possible);
-    }
-    skip
 }
 
 /// Returns what a delivery proves, or `None` if the group was given all offsets.

@@ -3,7 +3,7 @@
 //! Four rules explain every finding of a skip, and every undo:
 //!
 //! 1. Each event, polled stop and operation of ours is a [`Step`] from one offset to another. Between two
-//!    steps, and before the history begins, the group reads.
+//!    steps the group reads. Before the first step that is only assumed, and an undo says so.
 //! 2. One function decides the [`Author`] of a step. The offsets that a step passes are *read* if a consumer
 //!    made it, *skipped* if a tool did or the server has not delivered them, *deleted* if retention did, and
 //!    otherwise *unknown*. What the group has read once stays read.
@@ -12,7 +12,7 @@
 //!    steps follow one that is over: another tool's after a week, or an undo once the group has caught up.
 //! 4. The undo returns to the offsets before that step, wherever its skip or its replay lasts. Going back, it
 //!    brings back the skipped and unknown ranges, and repeats the read ones. Going forward, it warns of the
-//!    skipped and unknown ranges.
+//!    skipped and unknown ranges, but only counts those of the group's usual restarts and short runs.
 //!
 //! ```text
 //! step                           0..10   10..30    30..100   100..120
@@ -156,6 +156,7 @@ fn build<'a>(
     // A later step can change the author of an earlier one, so the fold comes last.
     for timeline in timelines.values_mut() {
         timeline.epochs = epochs;
+        author::mark_usual(&mut timeline.steps);
         for step in &timeline.steps {
             timeline.fold.take(step);
         }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use milepost_model::{Offset, Timestamp};
 
+use super::step::Step;
 use crate::event::{Event, EventKind, Move};
 use crate::position::Place;
 
@@ -36,9 +37,26 @@ pub struct Skip<'a> {
     /// Whether the cause is that retention deleted the records. An overtaking can also cause a skip of the
     /// records after the deleted ones.
     pub is_deleted: bool,
+    /// Whether a step that is usual for the group's consumers has passed the offsets.
+    pub(super) is_likely_read: bool,
 }
 
-impl Skip<'_> {
+impl<'a> Skip<'a> {
+    /// The skip of a step. It is an upper bound unless it is certain, and its event is exact.
+    #[must_use]
+    pub fn new(step: &Step<'a>, offsets: Range<Offset>, evidence: Evidence, is_bound: bool) -> Self {
+        let Step { event, moved: Move { place, resumed, .. }, is_usual: is_likely_read, .. } = *step;
+        // A group that had no usable offset passes over the records only with its next commit.
+        let time = resumed.as_ref().map_or(event.time, |resumed| resumed.time);
+        let mut skip =
+            Self { event, place, offsets, time, evidence, is_bound, is_deleted: false, is_likely_read };
+        // Before an event that is not exact, the group may have made commits that the recorder has not seen.
+        if evidence != Evidence::Certain || !event.is_exact {
+            skip.doubt(Evidence::Possible);
+        }
+        skip
+    }
+
     /// Makes the skip an upper bound, and no surer than `at_most`.
     pub(super) fn doubt(&mut self, at_most: Evidence) {
         self.evidence = self.evidence.max(at_most);
@@ -102,10 +120,13 @@ impl<'a> Ranges<'a> {
         offsets.start.max(self.first)..offsets.end
     }
 
-    /// The part of `offsets` without those before a first commit, unless it is known where the group began.
+    /// The parts of `offsets` that a move forward must warn of. It leaves out what the group has probably
+    /// read: in its usual steps, and before a first commit unless it is known where the group began.
     #[must_use]
-    pub fn within_history(&self, offsets: &Range<Offset>) -> Range<Offset> {
-        if self.is_first_exact { offsets.clone() } else { self.since_first(offsets) }
+    pub fn at_risk(&self, offsets: &Range<Offset>) -> Vec<Range<Offset>> {
+        let offsets = if self.is_first_exact { offsets } else { &self.since_first(offsets) };
+        let is_harmless = |skip: &Skip<'_>| skip.is_likely_read && skip.evidence == Evidence::Unverified;
+        complement(offsets, &self.select(offsets, |stretch| stretch.skip.as_ref().is_none_or(is_harmless)))
     }
 
     fn select(
@@ -209,6 +230,7 @@ fn passed_again<'a>(old: Option<&Skip<'a>>, new: Option<&Skip<'a>>) -> Option<Sk
         return Some(old.clone());
     }
     let mut new = new?.clone();
+    new.is_likely_read |= old.is_likely_read;
     if old.is_bound {
         // An unknown commit is mostly the run of a job, so a return over it is no reason for an alarm.
         let is_commit = matches!(old.event.kind, EventKind::Reset | EventKind::Jump)

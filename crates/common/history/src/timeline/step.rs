@@ -50,6 +50,8 @@ pub struct Step<'a> {
     pub is_fallback: bool,
     /// Whether the committer may have read a part of the offsets, although it was not given all.
     pub(super) may_have_read_part: bool,
+    /// Whether the author is unknown, but the step is usual for the group's consumers.
+    pub(super) is_usual: bool,
     /// Whether any event so far shows members. Kafka forgets them when a group is deleted or expires.
     pub(super) had_members: bool,
     pub(super) log_end: Option<Offset>,
@@ -70,6 +72,7 @@ impl<'a> Step<'a> {
             is_stop,
             is_fallback: false,
             may_have_read_part: false,
+            is_usual: false,
             had_members: false,
             log_end: None,
         }

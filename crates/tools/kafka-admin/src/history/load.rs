@@ -100,16 +100,17 @@ fn read_samples(
     let from = tier.lookback_ms().map(|lookback_ms| times.start.plus_ms(-lookback_ms));
     let mut first_written_after = None;
     logs.read(tier, from, &mut |header, chunk| {
-        // A recorder that catches up writes samples long after their time, so reading goes on for a while
-        // after the wanted times.
-        if header.written > times.end {
-            let catch_up_start = *first_written_after.get_or_insert(header.written);
-            if header.written > catch_up_start.plus_ms(CATCH_UP_MS) {
-                return Ok(ControlFlow::Break(()));
-            }
+        if is_past_samples(header.written, times, &mut first_written_after) {
+            return Ok(ControlFlow::Break(()));
         }
         reader.take(chunk).map(ControlFlow::Continue)
     })
+}
+
+/// Whether reading can end at a chunk that was `written` then. It goes on for a while after the first chunk
+/// beyond the wanted times, because a recorder that catches up writes samples long after their time.
+pub fn is_past_samples(written: Timestamp, times: &Range<Timestamp>, first: &mut Option<Timestamp>) -> bool {
+    written > times.end && written > first.get_or_insert(written).plus_ms(CATCH_UP_MS)
 }
 
 /// Finds the last cursor among the newest samples. `reader` gets only the damage that is met there.

@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{Bounds, Found};
 use milepost_history::{
-    Confirmation, Event, EventKind, Hint, History, Members, Move, Place, Position, Query, Reader, RecordId,
-    Step,
+    Confirmation, Damage, Event, EventKind, Hint, History, Members, Move, Place, Position, Query, Reader,
+    RecordId, Step, Tier,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -452,12 +452,79 @@ fn a_reset_that_the_consumer_did_not_take_is_the_event_to_undo_whatever_the_end_
     assert_eq!(undone(&history, 105, (0, 205)).0.moves[0].new.offset, Offset(10));
 }
 
+/// Merges polls with the events of `__consumer_offsets`, which may lack those until the second `gap_end`.
+fn merged(polls: &[Event], logged: &[Event], gap_end: Option<i64>) -> History {
+    let [mut reader, mut log] = [polls, logged].map(|events| {
+        let mut reader = Reader::new(Query::default());
+        for event in events {
+            reader.take_event(event.clone());
+        }
+        reader
+    });
+    if let Some(second) = gap_end {
+        log.take_damage(Damage { tier: Tier::Events, until: Timestamp(second * 1000) });
+    }
+    reader.replace_polls(log);
+    reader.finish()
+}
+
 #[test]
 fn events_that_both_polls_and_the_offsets_topic_show_count_once() {
-    let mut reader = Reader::new(Query::default());
-    for event in [polled(1, 11, 10, 100), polled(11, 21, 100, 10), moved(10, 10, 100), moved(20, 100, 10)] {
-        reader.take_event(event);
+    let polls = [polled(1, 11, 10, 100), polled(11, 21, 100, 10)];
+    let logged = [moved(10, 10, 100), moved(20, 100, 10)];
+    assert_eq!(undone(&merged(&polls, &logged, None), 10, (0, 200)).1.skipped_again, 90);
+    for (gap_end, expected) in [(None, [10, 20]), (Some(10), [11, 20]), (Some(20), [11, 21])] {
+        let history = merged(&polls, &logged, gap_end);
+        assert_eq!(Vec::from_iter(history.events.iter().map(|event| event.time.0 / 1000)), expected);
     }
-    reader.drop_polled_copies();
-    assert_eq!(undone(&reader.finish(), 10, (0, 200)).1.skipped_again, 90);
+}
+
+#[test]
+fn the_offsets_topic_clears_a_polled_run_but_not_the_commit_after_a_loss() {
+    let polls = [
+        polled(2, 10, 5, 10),
+        Event { record: None, ..event(20, EventKind::Overtaken, Some(10), Some(50)) },
+        Event { kind: EventKind::Start, ..polled(10, 30, 10, 100) },
+    ];
+    for gap_end in [None, Some(1)] {
+        let history = merged(&polls, &[event(1, EventKind::Start, None, Some(5))], gap_end);
+        let ends = history.skips(Timestamp(0)).into_iter().map(|skip| skip.offsets.end.0);
+        assert_eq!(Vec::from_iter(ends), [50, 100]);
+    }
+}
+
+fn own(second: i64, before: i64, after: i64) -> Event {
+    Event::from_operation("g", Timestamp(second * 1000), moved(0, before, after).moves)
+}
+
+#[test]
+fn the_undo_of_a_rewind_over_short_runs_or_a_restart_only_counts_their_records() {
+    let runs = vec![polled(1, 10, 10, 50), polled(10, 20, 50, 100)];
+    let mut restart = Event { kind: EventKind::Start, members: Members::Active, ..polled(1, 10, 10, 100) };
+    restart.moves[0].began = Some(Offset(100));
+    let undone_before = [runs.clone(), vec![own(30, 100, 20), own(40, 20, 100)]].concat();
+    for mut events in [runs, vec![restart], undone_before] {
+        events.push(own(50, 100, 20));
+        let (_, effects) = undone(&history(events), 20, (0, 200));
+        assert!(effects.skips.is_empty(), "{effects:?}");
+        assert_eq!(
+            effects.summary[1],
+            "g: the undo passes 80 records that the history does not show as read"
+        );
+    }
+}
+
+#[test]
+fn a_skip_among_the_runs_of_a_job_keeps_its_warning() {
+    let events = [polled(1, 10, 10, 30), polled(10, 20, 30, 50), own(30, 50, 100), own(40, 100, 20)];
+    assert_eq!(
+        undone(&history(events), 20, (0, 200)).1.skips,
+        ["t:0: the undo skips up to 50 records that the group may never have read (offsets 50 to 99)"]
+    );
+}
+
+#[test]
+fn an_undo_counts_the_records_from_before_the_history_as_unproven() {
+    let (_, effects) = undone(&history([own(1, 100, 0)]), 30, (0, 200));
+    assert_eq!(effects.summary[1], "g: the undo passes 70 records that the history does not show as read");
 }

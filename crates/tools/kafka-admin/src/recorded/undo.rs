@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{Author, Event, Step, Timelines};
+use milepost_history::{Author, Event, Step, Timeline, Timelines};
 use milepost_model::Offset;
 
 use super::{count, place, words};
@@ -63,9 +63,8 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
         };
         // The records before the start of the log are gone, with or without the undo.
         let passed = planned.log.map_or(from, |log| from.max(log.start.offset))..planned.new.offset;
-        let judged = if is_undo { passed.clone() } else { ranges.within_history(&passed) };
-        let unread = ranges.maybe_unread(&judged);
-        unknown_count += count(&ranges.maybe_unread(&passed)) - count(&unread);
+        let unread = if is_undo { ranges.maybe_unread(&passed) } else { ranges.at_risk(&passed) };
+        unknown_count += unproven_count(timeline, &passed) - count(&unread);
         effects.skips.extend(skip_in_words(&planned.partition, &unread));
         let since_first = ranges.since_first(&passed);
         let skipped = if is_undo { ranges.maybe_unread(&since_first) } else { ranges.unread(&since_first) };
@@ -93,8 +92,15 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
     effects
 }
 
-/// Says that an undo passes this many offsets before the group's first known commit. Most groups have read
-/// those, so it is no warning.
+/// Counts the offsets that the history does not show as read, including those from before it began.
+#[must_use]
+pub fn unproven_count(timeline: &Timeline<'_>, offsets: &Range<Offset>) -> u64 {
+    let history_start = timeline.steps.first().and_then(|first| first.from).unwrap_or_default();
+    let assumed = timeline.ranges().read(&(offsets.start..offsets.end.min(history_start)));
+    count(&assumed) + count(&timeline.ranges().maybe_unread(offsets))
+}
+
+/// Says that an undo passes this many offsets which the group has only probably read. That is no warning.
 #[must_use]
 pub fn unknown_in_words(group: &str, count: u64) -> Option<String> {
     let group = shown_name(group);

@@ -84,7 +84,7 @@ pub(crate) fn load_snapshot(session: &Session, operation: &Operation) -> Option<
         // People delete old snapshots.
         Err(milepost_kafka_admin::snapshot::StoreError::Missing(_)) => None,
         Err(error) => {
-            session.note(&format!("the history has only the offsets of {}: {error}", operation.id));
+            session.note(&format!("cannot read the snapshot of {}: {error}", operation.id));
             None
         }
     }

@@ -4,20 +4,21 @@
 //! history. A move is *overwritten* if a *renewal*, a commit that milepost repeats so that an offset does not
 //! expire, has put the old offset back.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
 use milepost_doctor::{OverwrittenFacts, RemovedFacts};
 use milepost_history::{AcknowledgedRange, Acknowledgement, ChunkHeader, Place, Skip, Tier};
-use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
+use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::recorded::{partition, words};
 use milepost_kafka_admin::{TopicFilter, gather};
 use milepost_model::{Offset, Timestamp};
 
-use super::{HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
+use super::{Found, HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
 use crate::log::Operation;
 use crate::log::events::unconfirmed_skips;
 use crate::pipeline::resolve_group;
@@ -79,9 +80,15 @@ pub fn acknowledge(
     past::require_last_event(&found, group)?;
     let metadata = cluster.metadata(Some(&[]))?;
 
-    let removed = removed::find(session, &mut cluster, &found.history, |other| other == group)?;
-    session.fail(removed.unseen.into_iter().map(|(_, reason)| reason).collect())?;
-    let mut accepted: Vec<Accepted> = removed.by_group.values().flatten().map(Accepted::removed).collect();
+    let polls = past::load_replaced_polls(session, &mut cluster, &found, group)?;
+    let mut accepted = Vec::new();
+    let mut skips = Vec::new();
+    for Found { history, .. } in [&found].into_iter().chain(&polls) {
+        let removed = removed::find(session, &mut cluster, history, |other| other == group)?;
+        session.fail(removed.unseen.into_iter().map(|(_, reason)| reason).collect())?;
+        accepted.extend(removed.by_group.values().flatten().map(Accepted::removed));
+        skips.extend(unconfirmed_skips(session, history, metadata.cluster_id.as_deref())?);
+    }
     // A group that has lost all its offsets does not exist any more, but that loss can still be acknowledged.
     if accepted.is_empty()
         && let Some(absence) = absence
@@ -89,7 +96,6 @@ pub fn acknowledge(
         return Err(absence.into());
     }
 
-    let skips = unconfirmed_skips(session, &found.history, metadata.cluster_id.as_deref())?;
     accepted.extend(skips.iter().map(Accepted::skip));
     let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
     accepted.extend(overwritten.iter().map(Accepted::overwritten));
@@ -104,6 +110,8 @@ pub fn acknowledge(
 
     let times = accepted.iter().map(|accepted| accepted.time).chain(gaps.iter().map(|gap| gap.until));
     let Some(until) = times.max() else { return Ok(Vec::new()) };
+    let mut seen = BTreeSet::new();
+    accepted.retain(|Accepted { range, .. }| seen.insert((range.place.clone(), range.from, range.to)));
     let whole = Acknowledgement {
         group: group.as_str().into(),
         time: now,
@@ -183,26 +191,14 @@ pub(crate) fn acknowledge_own_moves(
         return Ok(());
     }
 
-    let named = session.named_history()?;
-    if named.is_none() && is_server_recording(cluster)? {
+    if session.named_history()?.is_none() && is_server_recording(cluster)? {
         return Ok(());
     }
-    let metadata = cluster.metadata(Some(if named.is_none() { &[DEFAULT_TOPIC] } else { &[] }))?;
+    let metadata = cluster.metadata(Some(&[]))?;
     let cluster_id = offsets_log::cluster_id(&metadata);
 
-    // Unless the user has named a history, each default location gets the acknowledgement, because a recorder
-    // may use either.
-    let mut locations = Vec::new();
-    if let Some(named) = named {
-        locations.push(named);
-    } else {
-        locations.extend(session.history_folder(cluster_id).map(Location::Folder));
-        if metadata.existing_topic(DEFAULT_TOPIC).is_ok() {
-            locations.push(Location::Topic(DEFAULT_TOPIC.to_owned()));
-        }
-    }
-
-    for location in locations {
+    // Each default location gets the acknowledgement, because a recorder may use either.
+    for location in super::locations(session, cluster)? {
         // A chunk of this cluster would make the history of another cluster unusable.
         if has_history_of_cluster(&location, cluster, cluster_id)? {
             location.acknowledge(cluster, cluster_id, &parts)?;

@@ -34,7 +34,7 @@ use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
 use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
-use milepost_kafka_admin::history::tail::TailRequest;
+use milepost_kafka_admin::history::tail::{TailRead, TailRequest};
 use milepost_kafka_admin::log_reader::Summarize;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
@@ -93,6 +93,7 @@ pub struct Found {
     pub is_current: bool,
     /// Whether the server records, but has not read the newest commits yet.
     is_server_behind: bool,
+    has_replaced_polls: bool,
     /// Whether a limit of time has ended the reading of `__consumer_offsets`.
     pub(crate) is_log_unfinished: bool,
     /// Whether an outage or damage has done so.
@@ -198,7 +199,7 @@ fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> R
         loading.read_server()?;
     }
 
-    let mut kept = if loading.found.is_current { None } else { loading.open_best_kept(named.clone())? };
+    let mut kept = if loading.found.is_current { None } else { loading.open_best_kept(named.is_some())? };
     if let Some(kept) = &mut kept {
         loading.read_kept(kept)?;
     }
@@ -224,8 +225,11 @@ fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> R
             if !loading.found.is_current {
                 loading.read_offsets_log(kept.as_mut(), None)?;
             }
-            if wanted.groups.is_some() && loading.reader.has_fillable_gap() {
-                loading.fill_gaps()?;
+            if wanted.groups.is_some()
+                && loading.reader.has_fillable_gap()
+                && let Some(log) = loading.read_whole_log(None)?
+            {
+                loading.reader.fill_gaps(log);
             }
         }
     }
@@ -236,18 +240,28 @@ fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> R
     Ok(found)
 }
 
+/// Returns the named location, or else where a recorder writes by default: the folder of this cluster, and
+/// then the topic if it exists.
+fn locations(session: &Session, cluster: &mut Cluster) -> Result<Vec<Location>, Error> {
+    if let Some(named) = session.named_history()? {
+        return Ok(vec![named]);
+    }
+    let metadata = cluster.metadata(Some(&[DEFAULT_TOPIC]))?;
+    let folder = session.history_folder(offsets_log::cluster_id(&metadata));
+    let mut locations = Vec::from_iter(folder.map(Location::Folder));
+    // Without the permission to describe the topic, nothing suggests that it exists.
+    if metadata.existing_topic(DEFAULT_TOPIC).is_ok() {
+        locations.push(Location::Topic(DEFAULT_TOPIC.to_owned()));
+    }
+    Ok(locations)
+}
+
 impl Loading<'_> {
     /// Opens the named history. Otherwise it prefers one whose recorder runs, and then the topic, which the
     /// whole team reads.
-    fn open_best_kept(&mut self, named: Option<Location>) -> Result<Option<Kept>, Error> {
-        let is_named = named.is_some();
-        let locations = match named {
-            Some(location) => vec![location],
-            None => self.default_locations()?,
-        };
-
+    fn open_best_kept(&mut self, is_named: bool) -> Result<Option<Kept>, Error> {
         let mut candidates = Vec::new();
-        for location in locations {
+        for location in locations(self.session, self.cluster)? {
             candidates.extend(self.open_kept(location, is_named)?);
         }
 
@@ -260,20 +274,6 @@ impl Loading<'_> {
             self.note(format!("{location} has another history of this cluster; select it with --recorded"));
         }
         Ok(best)
-    }
-
-    /// Returns where a recorder writes by default: the folder of this cluster, and then the topic if it
-    /// exists.
-    fn default_locations(&mut self) -> Result<Vec<Location>, Error> {
-        let mut locations = Vec::new();
-        if let Some(folder) = self.session.history_folder(&self.cluster_id) {
-            locations.push(Location::Folder(folder));
-        }
-        // Without the permission to describe the topic, nothing suggests that it exists.
-        if self.cluster.metadata(Some(&[DEFAULT_TOPIC]))?.existing_topic(DEFAULT_TOPIC).is_ok() {
-            locations.push(Location::Topic(DEFAULT_TOPIC.to_owned()));
-        }
-        Ok(locations)
     }
 
     /// Opens the history at a location, or returns `None` if it does not exist or this session lacks the
@@ -358,32 +358,12 @@ impl Loading<'_> {
         kept: Option<&mut Kept>,
         time_limit: Option<Duration>,
     ) -> Result<(), Error> {
-        // A stopped recorder leaves much to read, and the command's next step would read that a second time.
-        let reads_all = self.found.stopped.is_some() && time_limit.is_none();
-        let request = TailRequest {
-            wanted: self.wanted,
-            kept: kept.map(|kept| (&kept.location, &mut *kept.logs as _)),
-            summarize: if reads_all { Summarize::ToEnd } else { Summarize::OnTheWay },
-            limit: time_limit,
-            began: self.began,
-            seed: seed(),
-            on_progress: &self.session.reporter.log_progress(),
-        };
-        let log = ledger::shared(self.session, self.cluster);
-        let tail = match log.tails.read(&log.reader, self.cluster, request, &mut self.reader) {
-            Ok(tail) => tail,
-            Err(error) => return self.note_or_fail(TOPIC, error),
-        };
-        if tail.has_log {
-            self.found.sources.push(HistoryOrigin::OffsetsLog);
-        }
-        match tail.has_reached_end {
-            Ok(true) => self.reader.drop_polled_copies(),
-            Ok(false) => {
-                self.found.is_log_unfinished = true;
-                return Ok(());
-            }
-            Err(error) => return self.note_or_fail(TOPIC, error.into()),
+        let Some(tail) = self.read_tail(self.wanted, kept, None, time_limit)? else { return Ok(()) };
+        // A recorder that has written no cursor yet shows only by its events that it polls.
+        if self.extent.is_polled || (self.extent.through.is_none() && self.reader.has_polled_events()) {
+            let Some(log) = self.read_whole_log(time_limit)? else { return Ok(()) };
+            self.reader.replace_polls(log);
+            self.found.has_replaced_polls = true;
         }
 
         let unseen = tail.unseen_groups;
@@ -402,30 +382,48 @@ impl Loading<'_> {
         Ok(())
     }
 
-    /// Reads `__consumer_offsets` from its start, for the events that the history has missed.
-    fn fill_gaps(&mut self) -> Result<(), Error> {
-        let wanted = Wanted { groups: self.wanted.groups.clone(), ..Wanted::default() };
-        let mut filling = wanted.reader(&self.cluster_id);
+    /// Reads the events of `__consumer_offsets` from its start, for what the history has missed.
+    fn read_whole_log(&mut self, time_limit: Option<Duration>) -> Result<Option<Reader>, Error> {
+        let wanted = Wanted { coarse: None, fine: None, ..self.wanted.clone() };
+        let mut log = wanted.reader(&self.cluster_id);
+        let tail = self.read_tail(&wanted, None, Some(&mut log), time_limit)?;
+        Ok(tail.map(|_| log))
+    }
+
+    /// Reads `__consumer_offsets` into the history, or into `other`. Returns `None` if it has ended early.
+    fn read_tail(
+        &mut self,
+        wanted: &Wanted,
+        kept: Option<&mut Kept>,
+        other: Option<&mut Reader>,
+        time_limit: Option<Duration>,
+    ) -> Result<Option<TailRead>, Error> {
+        // A stopped recorder leaves much to read, and the command's next step would read that a second time.
+        let reads_all = self.found.stopped.is_some() && time_limit.is_none();
         let request = TailRequest {
-            wanted: &wanted,
-            kept: None,
-            summarize: Summarize::OnTheWay,
-            limit: None,
+            wanted,
+            kept: kept.map(|kept| (&kept.location, &mut *kept.logs as _)),
+            summarize: if reads_all { Summarize::ToEnd } else { Summarize::OnTheWay },
+            limit: time_limit,
             began: self.began,
             seed: seed(),
             on_progress: &self.session.reporter.log_progress(),
         };
         let log = ledger::shared(self.session, self.cluster);
-        let tail = log.tails.read(&log.reader, self.cluster, request, &mut filling);
-        if let Err(error) = tail.and_then(|tail| Ok(tail.has_reached_end?)) {
-            return self.note_or_fail(TOPIC, error);
-        }
-
-        self.reader.fill_gaps(filling);
-        if !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
+        let tail = match log.tails.read(&log.reader, self.cluster, request, other.unwrap_or(&mut self.reader))
+        {
+            Ok(tail) => tail,
+            Err(error) => return self.note_or_fail(TOPIC, error).map(|()| None),
+        };
+        if tail.has_log && !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
             self.found.sources.push(HistoryOrigin::OffsetsLog);
         }
-        Ok(())
+        match tail.has_reached_end {
+            Ok(true) => return Ok(Some(tail)),
+            Ok(false) => self.found.is_log_unfinished = true,
+            Err(error) => self.note_or_fail(TOPIC, error.into())?,
+        }
+        Ok(None)
     }
 
     /// Adds milepost's own changes. Our server knows them all, and findings need them only beside a recorder.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
-use milepost_history::{Event, EventKind, History, Move};
+use milepost_history::{Event, EventId, EventKind, History, Move};
 use milepost_kafka_admin::recorded::past::{self, Density};
 use milepost_kafka_admin::recorded::{Earlier, removed, words};
 use milepost_kafka_admin::target::{PastTarget, write_time};
@@ -45,6 +45,31 @@ pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) ->
 
     note_limits(session, &found);
     Ok(found)
+}
+
+/// Reads the events of a group, from the recorder's polls alone if only those have the event `id`.
+pub(crate) fn load_events(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    id: Option<EventId>,
+) -> Result<Found, Error> {
+    let found = load(session, cluster, &want_events(group))?;
+    if id.is_none_or(|id| found.history.events.iter().any(|event| event.id() == id)) {
+        return Ok(found);
+    }
+    Ok(load_replaced_polls(session, cluster, &found, group)?.unwrap_or(found))
+}
+
+/// Reads the polls that `__consumer_offsets` has replaced in `found`. Alerts and other users still see those.
+pub(super) fn load_replaced_polls(
+    session: &Session,
+    cluster: &mut Cluster,
+    found: &Found,
+    group: &str,
+) -> Result<Option<Found>, Error> {
+    let wanted = Wanted { offsets_log: OffsetsLog::Never, ..want_events(group) };
+    found.has_replaced_polls.then(|| super::load(session, cluster, &wanted)).transpose()
 }
 
 fn note_limits(session: &Session, found: &Found) {

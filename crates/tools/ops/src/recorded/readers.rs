@@ -14,7 +14,6 @@ use milepost_doctor::{Finding, RuleInfo, Severity, Subject};
 use milepost_history::SKIP_LASTS_MS;
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::polled::Past;
-use milepost_kafka_admin::snapshot::StoreError;
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 use milepost_positions::history::{Change, Note, What, event_id};
@@ -25,6 +24,7 @@ use milepost_systems::System;
 use crate::addresses::is_kafka;
 use crate::documents::VERSION;
 use crate::documents::positions::past::{Difference, Event, Events};
+use crate::log::recorded::load_snapshot;
 use crate::log::{Kind, Log, Operation, State};
 use crate::{Error, Session};
 
@@ -85,7 +85,7 @@ impl OwnMove {
             }
 
             let mut saved_by_key = BTreeMap::new();
-            for saved in saved_readers(session, &operation)? {
+            for saved in load_snapshot(session, &operation).into_iter().flat_map(|saved| saved.readers) {
                 saved_by_key.insert(saved.address.key(), saved);
             }
             let operation = Arc::new(operation);
@@ -152,20 +152,6 @@ impl OwnMove {
             kind: "move",
             message: Some(origin + &self.operation.explanation()),
             lanes: Vec::new(),
-        }
-    }
-}
-
-/// Returns the readers in the snapshot of an operation. There are none if the snapshot is missing or cannot
-/// be read.
-fn saved_readers(session: &Session, operation: &Operation) -> Result<Vec<Saved>, Error> {
-    let Some(name) = &operation.snapshot else { return Ok(Vec::new()) };
-    match session.store()?.load(name) {
-        Ok(snapshot) => Ok(snapshot.readers),
-        Err(StoreError::Missing(_)) => Ok(Vec::new()),
-        Err(error) => {
-            session.note(&format!("skipped a snapshot: {error}"));
-            Ok(Vec::new())
         }
     }
 }

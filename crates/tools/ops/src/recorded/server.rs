@@ -9,7 +9,7 @@ use milepost_client::history::{self, Asked, Cursor, Page, State};
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{ChunkHeader, FormatError, Tier};
 use milepost_kafka_admin::history::kept::HistoryError;
-use milepost_kafka_admin::history::load::CATCH_UP_MS;
+use milepost_kafka_admin::history::load::is_past_samples;
 use milepost_model::Timestamp;
 
 use super::{HistoryOrigin, Loading};
@@ -80,7 +80,7 @@ impl Loading<'_> {
             _ => Timestamp(0),
         };
         let mut first_page = None;
-        let mut first_written_after_times = None;
+        let mut first_written_after = None;
         let mut next_cursor = Some(Cursor::default());
 
         while let Some(cursor) = next_cursor {
@@ -88,14 +88,9 @@ impl Loading<'_> {
             next_cursor = page.next;
             for chunk in std::mem::take(&mut page.chunks) {
                 let written = ChunkHeader::parse(&chunk).map_err(|error| unusable(&error))?.written;
-                // A server that catches up writes samples long after their time. So the read ends only
-                // `CATCH_UP_MS` after the first chunk that was written after the wanted times.
-                if times.is_some_and(|times| written > times.end) {
-                    let first_written = *first_written_after_times.get_or_insert(written);
-                    if written > first_written.plus_ms(CATCH_UP_MS) {
-                        next_cursor = None;
-                        break;
-                    }
+                if times.is_some_and(|times| is_past_samples(written, times, &mut first_written_after)) {
+                    next_cursor = None;
+                    break;
                 }
                 self.reader.take(&chunk).map_err(|error| unusable(&error))?;
                 self.note_server_as_source();

@@ -9,7 +9,7 @@ use std::io::Read;
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{EventId, EventKind, Evidence, SKIP_LASTS_MS, Skip, Step, Timeline};
+use milepost_history::{EventId, EventKind, Evidence, SKIP_LASTS_MS, Skip, Timeline};
 use milepost_kafka_admin::recorded::{partition, skips, words};
 use milepost_kafka_admin::{TopicFilter, collect, counted, gather, same_topic, shown_name};
 use milepost_model::{Offset, Timestamp};
@@ -47,6 +47,7 @@ pub struct Skipped {
     pub ranges: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
     /// Why other skipped offsets cannot be read.
     pub missing: Vec<Error>,
+    pub(crate) named_event: Option<EventId>,
     /// All events of the group so far.
     pub(crate) events: BTreeSet<EventId>,
     /// Whether the history reaches the present.
@@ -60,7 +61,7 @@ pub struct Skipped {
 pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Result<Skipped, Error> {
     let group = gather::group_to_write(cluster, query.group)??;
     session.fail(Vec::from_iter(group.unknown.clone()))?;
-    let found = past::load(session, cluster, &past::want_events(query.group))?;
+    let found = past::load_events(session, cluster, query.group, query.event)?;
     let history = &found.history;
     let causes = Causes::read(session, cluster, history)?;
     let timelines = causes.timelines(history, &group, query.event);
@@ -99,6 +100,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
 
     let mut skipped = Skipped {
         events: history.events_of(query.group).map(milepost_history::Event::id).collect(),
+        named_event: query.event,
         is_current: found.is_current,
         lacks_log: found.lacks_log(),
         ..Skipped::default()
@@ -247,18 +249,10 @@ fn note_other_events(session: &Session, all: &[Skip<'_>], chosen: &[Skip<'_>]) {
 fn skips_and_resets<'a>(timeline: &Timeline<'a>) -> Vec<Skip<'a>> {
     let mut skips = timeline.skips();
     let known: BTreeSet<_> = skips.iter().map(|skip| skip.event.id()).collect();
-    for &Step { event, moved, .. } in &timeline.steps {
-        let Some((before, after)) = moved.offsets() else { continue };
-        if event.kind == EventKind::Reset && !known.contains(&event.id()) {
-            skips.push(Skip {
-                event,
-                place: &moved.place,
-                offsets: before..after,
-                time: event.time,
-                evidence: Evidence::Unverified,
-                is_bound: true,
-                is_deleted: false,
-            });
+    for step in &timeline.steps {
+        let Some((before, after)) = step.moved.offsets() else { continue };
+        if step.event.kind == EventKind::Reset && !known.contains(&step.event.id()) {
+            skips.push(Skip::new(step, before..after, Evidence::Unverified, true));
         }
     }
     skips

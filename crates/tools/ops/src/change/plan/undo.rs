@@ -4,7 +4,7 @@
 //! An undo is an ordinary reset to the positions before the event, so it can take back the move of any tool.
 //! The header of `timeline/mod.rs` in the crate `history` has its rules. An undo is an event too, so a second
 //! undo takes back the first. Without a person who reads the plan (`--yes`), an undo that would skip records
-//! again is refused, unless one's own last change or the event of `--event` has brought them back.
+//! again is refused if an undo, or another event than that of `--event`, has brought them back.
 //!
 //! A reader in another system takes the same steps, but `recorded/readers.rs` finds its event, and its
 //! adapter plans the move. A share group has no history, so `undo_share.rs` restores the snapshot of its last
@@ -190,13 +190,11 @@ fn plan_for_group(
     past.report_unproven_reading(&chosen, &plan, &settled);
     let open_skip = if id.is_none() { report_open_skip(&past, &mut cluster, &chosen, &plan)? } else { None };
     note_undo_of_undo(session, &shown_name(name), cause);
-    // A command with `--event` may stem from an alert that is older than the replay.
-    let may_be_outdated = id.is_some() && event.kind == EventKind::Deletion && plan.records().1 > 0;
-    let may_end_replay = may_be_outdated || (chosen.by == Author::Us && event.kind.is_removal());
+    let may_end_replay = event.kind.is_removal() && chosen.by != Author::Broker;
     if may_end_replay {
         way_back::warn_of_ended_replay(session, &group, &plan, event.is_group_gone);
     }
-    if options.is_unattended && (id.is_some() || !causes.is_own_change(event)) {
+    if options.is_unattended && (id.is_some() || past.may_be_undo(&chosen)) {
         refuse_repeated_skip(event, &effects, id.is_some())?;
     }
 
@@ -260,7 +258,7 @@ fn load_history(
     group: &str,
     id: Option<EventId>,
 ) -> Result<Found, Error> {
-    let found = past::load(session, cluster, &past::want_events(group));
+    let found = past::load_events(session, cluster, group, id);
     // Without a history, a snapshot may still help the user.
     if matches!(found, Err(Error::Failed(_))) {
         refuse_after_unfinished_change(session, cluster, group, None)?;
@@ -390,8 +388,7 @@ pub(super) fn plan_undelete(
 ) -> Result<Prepared, Error> {
     let (session, name) = &resolve_group(session, name)?;
     let mut cluster = session.connect_reusing_metadata()?;
-    let wanted = past::want_events(name);
-    let found = past::load(session, &mut cluster, &wanted)?;
+    let found = past::load_events(session, &mut cluster, name, None)?;
     past::require_last_event(&found, name)?;
     let group = gather::group_to_write(&mut cluster, name)??;
 
@@ -440,9 +437,9 @@ pub(super) fn plan_undelete(
     let destination = Destination::Given(restored.collect(), EpochSource::AsGiven);
     let mut plan = reset::plan(&facts, &destination, Metadata::Kept);
     plan.unchanged = unchanged;
-    let causes = Causes::read(session, &mut cluster, &found.history)?;
-    if let Some(own) = found.history.removed_offsets().iter().find(|removed| causes.is_ours(removed.event)) {
-        way_back::warn_of_ended_replay(session, &group, &plan, own.event.is_group_gone);
+    let mut removals = found.history.removed_offsets().into_iter().map(|removed| removed.event);
+    if let Some(deletion) = removals.find(|event| event.kind != EventKind::Expiry) {
+        way_back::warn_of_ended_replay(session, &group, &plan, deletion.is_group_gone);
     }
 
     let change = GroupChange::new(session, cluster, vec![plan])?;

@@ -84,6 +84,14 @@ struct UnrecordedStep {
 }
 
 impl GroupPast<'_> {
+    /// An undo on another machine shows only by its client, or by restoring the very commit before a step.
+    pub(super) fn may_be_undo(&self, Step { event, moved, .. }: &Step<'_>) -> bool {
+        let mut earlier =
+            self.timelines[&moved.place].steps.iter().filter(|step| step.event.time < event.time);
+        let restores = earlier.any(|step| step.is_forward() && step.moved.before == moved.after);
+        !self.causes.is_own_change(event) && (restores || self.causes.is_ours(event))
+    }
+
     /// Offsets that have vanished are a newer event, and nobody knows how far the group had read by then. So
     /// a plain undo fails, and that of a named event warns.
     pub(super) fn check_vanished_offsets(

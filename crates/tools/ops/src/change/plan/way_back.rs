@@ -135,9 +135,9 @@ pub(super) fn skips_nothing(
             if plan.share.is_some() || !is_within_rewind {
                 return Ok(false);
             }
-            let unread = timeline.ranges().maybe_unread(&timeline.ranges().within_history(&passed));
+            let unread = timeline.ranges().at_risk(&passed);
             skips.extend(undo::skip_in_words(partition, &unread));
-            unknown_count += count(&timeline.ranges().maybe_unread(&passed)) - count(&unread);
+            unknown_count += undo::unproven_count(timeline, &passed) - count(&unread);
         }
         session.note_few(undo::unknown_in_words(&plan.group, unknown_count).as_slice());
     }

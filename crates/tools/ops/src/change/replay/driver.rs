@@ -58,6 +58,8 @@ pub(super) struct ReplayDriver<'a> {
     lacks_member: bool,
     /// Whether only these polls can notice that somebody else moves the group.
     lacks_log: bool,
+    /// The event of `--event`, which decides where the history comes from.
+    named_event: Option<EventId>,
     /// The ids of the members at the last poll.
     members: BTreeSet<String>,
 }
@@ -100,6 +102,7 @@ impl<'a> ReplayDriver<'a> {
             report_after: STANDSTILL,
             lacks_member,
             lacks_log: skipped.lacks_log,
+            named_event: skipped.named_event,
             members: BTreeSet::new(),
             rewind,
         }
@@ -270,7 +273,7 @@ impl<'a> ReplayDriver<'a> {
         let group = &self.rewind.group;
         // The plan has already reported what the history lacks, so the notes of this load are dropped.
         let (quiet_session, _) = self.session.with_notes();
-        let found = past::load(&quiet_session, self.cluster, &past::want_events(group))?;
+        let found = past::load_events(&quiet_session, self.cluster, group, self.named_event)?;
         if !found.is_current && !self.lacks_log {
             return Err(moved_by_others(group, "the history is not current, so milepost cannot tell"));
         }
