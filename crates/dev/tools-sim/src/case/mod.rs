@@ -117,6 +117,8 @@ pub(crate) struct Case {
     has_fair_doubt: bool,
     /// The indexes of the changes that the history on a machine may take for reading.
     pub(crate) unseen_changes: Vec<(Machine, usize)>,
+    /// The indexes of the changes whose sight is [`Sight::Doubtful`].
+    pub(crate) doubtful_changes: Vec<usize>,
     /// Whether the watcher may have learned long waits as the consumer's habit.
     pub(crate) was_slow: bool,
     /// For how long the consumers have run, less four times their stops.
@@ -159,6 +161,7 @@ impl Case {
             known_skips: Vec::new(),
             has_fair_doubt: false,
             unseen_changes: Vec::new(),
+            doubtful_changes: Vec::new(),
             was_slow: false,
             service_ms: 0,
             acknowledgements_ms: Vec::new(),

@@ -44,6 +44,9 @@ impl Case {
         if sight == Sight::Hidden || self.world.setup.cluster.is_restricted() {
             self.unseen_changes.push((Machine::Laptop, self.changes.len() - 1));
         }
+        if sight == Sight::Doubtful {
+            self.doubtful_changes.push(self.changes.len() - 1);
+        }
         self.note_mishap(sight, None);
     }
 

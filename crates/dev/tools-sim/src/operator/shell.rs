@@ -172,6 +172,7 @@ impl Case {
             && self.changes.iter().flat_map(|change| &change.moves).any(|row| row.new.is_none());
         Plan {
             unseen_changes: unseen.map(|(_, index)| &self.changes[*index]).collect(),
+            doubtful_changes: self.doubtful_changes.iter().map(|index| &self.changes[*index]).collect(),
             sees_reading: has_signs && !lacks_return,
             polls: cluster.is_restricted().then_some(&self.world.setup),
             command: ran.name(),

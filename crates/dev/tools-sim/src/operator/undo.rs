@@ -94,9 +94,12 @@ impl Case {
         if warnings.any(|warning| warning["code"] == "skips-records" && self.plan(&plan).justifies(warning)) {
             return false;
         }
+        if self.plan(&plan).notes_loss(&rows) {
+            return false;
+        }
         // Consumers that are back after a deletion may be meant to read everything again.
         let change = &self.changes[mishap.change];
-        let may_end_replay = change.subject.starts_with("delete") && self.app.last_run_ms > change.end_ms;
+        let may_end_replay = change.subject.contains("delet") && self.app.last_run_ms > change.end_ms;
         let risk = if self.worst_sight == Some(Sight::Plain) && !may_end_replay {
             Risk::Harmless
         } else {

@@ -71,6 +71,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) changes: &'a [Change],
     /// The changes that the history on this machine may take for reading.
     pub(crate) unseen_changes: Vec<&'a Change>,
+    /// The resets of other tools that look like a restart, or like the run of a job.
+    pub(crate) doubtful_changes: Vec<&'a Change>,
     /// Whether the history can tell the consumer's steady commits from those of a tool.
     pub(crate) sees_reading: bool,
     /// The setup of the seed, if the history comes from polls.
@@ -218,8 +220,28 @@ impl Plan<'_> {
         if is_excused { Vec::new() } else { unread.map(|record| record.offset).collect() }
     }
 
+    /// The endangered offsets that a doubtful reset has passed, if the undo's note counts at least as many.
+    fn only_noted(&self, place: &Place<'_>, rows: &[Move]) -> Vec<i64> {
+        let resets = self.doubtful_changes.iter().filter_map(|change| place.row(&change.moves));
+        let passed: Vec<_> = resets.filter_map(|row| Some(row.old?..row.new?)).collect();
+        let mut offsets = self.endangered(place, rows);
+        offsets.retain(|offset| passed.iter().any(|range| range.contains(offset)));
+        let noted = number_after(self.notes, "the undo passes ").unwrap_or(0);
+        if noted >= offsets.len() as i64 { offsets } else { Vec::new() }
+    }
+
+    /// Whether the note about unproven records is about a real loss.
+    pub(crate) fn notes_loss(&self, rows: &[Move]) -> bool {
+        self.places.iter().any(|place| !self.only_noted(place, rows).is_empty())
+    }
+
+    fn needing_warning(&self, place: &Place<'_>, rows: &[Move]) -> Vec<i64> {
+        let noted = self.only_noted(place, rows);
+        self.endangered(place, rows).into_iter().filter(|offset| !noted.contains(offset)).collect()
+    }
+
     fn unwarned_loss(&self, place: &Place<'_>, rows: &[Move]) -> Option<String> {
-        let offsets = self.endangered(place, rows);
+        let offsets = self.needing_warning(place, rows);
         let covers = |warning: &Value| {
             let message = text(&warning["message"]);
             let ranges = offsets_in_text(message);
@@ -231,7 +253,7 @@ impl Plan<'_> {
             let has_offsets = ranges.is_empty() || offsets.iter().all(is_named);
             // The number in a warning is the total of all its partitions.
             let named = self.places.iter().filter(|other| is_about(warning, other, rows));
-            let total: usize = named.map(|other| self.endangered(other, rows).len()).sum();
+            let total: usize = named.map(|other| self.needing_warning(other, rows).len()).sum();
             let stated = ["up to ", "SKIPS ", "skips "].iter().find_map(|words| number_after(message, words));
             let has_count =
                 stated.map_or(warning["code"] != "skips-records", |stated| stated >= total as i64);

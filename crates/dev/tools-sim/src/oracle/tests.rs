@@ -133,6 +133,7 @@ fn a_plan_must_count_its_records_and_warn_of_the_unread_ones() {
             places,
             changes: &[],
             unseen_changes: Vec::new(),
+            doubtful_changes: Vec::new(),
             sees_reading: true,
             polls: None,
         };
