@@ -105,6 +105,7 @@ pub(super) fn note_skips(
     checkup.note_skips(cluster, &verified)?;
 
     let mut partial_events = jumps_beside_reading(&verified);
+    partial_events.extend(returns_beside_reading(&verified));
     // After a deletion on purpose, the other partitions may be in the middle of their replay.
     if verified.iter().any(|skip| skip.event.kind.is_removal()) {
         let causes = Causes::read(&scope.session.with_notes().0, cluster, &found.history)?;
@@ -126,6 +127,22 @@ fn jumps_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
     }
     topics_without_skip.retain(|_, topics| !topics.is_empty());
     topics_without_skip.into_keys().collect()
+}
+
+/// Returns the ids of the commits that leave a loss to retention, and also advance a partition without a
+/// skip. A consumer with `assign()` commits like that, so a fix must leave that partition alone.
+fn returns_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
+    let losses = skips.iter().filter(|skip| skip.is_deleted);
+    let overtaken: BTreeSet<_> = losses.map(|loss| (&loss.event.group, loss.place)).collect();
+    let resets = skips.iter().filter(|skip| skip.event.kind == EventKind::Reset);
+    let skipped: BTreeSet<_> = resets.clone().map(|skip| (skip.event.id(), skip.place)).collect();
+
+    let returns = resets.filter(|skip| overtaken.contains(&(&skip.event.group, skip.place)));
+    let mut events: BTreeMap<_, _> = returns.map(|skip| (skip.event.id(), skip.event)).collect();
+    events.retain(|id, event| {
+        event.moves.iter().any(|moved| moved.is_forward() && !skipped.contains(&(*id, &moved.place)))
+    });
+    events.keys().map(ToString::to_string).collect()
 }
 
 /// Whether a reset has gone beyond the end of the log. No consumer can have read that far.
