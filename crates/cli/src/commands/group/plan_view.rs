@@ -239,7 +239,7 @@ pub(super) fn show_plan(
         }
         Document::Offsets(plan) if !is_short(report) => {
             show(report, document, if_empty)?;
-            output::print(&(short_plan::totals(plan) + &forecasts(prepared)?))
+            output::print(&(short_plan::totals(plan, prepared.warnings()) + &forecasts(prepared)?))
         }
         change @ (Document::Offsets(_) | Document::Moves(_)) => {
             output::print(&text(report, prepared, change, Surface::for_stdout())?)
@@ -257,11 +257,11 @@ pub(super) fn text(
 ) -> Result<String, Failure> {
     let text = match document {
         Document::Offsets(plan) if is_short(report) => {
-            short_plan::table(plan, surface) + &short_plan::totals(plan)
+            short_plan::table(plan, surface) + &short_plan::totals(plan, prepared.warnings())
         }
         Document::Offsets(plan) => {
             report.rendered(plan, PartitionRow::COLUMNS, PartitionRow::all(plan), surface)?
-                + &short_plan::totals(plan)
+                + &short_plan::totals(plan, prepared.warnings())
         }
         Document::Moves(plan) => moves(plan, is_short(report), surface),
         Document::Deletions(plan) => report::table(DELETIONS, &plan.groups, surface),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::target::write_time;
 use milepost_model::Timestamp;
+use milepost_ops::Remark;
 
 use super::partition_row::{PartitionRow, up_to};
 use crate::documents::offset_change::{Change, OffsetChange};
@@ -114,12 +115,18 @@ pub(super) fn hidden_rows(count: usize) -> String {
 
 /// Renders the totals of a plan in one line, and the time range of the replayed and skipped records in
 /// another.
-pub(super) fn totals(plan: &OffsetChange) -> String {
+pub(super) fn totals(plan: &OffsetChange, warnings: &[Remark]) -> String {
     let is_upper_bound = plan.groups.iter().any(|group| group.is_share_group);
     let records = |count: i64| format!("{}{}", up_to(count, is_upper_bound), counted(count, "record"));
     let replayed = plan.groups.iter().map(|group| group.replayed).fold(0, i64::saturating_add);
     let skipped = plan.groups.iter().map(|group| group.skipped).fold(0, i64::saturating_add);
-    let mut text = format!("total: replays {}, skips {}", records(replayed), records(skipped));
+    let may_skip_more = plan.groups.iter().any(|group| group.may_skip_more(warnings));
+    let skips = match (may_skip_more, skipped) {
+        (false, _) => format!("skips {}", records(skipped)),
+        (true, 0) => "may skip records".to_owned(),
+        (true, _) => format!("skips {} and perhaps more", records(skipped)),
+    };
+    let mut text = format!("total: replays {}, {skips}", records(replayed));
 
     let deleted = PartitionRow::all(plan).filter(|row| row.partition.change == Change::Deletes).count();
     if deleted > 0 {

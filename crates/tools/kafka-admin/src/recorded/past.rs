@@ -3,8 +3,10 @@
 //! A history has *samples* of the positions, taken at intervals. A *gap* is a time for which it may lack
 //! events, such as a move back.
 
-use milepost_history::{History, PastPosition};
-use milepost_model::Timestamp;
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_history::{EventKind, History, PastPosition, Place, Position};
+use milepost_model::{Offset, Timestamp};
 
 use super::{Earlier, is_selected, partition, place};
 use crate::facts::GroupFacts;
@@ -53,8 +55,13 @@ pub fn positions(
     let deletions = super::topic_deletions(history, &group.group);
     let mut earlier = Earlier::default();
     let mut doubts = Doubts { is_cut: history.is_cut, ..Doubts::default() };
-    for (place, past) in past_positions {
+    let beginnings = later_beginnings(history, group, time);
+    for (place, mut past) in past_positions {
         let partition = partition(&place);
+        // Consumers treat a negative offset as none.
+        if matches!(&past, PastPosition::At { position, .. } if position.offset < Offset::ZERO) {
+            past = PastPosition::NoOffset;
+        }
         match past {
             PastPosition::Unknown => {
                 let why =
@@ -69,10 +76,20 @@ pub fn positions(
                 );
                 earlier.leave_out(partition, Reason::other(why));
             }
-            PastPosition::NoOffset => {
-                earlier.set(&place, None);
-                doubts.without_offset.push(partition.to_string());
-            }
+            PastPosition::NoOffset => match beginnings.get(&place) {
+                Some(Beginning::Seen(offset)) => {
+                    earlier.set(&place, Some(&Position::at(*offset)));
+                    doubts.begun_later.push(partition.to_string());
+                }
+                Some(Beginning::Unseen { log_start }) => {
+                    earlier.set(&place, Some(&Position::at(*log_start)));
+                    doubts.begun_unseen.push(partition.to_string());
+                }
+                None => {
+                    earlier.set(&place, None);
+                    doubts.without_offset.push(partition.to_string());
+                }
+            },
             PastPosition::At { position, seen, at_most, may_miss_rewind } => {
                 earlier.set(&place, Some(&position));
 
@@ -99,6 +116,62 @@ pub fn positions(
     (earlier, exactness)
 }
 
+/// Where a group began to read a partition in which it had no offset.
+enum Beginning {
+    Seen(Offset),
+    /// A first commit lies after the first records that were read, so only the log start skips none of them.
+    Unseen {
+        log_start: Offset,
+    },
+}
+
+/// Returns a beginning for each partition that the group may have read after `time`. If such a partition went
+/// back to having no offset, a consumer would by default skip to its end.
+fn later_beginnings(history: &History, group: &GroupFacts, time: Timestamp) -> BTreeMap<Place, Beginning> {
+    let mut offsets_since: BTreeMap<Place, BTreeSet<Offset>> = BTreeMap::new();
+    for (place, points) in history.points_of(&group.group) {
+        let later = points.iter().filter(|point| point.time > time);
+        let offsets = later.filter_map(|point| Some(point.position.as_ref()?.offset));
+        offsets_since.insert(place.clone(), offsets.filter(|offset| *offset >= Offset::ZERO).collect());
+    }
+    let mut log_starts = BTreeMap::new();
+    for facts in &group.partitions {
+        offsets_since.entry(place(&facts.partition)).or_default().extend(facts.position.next());
+        if let Ok(log) = &facts.log {
+            log_starts.insert(place(&facts.partition), log.start.offset);
+        }
+    }
+    let mut first_moves = BTreeMap::new();
+    for event in history.events_of(&group.group).filter(|event| event.time > time) {
+        for moved in &event.moves {
+            first_moves.entry(&moved.place).or_insert((event, moved));
+        }
+    }
+
+    let mut beginnings = BTreeMap::new();
+    for (place, offsets) in offsets_since {
+        let Some(&lowest) = offsets.first() else { continue };
+        let mut beginning =
+            Beginning::Unseen { log_start: log_starts.get(&place).copied().unwrap_or(Offset::ZERO) };
+        if let Some((event, moved)) = first_moves.get(&place) {
+            // A tool has added this offset, perhaps for the wrong topic, and no consumer has moved it.
+            if event.kind == EventKind::Reset && event.is_exact && offsets.len() == 1 {
+                continue;
+            }
+            // A consumer that began too late has missed the very records that the user wants back.
+            if event.kind == EventKind::Start
+                && !moved.delivery.is_miss()
+                && !moved.is_new_log
+                && let Some(began) = moved.began
+            {
+                beginning = Beginning::Seen(began.min(lowest));
+            }
+        }
+        beginnings.insert(place, beginning);
+    }
+    beginnings
+}
+
 /// The partitions whose past position needs a remark.
 #[derive(Default)]
 struct Doubts {
@@ -107,6 +180,8 @@ struct Doubts {
     sampled: Option<Sampled>,
     in_gap: Vec<String>,
     without_offset: Vec<String>,
+    begun_later: Vec<String>,
+    begun_unseen: Vec<String>,
 }
 
 /// A summary of the partitions whose position comes from a sample before the requested time.
@@ -157,6 +232,16 @@ impl Doubts {
             ));
         }
 
+        if !self.begun_later.is_empty() {
+            let partitions = names(&self.begun_later);
+            notes.push(format!(
+                "{subject}: no offset yet in {partitions}; using the offset at which the group began to read"
+            ));
+        }
+        if !self.begun_unseen.is_empty() {
+            let partitions = names(&self.begun_unseen);
+            notes.push(format!("{subject}: no offset yet in {partitions}; using the log start offset, so that no record is skipped"));
+        }
         if notes.is_empty() && gap.is_none() {
             notes.push(format!("{subject}: the positions are exact"));
         }

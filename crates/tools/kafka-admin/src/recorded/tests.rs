@@ -212,6 +212,24 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
 }
 
 #[test]
+fn a_partition_that_was_first_read_later_goes_back_to_where_the_group_began() {
+    let at_fifth_second = |first: Event, now: Option<i64>| {
+        let history = history([Event { group: "other".into(), ..moved(1, 0, 1) }, first]);
+        let (earlier, _) = past::positions(&history, Density::Sampled, (&group(now), Timestamp(5000)), &[]);
+        earlier.positions[&partition(&place())].as_ref().map(|committed| committed.offset.0)
+    };
+    let mut start = event(9, EventKind::Start, None, Some(50));
+    assert_eq!(at_fifth_second(start.clone(), Some(50)), Some(0));
+    assert_eq!(at_fifth_second(start.clone(), None), Some(0));
+    start.moves[0].began = Some(Offset(30));
+    assert_eq!(at_fifth_second(start, Some(90)), Some(30));
+
+    let by_tool = event(9, EventKind::Reset, None, Some(50));
+    assert_eq!(at_fifth_second(by_tool.clone(), Some(90)), Some(0));
+    assert_eq!(at_fifth_second(by_tool, Some(50)), None);
+}
+
+#[test]
 fn a_cut_history_vouches_neither_for_a_position_nor_for_its_absence() {
     let at_fifth_second = |first: Event| {
         let mut history = history([first]);

@@ -12,6 +12,7 @@ use milepost_model::Offset;
 use serde::Serialize;
 
 use super::{OldAndNew, Optional, Problem, VERSION};
+use crate::{Code, Remark};
 
 /// The plan of a change to committed offsets, and its result.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
@@ -274,6 +275,14 @@ impl OffsetChange {
 }
 
 impl Group {
+    /// Whether consumers can miss records that `skipped` does not count. `warnings` are those of the plan.
+    pub fn may_skip_more(&self, warnings: &[Remark]) -> bool {
+        let deletes_offset = self.partitions.iter().any(|partition| partition.change == Change::Deletes);
+        let has_unsure_start =
+            warnings.iter().any(|warning| matches!(warning.code, Code::NoOffset | Code::FirstOffset));
+        self.may_skip || deletes_offset || has_unsure_start
+    }
+
     /// Whether a consumer without membership may overwrite the change. A missing permission alone is no
     /// sign of one.
     pub fn may_be_overwritten(&self) -> bool {

@@ -183,7 +183,7 @@ fn body(change: &Change) -> Markup {
         ("To send the other skipped records to a TOPIC, on the machine of this web UI", &change.resend),
     ];
     html! {
-        @for group in kafka_groups(change) { (group_figures(group)) }
+        @for group in kafka_groups(change) { (group_figures(group, change)) }
         @if change.document.is_some() { (positions_table(change)) }
         @if change.forecast.is_some() || !notes.is_empty() {
             section.card {
@@ -200,9 +200,14 @@ fn body(change: &Change) -> Markup {
     }
 }
 
-fn group_figures(group: &Group) -> Markup {
+fn group_figures(group: &Group, change: &Change) -> Markup {
     let replayed = html! { (words::number(group.replayed.unsigned_abs())) };
-    let skipped = html! { span.bad[group.skipped > 0] { (words::number(group.skipped.unsigned_abs())) } };
+    let count = words::number(group.skipped.unsigned_abs());
+    let skipped = match (group.may_skip_more(&change.warnings), group.skipped) {
+        (false, _) => html! { span.bad[group.skipped > 0] { (count) } },
+        (true, 1..) if !group.is_share_group => html! { span.bad { "≥ " (count) } },
+        (true, _) => html! { span.bad { "unknown" } },
+    };
     let unit = html! { "records" @if group.is_share_group { " at most" } };
     html! {
         dl.figures {
