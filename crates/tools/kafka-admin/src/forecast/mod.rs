@@ -26,6 +26,8 @@ pub use start::{Origin, Start, recorded_topics, starts};
 const PRODUCTION_MS: i64 = 3_600_000;
 /// A measurement over a shorter time than this says too little about the growth of a log.
 const PRODUCTION_MIN_MS: i64 = 60_000;
+/// The pace of a group that only keeps up can exceed the production by this factor through sampling alone.
+const PACE_NOISE: f64 = 1.05;
 
 /// The facts about one partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -129,8 +131,10 @@ pub fn forecast(group: &str, facts: &[Facts], history: &History, now: Timestamp)
         reading_ms = finish_time(&whole, &parts, |_| Some(0.0)).and_then(When::ms);
         catch_up = finish_time(&whole, &parts, |work| work.production);
     }
-    // A lower bound of the pace cannot show that the group is too slow.
-    if is_pace_lower_bound && catch_up == Some(When::Never) {
+    // A lower bound of the pace cannot show that the group is too slow, and a lead within the noise
+    // does not show that it is faster.
+    let with_noise = finish_time(&whole, &parts, |work| Some(work.production? * PACE_NOISE));
+    if is_pace_lower_bound && with_noise == Some(When::Never) {
         catch_up = None;
     }
 

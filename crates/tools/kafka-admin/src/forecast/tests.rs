@@ -125,6 +125,9 @@ fn a_group_that_never_had_a_backlog_is_at_least_as_fast_as_its_peak() {
     let stopped = played.run(70, 0, 60).forecast(|_| {});
     assert_eq!((pace(&stopped), stopped.reading_ms), (Some((50.0, Basis::Peak)), Some(84 * MINUTE_MS)));
     assert_eq!(stopped.catch_up, None, "it may be faster than it ever had to be");
+
+    let even = Played::new(&[(0, 0)]).run(5, 999, 100).run(1, 999, 101).run(70, 0, 100).forecast(|_| {});
+    assert_eq!((pace(&even), even.catch_up), (Some((101.0, Basis::Peak)), None));
 }
 
 #[test]
