@@ -187,7 +187,7 @@ impl<'a> Line<'a> {
 
     /// Whether records wait for longer than usual or are lost, or somebody has accepted a serious finding.
     fn is_unusual(&self) -> bool {
-        self.row.is_behind
+        self.row.is_behind()
             || self.row.has_lost
             || self.findings.into_iter().flatten().any(Finding::is_serious)
     }
@@ -257,11 +257,11 @@ impl<'a> Line<'a> {
             serious_severity: self.worst_severity().filter(|severity| *severity > Severity::Notice),
             is_losing: self.is_losing(),
             near_loss: Reverse(if is_near_loss { to_the_minute(self.row.loss) } else { When::Never }),
-            is_behind: self.row.is_behind,
+            is_behind: self.row.is_behind(),
             is_lag_unknown: self.row.lag.why().is_some(),
             is_lag_large: lag >= SMALL_LAG,
             waited_minutes,
-            lag: if waited_minutes == 0 && !self.row.is_behind { magnitude } else { lag },
+            lag: if waited_minutes == 0 && !self.row.is_behind() { magnitude } else { lag },
         })
     }
 

@@ -268,7 +268,7 @@ impl Behaviour {
     }
 
     /// Whether records wait in any lane for longer than they usually do.
-    pub(super) fn is_behind(&self, now_ms: i64) -> bool {
+    fn is_behind(&self, now_ms: i64) -> bool {
         let is_behind = |source: &TopicBehaviour| {
             source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms))
         };

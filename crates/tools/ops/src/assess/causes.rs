@@ -55,7 +55,7 @@ pub(super) fn judge_waits(
         observation,
         lag_limit_ms,
         has_second_look: behaviour.has_second_look(now_ms),
-        assessment: Assessment { is_behind: behaviour.is_behind(now_ms), ..Assessment::default() },
+        assessment: Assessment::default(),
     };
 
     // A share group has no commits whose rhythm could show a hang.

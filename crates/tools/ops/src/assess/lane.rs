@@ -115,7 +115,7 @@ fn position_mark(position: LanePosition<'_>) -> u64 {
 }
 
 /// Returns the time after which a waiting record shows that its reader is behind.
-fn behind_after_ms(rhythm: &Rhythm) -> i64 {
+pub(super) fn behind_after_ms(rhythm: &Rhythm) -> i64 {
     BEHIND_MIN_MS.max(rhythm.delay_ms() * 3 / 2)
 }
 

@@ -56,6 +56,7 @@
 //! | `causes`, `verdict`, `wording` | which findings hold, and their texts |
 //! | `alarm`, `ceiling` | the state of a wait, and the bound of all excuses |
 //! | `course`, `flow`, `rewind`, `turnover` | the rates, the moves back, and the members that came and left |
+//! | `delay` | whether a reader is outside its baseline, even without a finding |
 //! | `explain` | the facts that explain a finding, and the fix that follows from them |
 //! | `past` | a behaviour from recorded commits, for a reader that nobody has watched |
 
@@ -66,6 +67,7 @@ mod causes;
 mod ceiling;
 mod course;
 mod danger;
+mod delay;
 mod explain;
 mod first_commit;
 mod flow;
@@ -95,6 +97,7 @@ use milepost_doctor::{Finding, GroupFacts, Severity};
 pub(crate) use behaviour::ABANDONED_MS;
 pub use behaviour::Behaviour;
 pub(crate) use ceiling::CEILING_MS;
+pub use delay::Delay;
 pub use limits::{LagLimit, LagLimits};
 pub use observation::{
     GroupState, Holder, LaneObservation, LanePosition, LimitSource, Margin, Observation, OwnMove, Presence,
@@ -120,8 +123,8 @@ pub struct Assessment {
     pub needs_second_look: bool,
     /// The lane that stands still for longest, if it is too early to tell whether it is stuck.
     pub undecided: Option<Undecided>,
-    /// Whether records wait for longer than they usually do.
-    pub is_behind: bool,
+    /// Why the reader is outside its baseline, if it is.
+    pub delay: Option<Delay>,
 }
 
 impl Assessment {
@@ -165,6 +168,7 @@ pub fn assess(
     behaviour.note(observation);
     behaviour.note_flows(observation);
     let mut assessment = verdict::judge(observation, behaviour, lag_limit_ms);
+    assessment.delay = delay::find(observation, behaviour);
 
     if observation.system == System::Kafka && GroupFacts::is_name_for_one_run(observation.reader) {
         // Nobody returns to a group that a tool has made for one run.

@@ -107,7 +107,7 @@ pub(super) fn status(
         catch_up: CatchUp::known_or(figures.catch_up, why_no_estimate),
         loss: lanes.iter().map(|lane| lane.loss).fold(loss_apart_from_lanes, When::min),
         has_lost: has_hold_given_up || lanes.iter().any(|lane| lane.has_lost),
-        is_behind: false,
+        delay: None,
         expiry: if are_offsets_kept { When::Never } else { When::Unknown(Why::NotTold) },
         members: facts.known().map(|description| description.members.iter().map(member).collect()),
         lanes,

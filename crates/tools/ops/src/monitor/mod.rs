@@ -369,7 +369,7 @@ impl Monitor {
             if self.is_assessing {
                 let observation =
                     observations::observe_group(facts, &self.retentions, &self.producers, hold, now);
-                status.is_behind = self.memory.assess(&facts.group, &observation).is_behind;
+                status.delay = self.memory.assess(&facts.group, &observation).delay;
             }
             watched.near_loss_ms = status.near_loss_ms();
             if self.detail == StatusDetail::WithLags {
@@ -513,7 +513,7 @@ impl Monitor {
             let name = reader.address.to_string();
             let misplaced = losses_by_reader.remove(&name).unwrap_or_default();
             let observation = observations::observe_reader(&name, system, reader, misplaced, poll.time);
-            status.is_behind = self.memory.assess(&status.name, &observation).is_behind;
+            status.delay = self.memory.assess(&status.name, &observation).delay;
             status.headline = self.memory.headline(&name, None);
         }
 

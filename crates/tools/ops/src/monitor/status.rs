@@ -4,6 +4,8 @@ use milepost_kafka_admin::watch;
 use milepost_positions::Address;
 use serde::Serialize;
 
+use crate::assess::Delay;
+
 /// A loss within this time is near.
 pub const NEAR_MS: i64 = 86_400_000;
 
@@ -39,9 +41,9 @@ pub struct ReaderStatus {
     pub loss: When,
     /// Whether unread records are deleted already.
     pub has_lost: bool,
-    /// Whether records wait for longer than they usually do for this reader.
+    /// Why the reader is outside its baseline, if it is.
     #[serde(skip)]
-    pub is_behind: bool,
+    pub delay: Option<Delay>,
     /// When the reader's position expires. If a poll cannot tell, the check of `doctor` finds that time.
     #[serde(skip)]
     pub expiry: When,
@@ -54,6 +56,11 @@ pub struct ReaderStatus {
 }
 
 impl ReaderStatus {
+    /// Whether the reader is outside its baseline.
+    pub const fn is_behind(&self) -> bool {
+        self.delay.is_some()
+    }
+
     /// A reader of which nothing is known.
     pub fn unread(name: String, read_ms: i64) -> Self {
         let why = Why::NotRead;
@@ -72,7 +79,7 @@ impl ReaderStatus {
             catch_up: CatchUp::Unknown(why),
             loss: When::Unknown(why),
             has_lost: false,
-            is_behind: false,
+            delay: None,
             expiry: When::Unknown(why),
             lanes: Vec::new(),
             members: None,

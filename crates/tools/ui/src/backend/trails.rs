@@ -155,7 +155,7 @@ impl Trail {
         self.lags.reserve_exact(LAGS_MAX - self.lags.len());
         self.lags.push_back(PackedNumber::new(lag));
         self.last_seen_ms = row.read_ms;
-        if row.is_behind {
+        if row.is_behind() {
             self.last_behind_ms = Some(row.read_ms);
         }
     }

@@ -261,7 +261,7 @@ fn problem_cell(line: &Line<'_>, now_ms: i64) -> Markup {
             },
             None => {
                 @if line.row.has_lost { (trouble()) }
-                @else if line.row.is_behind { "waits longer than usual" }
+                @else if let Some(delay) = line.row.delay { (words::delay(delay).0) }
                 @else if line.findings.is_none() { span.unknown { "not checked yet" } }
                 @else if line.has_unjudged_lag() { span.unknown { "too early to tell" } }
                 @else if line.health() == Health::Unknown { span.unknown title=[line.row.unknown_loss().map(words::explain)] { "unknown" } }

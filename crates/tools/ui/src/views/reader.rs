@@ -10,7 +10,7 @@ use super::records::records;
 use super::{
     Frame, Motion, band, breadcrumbs, charts, figure, findings, lanes, place_label, why_not_current, words,
 };
-use crate::listing::{Health, Line};
+use crate::listing::Line;
 use crate::model::{Event, Key, Lag, Lane, Member, ReaderStatus, WatchedCluster, When};
 use crate::people::Act;
 use crate::query::Query;
@@ -128,7 +128,7 @@ fn summary(detail: &Detail, line: Option<&Line<'_>>) -> Markup {
             strong {
                 @if line.findings.is_none() { "Not checked yet." }
                 @else if row.has_lost { "Retention has deleted unread records." }
-                @else if line.health() == Health::Behind { "Records wait longer than usual, but there is no warning yet." }
+                @else if let Some(delay) = row.delay { (words::sentence(words::delay(delay).1)) ", but there is no warning yet." }
                 @else if line.has_unjudged_lag() { "It is too early to tell whether this lag is usual." }
                 @else { "No warning." }
             }

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use maud::{Markup, html};
 use milepost_doctor::over_time;
 use milepost_model::words::format_ms;
+use milepost_ops::assess::Delay;
 
 use crate::listing::{Health, Line};
 use crate::model::{Bound, CatchUp, Finding, Lag, Severity, When, Why};
@@ -229,6 +230,16 @@ fn problem(line: &Line<'_>, worst: &Finding, now_ms: i64) -> (Markup, &'static s
     (words, if waiting.is_some() { "records wait" } else { "see the findings" })
 }
 
+/// Says why a reader is outside its baseline: in a few words for the list, and as a clause.
+pub(super) const fn delay(delay: Delay) -> (&'static str, &'static str) {
+    match delay {
+        Delay::LongWait => ("waits longer than usual", "records wait longer than usual"),
+        Delay::HeldBack => ("open transaction", "records wait behind an open transaction"),
+        Delay::Unattended => ("no consumer", "records wait without a consumer"),
+        Delay::MovedBack => ("moved back", "its position has moved back to old records"),
+    }
+}
+
 /// Returns what a reader has lost, why its records wait, or when it will lose something, and a few words that
 /// explain this.
 pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
@@ -240,16 +251,26 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     }
 
     let trouble = line.trouble();
+    if let Some(reason) = line.row.delay
+        && !matches!(trouble, When::At(_))
+    {
+        return (html! { "behind" }, delay(reason).1);
+    }
     let is_retention = trouble == line.row.loss;
 
     // Between two commits, the rates of a healthy reader point to a loss. Such a trend is not shown.
     let is_running = line.row.members.as_ref().is_some_and(|members| !members.is_empty());
-    let is_only_a_trend = is_retention && is_running && !line.row.is_behind;
+    let is_only_a_trend = is_retention && is_running && !line.row.is_behind();
 
     match trouble {
-        When::At(_) | When::Unknown(Why::NoRates) if is_only_a_trend => {
-            (dash(), "it reads as it usually does")
-        }
+        When::At(_) | When::Unknown(Why::NoRates) if is_only_a_trend => (
+            dash(),
+            if line.health() == Health::Well {
+                "no record has waited unusually long"
+            } else {
+                "no forecast yet"
+            },
+        ),
         When::At(ms) => {
             let explanation = if is_retention { "retention reaches it" } else { "its position expires" };
             let deadline = deadline(ms - now_ms, line.may_be_sooner(), false);
@@ -257,7 +278,6 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
         }
         When::Unknown(Why::FarAhead) => (dash(), explain(Why::FarAhead)),
         When::Unknown(why) => (unknown_because(why), explain(why)),
-        When::Never if line.row.is_behind => (html! { "behind" }, "records wait longer than usual"),
         When::Never => (html! { span.soft { "none ahead" } }, "at the present rates"),
     }
 }

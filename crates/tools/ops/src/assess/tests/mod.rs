@@ -8,6 +8,7 @@ use milepost_positions::{Measure, Unit};
 use super::*;
 
 mod ceiling;
+mod delay;
 mod explanations;
 mod habits;
 mod service;
@@ -46,6 +47,7 @@ struct Group {
     age_ms: Option<i64>,
     last: Vec<Finding>,
     is_undecided: bool,
+    delay: Option<Delay>,
     state: GroupState,
     own_moves: Vec<OwnMove>,
 }
@@ -76,6 +78,7 @@ impl Group {
             age_ms: None,
             last: Vec::new(),
             is_undecided: false,
+            delay: None,
             state: GroupState::default(),
             own_moves: Vec::new(),
         }
@@ -153,6 +156,7 @@ impl Group {
         };
         let assessment = assess(&observation, &mut self.behaviour, self.lag_limit_ms);
         self.is_undecided = assessment.undecided.is_some();
+        self.delay = assessment.delay;
         self.last = assessment.findings;
     }
 
