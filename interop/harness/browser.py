@@ -32,10 +32,14 @@ def chromium() -> Iterator[Browser]:
 
 
 @contextlib.contextmanager
-def tab(browser: Browser, scale: int = 1, zone: str | None = None) -> Iterator[Page]:
+def tab(browser: Browser, scale: int = 1, zone: str | None = None, has_touch: bool = False) -> Iterator[Page]:
     """A page with cookies of its own. It fails at the end if a script threw, opened a dialog, or broke the security policy."""
     context = browser.new_context(
-        viewport={"width": WIDTHS[-1], "height": 900}, device_scale_factor=scale, ignore_https_errors=True, timezone_id=zone
+        viewport={"width": WIDTHS[-1], "height": 900},
+        device_scale_factor=scale,
+        ignore_https_errors=True,
+        timezone_id=zone,
+        has_touch=has_touch,
     )
     with contextlib.closing(context):
         context.set_default_timeout(PATIENCE_SECONDS * 1000)

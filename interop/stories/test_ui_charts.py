@@ -15,7 +15,7 @@ from harness import batches, wire
 from harness.browser import CHROMIUM, barriers, chromium, tab
 from harness.cli import Cli
 from harness.patience import wait_until
-from stories.test_ui import HOSTILE, apply, committed, fill, serve
+from stories.test_ui import HOSTILE, apply, committed, fill, link_back_to, serve
 
 pytestmark = [pytest.mark.skipif(not CHROMIUM, reason="no Chromium on this machine"), pytest.mark.own_binary]
 
@@ -45,7 +45,7 @@ def cli(pytestconfig, server):
     one.end()
 
 
-def run_load(server, seconds):
+def run_load(server, seconds, committed_partitions=None):
     """Writes and commits by the clock, as a consumer with assign(). Returns when the load began."""
     with server.connect() as connection:
         wire.create_topic(connection, "orders", len(WRITTEN))
@@ -60,7 +60,8 @@ def run_load(server, seconds):
                 records = batches.batch([b"order"] * (due - ends[partition]), timestamp=int(now * 1000))
                 assert wire.produce(connection, "orders", partition, records)[0] == wire.NO_ERROR
                 ends[partition] = due
-            offsets = {("orders", partition): (int(rate * (now - began)), "") for partition, rate in enumerate(READ)}
+            rates = READ[:committed_partitions]
+            offsets = {("orders", partition): (int(rate * (now - began)), "") for partition, rate in enumerate(rates)}
             assert set(wire.commit(connection, "billing", offsets, epoch=0).values()) == {wire.NO_ERROR}
     return began
 
@@ -187,6 +188,97 @@ def test_a_zoom_and_a_repair_from_the_chart(page, cli, server):
     offset = committed(server, "billing")
     assert READ[0] * (second - began - 3) <= offset <= READ[0] * (second - began)
     assert cli.run("consume", "orders", "--group", "billing", "--until-end").lines().count("late") == 500
+
+
+def read_until(server, last, reset):
+    """Runs a consumer until it has got the record `last`, and returns all that it got."""
+    settings = {"bootstrap.servers": server.bootstrap, "group.id": "billing", "auto.offset.reset": reset}
+    values = []
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["orders"])
+        wait_until(lambda: values.extend(record.value().decode() for record in consumer.consume(100, 0.2)) or last in values)
+    return values
+
+
+@pytest.mark.parametrize("source", ["history", "offsets topic"])
+def test_going_back_to_before_the_first_commit_of_a_partition_loses_nothing(page, pytestconfig, new_server, source):
+    server = new_server(settings={"milepost.history.enable": str(source == "history").lower()}).start()
+    with contextlib.ExitStack() as ends:
+        cli = Cli(pytestconfig.getoption("--cli"), server)
+        ends.callback(cli.end)
+        cli.run("topic", "create", "orders", "--partitions", "2").ok()
+        cli.run("produce", "orders", "--partition", "0", stdin="early\n").ok()
+        read_until(server, "early", "earliest")
+        second = int(time.time()) + 1
+        wait_until(lambda: time.time() > second + 1)
+        cli.run("produce", "orders", "--partition", "1", stdin="read\n").ok()
+        read_until(server, "read", "earliest")
+        cli.run("produce", "orders", "--partition", "1", stdin="unread\n").ok()
+
+        planned = cli.run("group", "reset", "billing", f"position@{second}000", "--all-topics", "--dry-run")
+        assert "total: replays 1 record, skips 0 records" in planned.ok()
+        assert "no offset yet in orders:1" in planned.err
+        page.goto(serve(cli, "--allow-changes") + f"/reader?name=billing&from={second}000&until={second + 20}000")
+        link_back_to(page, "Home").click()
+        expect(page.locator("h1")).to_contain_text(local(second).strftime("%H:%M:%S.000+05:30"))
+        apply(page)
+        assert read_until(server, "unread", "latest") == ["read", "unread"]
+
+
+def test_going_back_replays_nothing_from_before_the_offset_at_which_the_group_began(cli, server):
+    fill(server, "orders", 10, other=5)
+    settings = {"bootstrap.servers": server.bootstrap, "group.id": "billing", "enable.partition.eof": True}
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["orders"])
+        wait_until(lambda: consumer.poll(0.2) is not None)
+        before_ms = int(time.time() * 1000)
+        cli.run("produce", "orders", stdin="read\n").ok()
+        wait_until(lambda: consumer.poll(0.2))
+    cli.run("produce", "orders", stdin="unread\n").ok()
+    cli.run("group", "reset", "billing", f"position@{before_ms}", "--all-topics", "--yes").ok()
+    assert read_until(server, "unread", "latest") == ["read", "unread"]
+
+
+def test_a_plan_that_deletes_an_offset_does_not_promise_to_skip_nothing(page, cli, server):
+    fill(server, "orders", 10)
+    read_until(server, "record 9", "earliest")
+    fill(server, "refunds", 10)
+    plan = serve(cli, "--allow-changes") + "/plan?name=billing"
+    before_ms = int(time.time() * 1000)
+    page.goto(f"{plan}&to=earliest&lane=refunds")
+    expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*0"))
+    apply(page)
+    page.goto(f"{plan}&to=position@{before_ms}")
+    assert "deletes" in page.locator(".steps").inner_text()
+    expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*unknown"))
+
+
+def test_a_tap_on_a_phone_only_offers_and_hides_no_chart(cli, server):
+    began = run_load(server, 6)
+    with chromium() as browser, tab(browser, has_touch=True) as phone:
+        phone.set_viewport_size({"width": 375, "height": 667})
+        open_range(phone, serve(cli, "--allow-changes"), began + 2, began + 6)
+        charts = phone.locator("#plot svg")
+        link = phone.get_by_role("link", name="Go back to its position")
+        for y in range(60, 360, 20):
+            charts.tap(position={"x": 190, "y": y})
+            expect(link).to_be_in_viewport(ratio=1)
+            expect(charts).to_be_in_viewport(ratio=1)
+            box = charts.bounding_box()
+            assert phone.locator(".popup").bounding_box()["y"] >= box["y"] + box["height"]
+        link.tap()
+        phone.wait_for_url(re.compile("to=position"))
+
+
+def test_a_partition_without_a_commit_is_drawn_as_unknown_and_its_writes_count(page, cli, server):
+    began = run_load(server, 18, committed_partitions=2)
+    open_range(page, serve(cli), began, began + 18)
+    second = int(began) + 16
+    assert drawn(page, "written", second) == pytest.approx(sum(WRITTEN), rel=0.15)
+    assert drawn(page, "read", second) == pytest.approx(sum(READ[:2]), rel=0.15)
+    page.mouse.move(*point(page, second))
+    expect(page.locator("#plot .lag .value")).to_contain_text("≥")
+    expect(page.locator("#plot .row", has_text="unknown").locator(".name")).to_have_text(["orders:2"])
 
 
 def test_the_date_picker_uses_the_time_zone_that_it_names(page, cli, server):

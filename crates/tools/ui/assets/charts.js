@@ -3,10 +3,10 @@
 // Names and messages reach the page only through textContent.
 
 /** @typedef {(number | null)[]} Series One value for each column; null is unknown. */
-/** @typedef {{lag: Series, written: Series, read: Series, name: string, related: string}} Row */
+/** @typedef {{lag: Series, written: Series, read: Series, isPartial: boolean[], name: string, related: string}} Row */
 /** @typedef {{times: number[], kind: string, label: string, message: string}} Mark */
 /** @typedef {ReturnType<typeof readData>} Data */
-/** @typedef {{name: string, values: Series}} Line */
+/** @typedef {{name: string, values: Series, isPartial?: boolean[]}} Line A partial value is a lower bound. */
 
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;
@@ -42,7 +42,8 @@ function readSeries(text = "") {
 /** @param {HTMLElement} element @returns {Row} */
 function readRow({ dataset, children }) {
   const [name, related] = [...children].map((child) => child.textContent ?? "");
-  return { lag: readSeries(dataset.lag), written: readSeries(dataset.written), read: readSeries(dataset.read), name, related };
+  const isPartial = [...(dataset.partial ?? "")].map((flag) => flag === "1");
+  return { lag: readSeries(dataset.lag), written: readSeries(dataset.written), read: readSeries(dataset.read), isPartial, name, related };
 }
 
 /** @param {HTMLElement} element @returns {Mark} */
@@ -130,6 +131,12 @@ function moment(ms) {
   return `${day(ms)} ${clock(ms)} ${zone(ms)}`;
 }
 
+/** Writes a time for a plan, in the time zone that the charts show. @param {number} ms */
+function timestamp(ms) {
+  const shifted = new Date(ms - new Date(ms).getTimezoneOffset() * MINUTE);
+  return shifted.toISOString().replace("Z", zone(ms).replace("UTC", "") || "Z");
+}
+
 /** Keeps both ends of a name, because names differ in either. @param {string} name @param {number} width */
 function fitted(name, width) {
   const half = Math.floor(width / CHARACTER_WIDTH / 2);
@@ -171,7 +178,7 @@ class Drawing {
     svg.replaceChildren();
     const { total, unit, settings } = data;
     const lagUnit = "inTime" in settings ? "milliseconds" : unit;
-    const lag = { name: "lag", values: whole("inTime" in settings ? data.timeLag : total.lag) };
+    const lag = { name: "lag", values: whole("inTime" in settings ? data.timeLag : total.lag), isPartial: total.isPartial };
     this.drawLines(`Lag in ${lagUnit === "milliseconds" ? "time" : unit}`, [lag], lagUnit, "");
     const rateUnit = unit === "milliseconds" ? "records" : unit;
     const rates = [{ name: "written", values: total.written }, { name: "read", values: total.read }];
@@ -223,12 +230,18 @@ class Drawing {
     const chart = add(this.svg, "g", { class: "chart" });
     add(chart, "text", { class: "title", x: this.isNarrow ? 12 : this.left, y: top - 11 }, title);
     const isMissing = this.data.times.map((_, column) => all.every((values) => values[column] === null));
-    for (const run of runs(isMissing).filter(([first]) => isMissing[first])) {
+    this.hatch(chart, isMissing, { y: top, height }, "no data");
+    return { chart, top, isMissing };
+  }
+
+  /** @param {Element} parent @param {boolean[]} isHatched @param {{y: number, height: number}} band @param {string} label */
+  hatch(parent, isHatched, band, label) {
+    for (const run of runs(isHatched).filter(([first]) => isHatched[first])) {
       const { x, width } = this.extent(run);
-      add(chart, "rect", { class: "missing", x, width, y: top, height });
-      if (width > 60) add(chart, "text", { class: "middle halo", x: x + width / 2, y: top + height / 2 + 4 }, "no data");
+      add(parent, "rect", { class: "missing", x, width, ...band });
+      const hasRoom = width > (label.length + 2) * CHARACTER_WIDTH;
+      if (hasRoom) add(parent, "text", { class: "middle halo", x: x + width / 2, y: band.y + band.height / 2 + 4 }, label);
     }
-    return { chart, top };
   }
 
   /** @param {string} title @param {Line[]} lines @param {string} unit @param {string} suffix */
@@ -244,7 +257,9 @@ class Drawing {
       add(chart, "text", { class: "tick end", x: this.left - 8, y: y(tick * step), dy: 4 }, amount(tick * step, unit, true) + suffix);
     }
 
-    for (const [index, { name, values }] of lines.entries()) {
+    for (const [index, { name, values, isPartial }] of lines.entries()) {
+      const isBound = values.map((value, column) => value !== null && Boolean(isPartial?.[column]));
+      this.hatch(chart, isBound, { y: top, height: CHART_HEIGHT }, "part of the lag is unknown");
       const group = add(chart, "g", { class: name });
       const xs = this.data.times.map((time) => this.x(time).toFixed(1));
       const points = values.map((value, column) => `${xs[column]} ${y(Number(value)).toFixed(1)}`);
@@ -260,7 +275,7 @@ class Drawing {
       add(group, "path", { class: "key", d: `M${key.x} ${key.y - 4}h16` });
       add(group, "text", { x: key.x + 22, y: key.y }, name);
       const place = this.isNarrow ? { x: key.x + 28 + name.length * CHARACTER_WIDTH, y: key.y } : { x: key.x, y: key.y + 28 };
-      const text = (/** @type {number} */ column) => amount(values[column], unit) + (values[column] === null ? "" : suffix);
+      const text = (/** @type {number} */ column) => (isBound[column] ? "≥ " : "") + amount(values[column], unit) + (values[column] === null ? "" : suffix);
       this.addReadout({ ...place, class: this.isNarrow ? "value" : "value large" }, text, group);
     }
   }
@@ -269,7 +284,7 @@ class Drawing {
     const { rows, unit, heatTitle } = this.data;
     const height = Math.min(ROW_HEIGHT_MAX, Math.floor(HEAT_HEIGHT / rows.length));
     const lags = rows.map((row) => whole(row.lag));
-    const { chart, top } = this.begin(heatTitle, height * rows.length, lags);
+    const { chart, top, isMissing } = this.begin(heatTitle, height * rows.length, lags);
     const peak = Math.max(largest(lags), HEAT_MIN);
     const step = roundStep(peak / 10, unit);
     const most = Math.ceil(peak / step) * step;
@@ -297,10 +312,13 @@ class Drawing {
       for (const run of runs(shades).filter(([first]) => shades[first])) {
         add(group, "rect", { class: "cell", ...this.extent(run), y: top + index * height, height: height - 1, "fill-opacity": shades[run[0]] });
       }
+      const isUnknown = row.isPartial.map((isPartial, column) => isPartial && !isMissing[column]);
+      this.hatch(group, isUnknown, { y: top + index * height, height: height - 1 }, "unknown");
+      const sign = (/** @type {number} */ column) => (row.isPartial[column] && row.lag[column] !== null ? "≥ " : "");
       const y = top + (index + 0.5) * height + 3.5;
       add(group, "title", {}, `${row.name} ${row.related}`);
       add(group, "text", { class: "name end", x: this.left - 8, y }, fitted(row.name, this.left - 14));
-      this.addReadout({ class: "figure end", x: edges.lag, y }, (column) => amount(lags[index][column], unit, this.isNarrow), group);
+      this.addReadout({ class: "figure end", x: edges.lag, y }, (column) => sign(column) + amount(lags[index][column], unit, this.isNarrow), group);
       if (this.isNarrow) continue;
       add(group, "text", { class: "related", x: this.right + 20, y }, fitted(row.related, 126));
       this.addReadout({ class: "figure end", x: edges.written, y }, (column) => amount(row.written[column], unit), group);
@@ -373,6 +391,8 @@ let drawn = "";
 let cursorMs = null;
 /** @type {number | null} */
 let dragStartX = null;
+/** The time at which the pointer was released without a drag. @type {number | null} */
+let clickedMs = null;
 let isOffering = false;
 
 function draw() {
@@ -391,6 +411,7 @@ function draw() {
 /** @param {Drawing} shown @param {number} ms */
 function placePopup(shown, ms) {
   popup.hidden = false;
+  popup.classList.toggle("below", shown.isNarrow);
   const x = shown.x(ms);
   const fitsRight = x + 12 + popup.offsetWidth <= shown.right;
   popup.style.left = `${fitsRight ? x + 12 : Math.max(8, x - 12 - popup.offsetWidth)}px`;
@@ -420,7 +441,7 @@ function offer(shown, near) {
   moveCursor(ms);
   if (!plan) return;
   const link = (/** @type {string} */ kind, /** @type {string} */ label) =>
-    add(popup, "a", { class: "button", href: `${plan}&to=${encodeURIComponent(kind + new Date(ms).toISOString())}` }, label);
+    add(popup, "a", { class: "button", href: `${plan}&to=${encodeURIComponent(kind + timestamp(ms))}` }, label);
   add(popup, "strong", {}, moment(ms));
   if (ms >= Number(recordedSince)) link("position@", `Go back to its position ${events.length ? "just before this" : "at this time"}`);
   else add(popup, "p", { class: "soft" }, "The history has no position of this time.");
@@ -429,6 +450,7 @@ function offer(shown, near) {
   isOffering = true;
   placePopup(shown, ms);
   popup.querySelector("a")?.focus({ preventScroll: true });
+  popup.scrollIntoView({ block: "nearest" });
 }
 
 /** @param {number} from @param {number} until */
@@ -448,6 +470,7 @@ function onPointer(event) {
   const ms = drawing.timeAt(x);
   const isInside = x >= drawing.left - DRAG_MIN && x <= drawing.right + DRAG_MIN;
   if (event.type === "pointerdown") {
+    clickedMs = null;
     moveCursor(isInside ? ms : null);
     if (!isInside || event.button !== 0) return;
     dragStartX = x;
@@ -471,8 +494,14 @@ function onPointer(event) {
   dragStartX = null;
   drawing.selection.removeAttribute("width");
   if (event.type !== "pointerup") moveCursor(null);
-  else if (isClick) offer(drawing, ms);
+  else if (isClick) clickedMs = ms;
   else zoom(from, until);
+}
+
+/** The click of a tap comes after the finger has left. A link that had appeared under the finger by then would get it. */
+function onClick() {
+  if (drawing && clickedMs !== null) offer(drawing, clickedMs);
+  clickedMs = null;
 }
 
 /** @param {KeyboardEvent} event */
@@ -503,9 +532,11 @@ function onKey(event) {
 for (const type of /** @type {const} */ (["pointerdown", "pointermove", "pointerup", "pointercancel", "pointerleave"])) {
   plot.addEventListener(type, onPointer);
 }
+plot.addEventListener("click", onClick);
 plot.addEventListener("keydown", onKey);
-document.addEventListener("pointerdown", ({ target }) => {
-  if (target instanceof Element && !plot.contains(target)) moveCursor(null);
+// Closing a popup below the charts moves the page, so that must wait until the click has found its target.
+document.addEventListener("click", (event) => {
+  if (!event.composedPath().includes(plot)) moveCursor(null);
 });
 document.addEventListener("refreshed", draw);
 new ResizeObserver(() => window.requestAnimationFrame(draw)).observe(plot);

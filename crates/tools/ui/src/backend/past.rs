@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
 use milepost_history::{EventKind, Evidence, GapReason, History, Tier, Took};
-use milepost_kafka_admin::recorded::{progress, words};
+use milepost_kafka_admin::recorded::{place, progress, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::{Offset, Timestamp};
@@ -75,7 +75,7 @@ pub(super) fn group_story(
     let mut checks = check()?;
 
     let events = group_events(&found.history, &causes, name, now);
-    let mut recording = group_recording(&found.history, name);
+    let mut recording = group_recording(&found.history, &group);
     recording.is_complete = found.sources.contains(&HistoryOrigin::Server) && !found.history.is_cut;
     let mut polls = polls();
     if polls.last_ms().is_none_or(|last_ms| read_ms - last_ms > POLL_AGE_MAX_MS) {
@@ -125,7 +125,11 @@ fn number(offset: Offset) -> Option<u64> {
     u64::try_from(offset.0).ok()
 }
 
-fn group_recording(history: &History, group: &str) -> Recording {
+fn group_recording(history: &History, facts: &GroupFacts) -> Recording {
+    let group = facts.group.as_str();
+    let ends = |place: &milepost_history::Place| -> Vec<_> {
+        history.log_points(place).iter().map(|point| (point.time.0, number(point.ends.end))).collect()
+    };
     let name = |place: &milepost_history::Place| format!("{}:{}", place.topic, place.partition.0);
     let mut recording = Recording::default();
     for (place, points) in history.points_of(group) {
@@ -134,8 +138,19 @@ fn group_recording(history: &History, group: &str) -> Recording {
             lane.positions
                 .push((point.time.0, point.position.as_ref().and_then(|position| number(position.offset))));
         }
-        lane.ends =
-            history.log_points(place).iter().map(|point| (point.time.0, number(point.ends.end))).collect();
+        lane.ends = ends(place);
+    }
+    // Records also arrive in the partitions that the group has never committed.
+    for partition in &facts.partitions {
+        let lane = recording.lanes.entry(lane_name(&partition.partition)).or_default();
+        if lane.ends.is_empty() {
+            lane.ends = ends(&place(&partition.partition));
+        }
+    }
+    for event in history.events_of(group).filter(|event| event.kind == EventKind::TopicDeletion) {
+        for moved in &event.moves {
+            recording.lanes.entry(name(&moved.place)).or_default().note_deletion(event.time.0);
+        }
     }
     for (place, time, to) in progress::jumps(history, group) {
         if let (Some(lane), Some(to)) = (recording.lanes.get_mut(&name(place)), to.and_then(number)) {

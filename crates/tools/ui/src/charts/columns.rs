@@ -46,6 +46,16 @@ pub struct Values {
     pub(crate) lag: Vec<Option<f64>>,
     pub(crate) written_per_second: Vec<Option<f64>>,
     pub(crate) read_per_second: Vec<Option<f64>>,
+    pub(crate) missing: Vec<Missing>,
+}
+
+/// The values of a column that are unknown for a lane which the reader had at that time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Missing {
+    /// The sum of the other lags is then a lower bound.
+    pub(crate) lag: bool,
+    written: bool,
+    read: bool,
 }
 
 /// A lane or a member in a heat map.
@@ -107,15 +117,13 @@ impl Charts {
         times_ms.push(until_ms);
         let columns = Columns::new(times_ms, window_ms, samples);
 
+        let topics_since_ms = first_positions_by_topic(samples);
         let mut total = Values::default();
         let mut lanes = Vec::new();
         for (name, lane) in &samples.lanes {
-            let values = columns.values(lane);
+            let values = columns.values(lane, topics_since_ms.get(topic(name)).copied().unwrap_or(0));
             total.add(&values);
             lanes.push(HeatRow { name: name.clone(), related: Vec::new(), values });
-        }
-        for row in &lanes {
-            total.forget_rates_without(&row.values);
         }
         if samples.polls.is_lag_a_time {
             for (index, lag) in total.lag.iter_mut().enumerate() {
@@ -130,16 +138,31 @@ impl Charts {
         let time_lag_ms = columns.times_ms.iter().enumerate().map(time_lag).collect();
 
         lanes.retain(|row| samples.lanes[&row.name].is_present || row.values.lag.iter().any(Option::is_some));
-        let members = HeatMap::new(group_by_member(&mut lanes, members));
+        let members = HeatMap::new(group_by_member(&mut lanes, members), step_ms);
         Self {
             times_ms: columns.times_ms,
             window_ms,
             total,
             time_lag_ms,
-            lanes: HeatMap::new(lanes),
+            lanes: HeatMap::new(lanes, step_ms),
             members,
         }
     }
+}
+
+fn topic(lane: &str) -> &str {
+    lane.rsplit_once(':').map_or(lane, |(topic, _partition)| topic)
+}
+
+/// Returns when the reader first had a position in each of its topics.
+fn first_positions_by_topic(samples: &Samples) -> BTreeMap<&str, i64> {
+    let mut times_ms = BTreeMap::new();
+    for (name, lane) in &samples.lanes {
+        let Some(begin_ms) = lane.positions.begin_ms() else { continue };
+        let first_ms = times_ms.entry(topic(name)).or_insert(begin_ms);
+        *first_ms = begin_ms.min(*first_ms);
+    }
+    times_ms
 }
 
 /// Returns the times of the first and the last column, or `None` if there is nothing to draw.
@@ -186,10 +209,11 @@ impl Columns {
         Self { times_ms, window_starts_ms, is_known }
     }
 
-    fn values(&self, lane: &LaneSamples) -> Values {
+    /// `topic_since_ms` is when the reader took up the lane's topic.
+    fn values(&self, lane: &LaneSamples, topic_since_ms: i64) -> Values {
         let positions = lane.positions.at_each(&self.times_ms);
+        let ends = lane.ends.at_each(&self.times_ms);
         let mut lag = if lane.has_recorded_ends {
-            let ends = lane.ends.at_each(&self.times_ms);
             let lag_at = |index: usize| {
                 let position = positions[index]?;
                 let lag = ends[index]? - position;
@@ -202,18 +226,38 @@ impl Columns {
         };
 
         let mut written_per_second = self.rates(&lane.ends);
-        let first_position_ms = lane.positions.begin_ms().unwrap_or(0);
+        let mut read_per_second = self.rates(&lane.positions);
+        let mut missing = vec![Missing::default(); self.times_ms.len()];
+        let has_ends = lane.ends.begin_ms().is_some();
         for (index, &time_ms) in self.times_ms.iter().enumerate() {
-            if !self.is_known[index] {
+            // The history also has the ends of a topic from before the reader took it up, and after it left.
+            let has_position = positions[index].is_some() || lag[index].is_some();
+            let awaits_commit = lane.is_present && time_ms >= topic_since_ms && ends[index].is_some();
+            if !self.is_known[index] || !(has_position || awaits_commit) {
+                lag[index] = None;
+                written_per_second[index] = None;
+                read_per_second[index] = None;
+                continue;
+            }
+
+            // Consumers commit nothing in a partition that has never had a record.
+            if !has_position && ends[index] == Some(0.0) {
+                lag[index] = Some(0.0);
+            }
+            let unknown_ends = || lane.unknown_ends.iter().filter(|span| span.start < time_ms);
+            if lane.has_recorded_ends && unknown_ends().any(|span| span.end > time_ms) {
                 lag[index] = None;
             }
-            // The history also has the ends of a topic from before the reader took it up, and after it left.
-            let has_lane = positions[index].is_some() || (lane.is_present && time_ms >= first_position_ms);
-            if !has_lane {
+            if ends[index].is_none() || unknown_ends().any(|span| span.end > self.window_starts_ms[index]) {
                 written_per_second[index] = None;
             }
+            missing[index] = Missing {
+                lag: lag[index].is_none(),
+                written: has_ends && written_per_second[index].is_none(),
+                read: has_position && read_per_second[index].is_none(),
+            };
         }
-        Values { lag, written_per_second, read_per_second: self.rates(&lane.positions) }
+        Values { lag, written_per_second, read_per_second, missing }
     }
 
     fn rates(&self, series: &Series) -> Vec<Option<f64>> {
@@ -297,10 +341,9 @@ impl HeatRow {
 }
 
 impl HeatMap {
-    fn new(mut rows: Vec<HeatRow>) -> Self {
+    fn new(mut rows: Vec<HeatRow>, step_ms: i64) -> Self {
         let count = rows.len();
-        let peak = |row: &HeatRow| row.values.lag.iter().flatten().copied().fold(0.0, f64::max);
-        rows.sort_by_cached_key(|row| std::cmp::Reverse(peak(row) as u64));
+        rows.sort_by_cached_key(|row| std::cmp::Reverse(row.values.worst_lag(step_ms) as u64));
         rows.truncate(ROWS_MAX);
 
         // With the length in the key, `orders:2` comes before `orders:10`.
@@ -312,19 +355,19 @@ impl HeatMap {
 }
 
 impl Values {
-    /// A new lane has a lag before it has rates. Sums without it would show a false difference.
-    fn forget_rates_without(&mut self, lane: &Self) {
-        for index in (0..lane.lag.len()).filter(|index| lane.lag[*index].is_some()) {
-            if lane.written_per_second[index].is_none() {
-                self.written_per_second[index] = None;
-            }
-            if lane.read_per_second[index].is_none() {
-                self.read_per_second[index] = None;
-            }
+    /// Returns the largest lag. While the lag is unknown, every record that is written may be waiting.
+    fn worst_lag(&self, step_ms: i64) -> f64 {
+        let mut worst: f64 = 0.0;
+        let mut waiting = 0.0;
+        for (lag, written) in self.lag.iter().zip(&self.written_per_second) {
+            waiting = lag.unwrap_or(waiting + written.unwrap_or(0.0) * step_ms as f64 / 1000.0);
+            worst = worst.max(waiting);
         }
+        worst
     }
 
-    /// Adds the values that `other` has. A lane without a position has no lag, and adds none.
+    /// Adds the values that `other` has. A rate that lacks a lane is unknown, because it would show a false
+    /// difference between writes and reads.
     fn add(&mut self, other: &Self) {
         for (sums, values) in [
             (&mut self.lag, &other.lag),
@@ -336,6 +379,19 @@ impl Values {
                 if let Some(value) = value {
                     *sum = Some(sum.unwrap_or(0.0) + value);
                 }
+            }
+        }
+
+        self.missing.resize(other.missing.len(), Missing::default());
+        for (index, (missing, added)) in self.missing.iter_mut().zip(&other.missing).enumerate() {
+            missing.lag |= added.lag;
+            missing.written |= added.written;
+            missing.read |= added.read;
+            if missing.written {
+                self.written_per_second[index] = None;
+            }
+            if missing.read {
+                self.read_per_second[index] = None;
             }
         }
     }

@@ -19,6 +19,8 @@ const COARSE_MS: i64 = 3_600_000;
 const FINE_MAX_MS: i64 = 660_000;
 /// A recorder that polls can see a jump this much later than the web UI.
 const JUMP_DELAY_MS: i64 = 15_000;
+/// Kafka's default time between commits. A commit this soon after a sample of the end belongs to it.
+const COMMIT_INTERVAL_MS: i64 = 5_000;
 /// Fewer records after a silence may have come by chance in its last moment.
 const MISSED_RECORDS_MIN: f64 = 20.0;
 
@@ -36,6 +38,20 @@ pub(crate) struct RecordedLane {
     pub(crate) positions: Vec<(i64, Option<u64>)>,
     pub(crate) ends: Vec<(i64, Option<u64>)>,
     pub(crate) jumps: Vec<Jump>,
+}
+
+impl RecordedLane {
+    /// Notes that the topic was deleted. No sample has the last writes before that.
+    pub(crate) fn note_deletion(&mut self, time_ms: i64) {
+        let next = self.ends.partition_point(|(sample_ms, _)| *sample_ms <= time_ms);
+        if next > 0 {
+            self.ends.insert(next, (time_ms, None));
+        }
+    }
+
+    fn end_times_ms(&self) -> impl Iterator<Item = i64> {
+        self.ends.iter().filter(|(_, end)| end.is_some()).map(|(time_ms, _)| *time_ms)
+    }
 }
 
 /// What the history has about one reader.
@@ -66,6 +82,30 @@ pub(super) struct LaneSamples {
     pub(super) has_recorded_ends: bool,
     /// Whether the last poll showed the lane, with or without a position.
     pub(super) is_present: bool,
+    /// The times in which the samples do not tell where the log ended.
+    pub(super) unknown_ends: Vec<Range<i64>>,
+}
+
+impl LaneSamples {
+    /// A commit has its exact time, but the writes between two samples are spread evenly. Where traffic
+    /// starts or stops, their difference would be a lag that never existed. So the commits are spread too.
+    fn align_positions_with_ends(&mut self) {
+        self.unknown_ends = self.ends.breaks();
+        if !self.has_recorded_ends {
+            return;
+        }
+        let rises = self.ends.rises();
+        self.positions.straighten(&rises);
+
+        // A first commit has no earlier position from which it could be spread.
+        if let Some(first_ms) = self.positions.begin_ms() {
+            self.unknown_ends.extend(
+                rises
+                    .into_iter()
+                    .find(|rise| rise.start + COMMIT_INTERVAL_MS < first_ms && first_ms < rise.end),
+            );
+        }
+    }
 }
 
 /// All samples of one reader.
@@ -88,8 +128,8 @@ struct Interval {
 impl Interval {
     fn estimate(recording: &Recording, now_ms: i64) -> Self {
         let mut fine_since_ms = now_ms - Tier::Fine.default_retention_ms();
-        let busiest = recording.lanes.values().map(|lane| &lane.ends).max_by_key(|ends| ends.len());
-        let mut times_ms: Vec<i64> = busiest.into_iter().flatten().map(|(time_ms, _)| *time_ms).collect();
+        let busiest = recording.lanes.values().max_by_key(|lane| lane.ends.len());
+        let mut times_ms: Vec<i64> = busiest.into_iter().flat_map(RecordedLane::end_times_ms).collect();
         times_ms.retain(|time_ms| *time_ms >= fine_since_ms);
 
         // Fine samples can begin later, because older ones were deleted or not loaded.
@@ -124,7 +164,7 @@ impl Samples {
             add_recorded(&mut lane.ends, &recorded.ends, &[], &polls, interval);
             mark_jumps(&mut lane.positions, recorded);
             lane.has_recorded_ends = !recorded.ends.is_empty();
-            recorded_ms.extend(recorded.ends.iter().map(|(time_ms, _)| *time_ms));
+            recorded_ms.extend(recorded.end_times_ms());
         }
 
         let is_recorded = !recorded_ms.is_empty();
@@ -137,6 +177,7 @@ impl Samples {
         for lane in samples.lanes.values_mut() {
             spread_over_gaps(&mut lane.positions, &samples.gaps);
             spread_over_gaps(&mut lane.ends, &samples.gaps);
+            lane.align_positions_with_ends();
         }
         samples
     }
@@ -244,6 +285,16 @@ fn add_recorded(
         });
     }
     series.0.sort_by_key(|sample| sample.time_ms);
+
+    // A change that the first poll shows after a silence is recent too, or the recorder would have it.
+    for poll in polls.kept.iter().filter(|poll| poll.follows != Break::None) {
+        let index = series.0.partition_point(|sample| sample.time_ms < poll.time_ms);
+        if let Some([.., earlier, polled]) = series.0.get_mut(..=index)
+            && interval.is_silence(earlier.time_ms, polled.time_ms)
+        {
+            polled.change_ms = interval.after(polled.time_ms);
+        }
+    }
 }
 
 /// The first sample after a gap shows the change of the whole gap, and not that of its last moment.

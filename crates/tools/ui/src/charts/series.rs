@@ -1,5 +1,7 @@
 //! One number over time, such as the committed offset of a partition.
 
+use std::ops::Range;
+
 /// A value that was seen at a time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sample {
@@ -77,6 +79,56 @@ impl Series {
             samples.push(Sample { value: Some(total), ..*sample });
         }
         Self(samples)
+    }
+
+    /// Returns the times between two samples in which the value has risen.
+    pub(super) fn rises(&self) -> Vec<Range<i64>> {
+        self.spans(|from, to| matches!((from, to), (Some(from), Some(to)) if from < to))
+    }
+
+    /// Returns the times between two samples in which the value has fallen, vanished or returned.
+    pub(super) fn breaks(&self) -> Vec<Range<i64>> {
+        self.spans(|from, to| match (from, to) {
+            (Some(from), Some(to)) => to < from,
+            _ => from.is_some() || to.is_some(),
+        })
+    }
+
+    fn spans(&self, is_wanted: impl Fn(Option<f64>, Option<f64>) -> bool) -> Vec<Range<i64>> {
+        let pairs = self.0.windows(2).filter(|pair| is_wanted(pair[0].value, pair[1].value));
+        pairs.map(|pair| change_begin_ms(&pair[0], &pair[1])..pair[1].time_ms).collect()
+    }
+
+    /// Replaces the samples within each of these ascending spans by a straight line, unless one is a jump.
+    pub(super) fn straighten(&mut self, spans: &[Range<i64>]) {
+        let mut samples = Vec::with_capacity(self.0.len());
+        let mut copied = 0;
+        for span in spans {
+            let first = self.0.partition_point(|sample| sample.time_ms <= span.start);
+            let next = self.0.partition_point(|sample| sample.time_ms <= span.end);
+            let within = &self.0[first..next];
+            let from = self.value_before(first, span.start);
+            let is_reading = within.iter().all(|sample| !sample.is_jump && sample.value.is_some());
+            if within.is_empty() || from.is_none() || !is_reading {
+                continue;
+            }
+
+            samples.extend_from_slice(&self.0[copied..first]);
+            if samples.last().is_some_and(|last| last.time_ms < span.start) {
+                let change_ms = (span.start - change_begin_ms(&self.0[first - 1], &within[0])).max(0);
+                samples.push(Sample { time_ms: span.start, value: from, change_ms, is_jump: false });
+            }
+            let value = self.value_before(next, span.end);
+            samples.push(Sample {
+                time_ms: span.end,
+                value,
+                change_ms: span.end - span.start,
+                is_jump: false,
+            });
+            copied = next;
+        }
+        samples.extend_from_slice(&self.0[copied..]);
+        self.0 = samples;
     }
 
     /// Returns the times at which the value has changed.

@@ -153,3 +153,76 @@ fn the_rates_are_unknown_until_an_added_partition_has_its_own() {
     assert_eq!(at(&charts, 1830)[2..], [None; 2]);
     assert_eq!(at(&charts, 1890)[2..], [Some(20); 2]);
 }
+
+#[test]
+fn a_partition_with_commits_and_no_sample_of_its_end_makes_the_sums_unknown() {
+    let mut recording = steady(&Vec::from_iter(0..=60));
+    let mut added = steady(&Vec::from_iter(30..=60)).lanes.remove("t:0").unwrap();
+    added.ends.remove(0);
+    recording.lanes.insert("t:1".to_owned(), added);
+    let charts = charts(&recording, Polls::default(), &[]);
+    assert_eq!(at(&charts, 1830)[2..], [None; 2]);
+    assert!(charts.total.missing[1830 / 30].lag && !charts.total.missing[1890 / 30].lag);
+}
+
+#[test]
+fn the_writes_around_the_deletion_of_a_topic_are_unknown() {
+    let mut recording = steady(&Vec::from_iter(0..=60));
+    let mut deleted = steady(&Vec::from_iter(0..=10)).lanes.remove("t:0").unwrap();
+    deleted.positions.push((640_000, None));
+    deleted.note_deletion(640_000);
+    recording.lanes.insert("gone:0".to_owned(), deleted);
+    for (_, end) in &mut recording.lanes.get_mut("t:0").unwrap().ends[31..] {
+        *end = end.map(|end| end - 18_600);
+    }
+    let charts = charts(&recording, Polls::default(), &[]);
+    assert_eq!([600, 630, 660].map(|second| at(&charts, second)[2]), [Some(20), None, Some(10)]);
+    assert_eq!(at(&charts, 660)[3], Some(10));
+    // The other topic was recreated, which only its end shows.
+    assert_eq!([1800, 1860, 1920].map(|second| at(&charts, second)[2]), [Some(10), None, Some(10)]);
+}
+
+#[test]
+fn traffic_that_stops_between_two_samples_is_no_recovery() {
+    let mut recording = steady(&Vec::from_iter(0..=10));
+    let lane = recording.lanes.get_mut("t:0").unwrap();
+    lane.positions.push((630_000, Some(6300)));
+    lane.ends.push((660_000, Some(6600)));
+    let [lag, _, written, read] = at(&charts(&recording, Polls::default(), &[]), 630);
+    assert_eq!((lag, written), (Some(300), read));
+}
+
+#[test]
+fn traffic_that_begins_between_two_samples_is_no_lag() {
+    let mut recording = Recording::default();
+    let lane = recording.lanes.entry("t:0".to_owned()).or_default();
+    lane.ends = points([60, 120, 180].into_iter(), |second| (second - 85).max(0) * 10);
+    lane.positions = points([88, 120, 180].into_iter(), |second| (second - 85) * 10);
+    let charts = charts(&recording, Polls::default(), &[]);
+    assert_eq!(at(&charts, 90), [None; 4]);
+    assert_eq!(at(&charts, 180), [0, 0, 10, 10].map(Some));
+}
+
+#[test]
+fn an_uncommitted_partition_with_records_makes_the_lag_a_bound_and_is_among_the_worst() {
+    let names: Vec<String> = (0..20).map(|index| format!("t:{index}")).collect();
+    let mut polls = Polls::default();
+    for second in (0..=600).step_by(10) {
+        let mut lanes: Vec<_> = names.iter().map(|name| (name.as_str(), polled(0, 1))).collect();
+        lanes[19].1 = PolledLane { lag: PackedNumber::new(None), ..polled(-1, (second - 300).max(0) * 10) };
+        polls.add(second * 1000, None, &lanes);
+    }
+    let charts = charts(&Recording::default(), polls, &[]);
+    assert!(!charts.total.missing[300 / 30].lag && charts.total.missing[600 / 30].lag);
+    assert_eq!(at(&charts, 600)[2..], [Some(10), Some(0)]);
+    assert!(charts.lanes.rows.iter().any(|row| row.name == "t:19"));
+}
+
+#[test]
+fn a_burst_just_before_the_first_poll_is_not_spread_over_the_idle_time() {
+    let recording = Recording { is_complete: true, ..steady(&Vec::from_iter(0..=10)) };
+    let mut polls = Polls::default();
+    polls.add(3_600_000, None, &[("t:0", polled(6030, 66_300))]);
+    let charts = charts(&recording, polls, &[]);
+    assert_eq!([3000, 3600].map(|second| at(&charts, second)[2]), [Some(0), Some(1000)]);
+}

@@ -99,9 +99,10 @@ fn heat_map(map: &HeatMap, noun: &str, related_noun: Option<&str>) -> Markup {
 }
 
 fn values(part: &str, values: &Values, names: &Markup) -> Markup {
+    let partial: String = values.missing.iter().map(|missing| if missing.lag { '1' } else { '0' }).collect();
     html! {
         p data-part=(part) data-lag=(numbers(&values.lag)) data-written=(numbers(&values.written_per_second))
-            data-read=(numbers(&values.read_per_second)) { (names) }
+            data-read=(numbers(&values.read_per_second)) data-partial=(partial) { (names) }
     }
 }
 
