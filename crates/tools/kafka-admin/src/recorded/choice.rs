@@ -71,13 +71,11 @@ fn last_change<'a>(timeline: &Timeline<'a>, is_undo: impl Fn(&Event) -> bool) ->
     let mut changes = steps.filter(|step| step.is_change() || has_skipped(step));
     let last = *changes.next()?;
 
-    // To take back the repair of a removal would remove the offsets again. If retention has passed the
-    // removed offset, our undo has gone to the start of the log instead.
-    if let Some(removal) = changes.next().filter(|step| step.event.kind.is_removal())
-        && last.moved.after.is_some()
-        && (is_undo(last.event) || (last.by != Author::Us && last.to == removal.from))
-    {
-        return Some(*removal);
-    }
-    Some(last)
+    // To take back the repair of a removal would remove the offsets again. Our undo may have gone to the
+    // start of the log instead of the removed offset. A rewind over read records repairs nothing.
+    let Some(removal) = changes.next().filter(|step| step.event.kind.is_removal()) else { return Some(last) };
+    let only_repeats = |(from, to)| to < from && timeline.ranges().unread(&(to..from)).is_empty();
+    let is_restore = last.to == removal.from && !last.moved.offsets().is_some_and(only_repeats);
+    let is_repair = is_undo(last.event) || (last.by != Author::Us && is_restore);
+    Some(if is_repair && last.moved.after.is_some() { *removal } else { last })
 }

@@ -183,6 +183,18 @@ fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
 }
 
 #[test]
+fn a_rewind_to_a_removed_offset_is_a_repair_only_after_a_skip() {
+    for (resumed, chosen) in [(5, EventKind::Reset), (30, EventKind::Deletion)] {
+        let history = history([
+            event(1, EventKind::Deletion, Some(20), None),
+            event(9, EventKind::Start, None, Some(resumed)),
+            moved(99, 37, 20),
+        ]);
+        assert_eq!(choose(&history, None).unwrap().event.kind, chosen);
+    }
+}
+
+#[test]
 fn a_removed_offset_is_restored_only_where_there_is_none() {
     let history = history([
         event(1, EventKind::Expiry, Some(5), None),

@@ -343,7 +343,7 @@ fn report_open_skip(
         words::headline(event)
     ));
     if last.by != Author::Us {
-        let message = format!("{group}: the records that the event {} has skipped stay unread", event.id());
+        let message = format!("{group}: any records that the event {} has skipped stay unread", event.id());
         session.warn(Remark::manual(Code::UncertainEvent, message, "undo that event instead"));
     }
     Ok(Some(event.id()))
