@@ -304,15 +304,14 @@ fn polls_replace_no_exact_event_and_the_fixes_from_both_sources_work() {
 }
 
 #[test]
-fn the_undo_of_another_tools_rewind_over_a_skip_warns_and_does_not_ask() {
+fn a_script_cannot_undo_another_tools_rewind_over_a_skip_by_accident() {
     for server in [server(), server_without_history()] {
         consume(&server, &[(0, 3)]);
         change(&server, "group reset g +1 --topic t:0");
         consume(&server, &[(0, 8)]);
         reset(&server, &[(0, 0)]);
-        assert_says(&run(&server, "group undo g --yes --strict"), 1, &["never have read (offset 3)"]);
-        run(&server, "group undo g --yes").ok();
-        assert_eq!(offsets(&server), [8]);
+        assert_says(&run(&server, "group undo g --yes"), 1, &["never have read (offset 3)", "--event"]);
+        assert_eq!(offsets(&server), [0]);
     }
 }
 

@@ -4,7 +4,7 @@
 //! An undo is an ordinary reset to the positions before the event, so it can take back the move of any tool.
 //! The header of `timeline/mod.rs` in the crate `history` has its rules. An undo is an event too, so a second
 //! undo takes back the first. Without a person who reads the plan (`--yes`), an undo that would skip records
-//! again is refused if an undo, or another event than that of `--event`, has brought them back.
+//! again is refused, unless one's own last change or the event of `--event` has brought them back.
 //!
 //! A reader in another system takes the same steps, but `recorded/readers.rs` finds its event, and its
 //! adapter plans the move. A share group has no history, so `undo_share.rs` restores the snapshot of its last
@@ -178,7 +178,7 @@ fn plan_for_group(
         past.check_later_steps(&chosen, &plan)?;
     }
 
-    let effects = undo::effects(&past.timelines, &chosen, &plan, causes.is_undo(event));
+    let effects = undo::effects(&past.timelines, &chosen, &plan, past.may_be_undo(&chosen));
     report_effects(session, &effects);
     if settled_count > 0 {
         session.note(&format!(
@@ -194,7 +194,7 @@ fn plan_for_group(
     if may_end_replay {
         way_back::warn_of_ended_replay(session, &group, &plan, event.is_group_gone);
     }
-    if options.is_unattended && (id.is_some() || past.may_be_undo(&chosen)) {
+    if options.is_unattended && (id.is_some() || !causes.is_own_change(event)) {
         refuse_repeated_skip(event, &effects, id.is_some())?;
     }
 

@@ -84,12 +84,12 @@ struct UnrecordedStep {
 }
 
 impl GroupPast<'_> {
-    /// An undo on another machine shows only by its client, or by restoring the very commit before a step.
+    /// An undo on another machine shows only by restoring the very commit before a step.
     pub(super) fn may_be_undo(&self, Step { event, moved, .. }: &Step<'_>) -> bool {
         let mut earlier =
             self.timelines[&moved.place].steps.iter().filter(|step| step.event.time < event.time);
         let restores = earlier.any(|step| step.is_forward() && step.moved.before == moved.after);
-        !self.causes.is_own_change(event) && (restores || self.causes.is_ours(event))
+        self.causes.is_undo(event) || (restores && !self.causes.is_own_change(event))
     }
 
     /// Offsets that have vanished are a newer event, and nobody knows how far the group had read by then. So
