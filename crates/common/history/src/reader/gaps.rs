@@ -68,32 +68,33 @@ impl Reader {
 
     /// Replaces polled events for the time since the last gap of `log`, which has all of `__consumer_offsets`.
     pub fn replace_polls(&mut self, mut log: Self) {
-        // For each group: the end of its last gap, and its first event after that.
+        // For each group: the end of its last gap, and the times of its events after that.
         let mut bounds = BTreeMap::new();
         for event in log.events {
             log.history.note_source(&event.group, event.record);
             let gap_ends = log.history.gaps_of(&event.group).map(|gap| gap.until);
-            let (gap_end, first) =
-                bounds.entry(event.group.clone()).or_insert_with(|| (gap_ends.max(), None));
+            let (gap_end, times) =
+                bounds.entry(event.group.clone()).or_insert_with(|| (gap_ends.max(), BTreeSet::new()));
             if gap_end.is_none_or(|end| end < event.time) {
-                first.get_or_insert(event.time);
+                times.insert(event.time);
                 self.take_event(event);
             }
         }
 
         self.events.retain(|event| {
-            let Some(&(gap_end, first)) = bounds.get(&event.group) else { return true };
+            let Some((gap_end, times)) = bounds.get(&event.group) else { return true };
             let follows_gap = gap_end.zip(event.previous).is_some_and(|(end, previous)| end < previous);
-            let is_logged = follows_gap || first.is_some_and(|first| first <= event.time);
-            !event.is_polled() || !is_logged || needs_recorder(event)
+            let last = times.range(..=event.time).next_back();
+            let is_explained = last.zip(event.previous).is_some_and(|(last, previous)| previous <= *last);
+            !event.is_polled() || (!follows_gap && last.is_none()) || needs_recorder(event, is_explained)
         });
     }
 }
 
-/// Whether a polled event rests on what no commit shows: the start of a log, or a pace without members.
-fn needs_recorder(event: &Event) -> bool {
+/// Whether a polled event rests on what no commit shows: the start of a log, or an unexplained pace.
+fn needs_recorder(event: &Event, is_explained: bool) -> bool {
     let ends_loss = event.kind == EventKind::Start && !event.is_stop() && known_positions_before(event) > 0;
-    ends_loss || (event.kind == EventKind::Jump && event.members == Members::Never)
+    ends_loss || (event.kind == EventKind::Jump && (event.members == Members::Never || !is_explained))
 }
 
 /// Whether the gap arose in the history only, so that `__consumer_offsets` may still have the records.

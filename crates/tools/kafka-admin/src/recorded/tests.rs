@@ -523,6 +523,14 @@ fn the_offsets_topic_clears_a_polled_run_but_not_the_commit_after_a_loss() {
     }
 }
 
+#[test]
+fn a_polled_jump_stays_unless_the_offsets_topic_explains_it() {
+    let polls = [Event { kind: EventKind::Jump, members: Members::Active, ..polled(10, 20, 10, 9000) }];
+    for (logged, stays) in [(moved(1, 0, 5), true), (moved(15, 10, 9000), false)] {
+        assert_eq!(merged(&polls, &[logged], None).events.iter().any(Event::is_polled), stays);
+    }
+}
+
 fn own(second: i64, before: i64, after: i64) -> Event {
     Event::from_operation("g", Timestamp(second * 1000), moved(0, before, after).moves)
 }
