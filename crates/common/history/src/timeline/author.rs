@@ -87,10 +87,11 @@ impl Epochs {
                 members == Members::Active && !step.event.is_in_live_move()
             };
             if is_by_member || self.outside_count > TOOL_EPOCHS_MAX {
-                self.are_sent = Some(true);
+                *self = Self { are_sent: Some(true), has_read_without: false, ..*self };
             }
-        } else if commits.any(|step| !step.by.is_tool() && step.to > Some(Offset::ZERO)) {
-            self.are_sent.get_or_insert(false);
+        } else if let Some(step) = commits.find(|step| !step.by.is_tool() && step.to > Some(Offset::ZERO)) {
+            let are_sent = *self.are_sent.get_or_insert(false);
+            self.has_read_without |= !are_sent && step.is_forward();
             self.outside_count = 0;
         }
     }
