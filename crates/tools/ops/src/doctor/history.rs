@@ -282,9 +282,12 @@ fn note_unverified(
     };
     let noisy_groups = groups_with_own_gap(GapReason::NoisyGroup);
     let hidden_groups = groups_with_own_gap(GapReason::NotPolled);
-    // A single offset is most likely the marker of a transaction.
+    // A single offset is most likely the marker of a transaction, unless a stopped group has passed it.
+    let may_be_record = |skip: &Skip<'_>| {
+        skip.count() > 1 || (skip.event.kind == EventKind::Reset && skip.event.members == Members::Empty)
+    };
     let skips: Vec<&Skip<'_>> =
-        skips.iter().filter(|skip| names.contains(&*skip.event.group) && skip.count() > 1).collect();
+        skips.iter().filter(|skip| names.contains(&*skip.event.group) && may_be_record(skip)).collect();
 
     let is_in_doubt = |group: &&str| {
         found.history.doubtful_stop(group).is_some_and(|stop| now < stop.time.plus_ms(DOUBT_LASTS_MS))
