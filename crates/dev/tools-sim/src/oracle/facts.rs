@@ -73,9 +73,7 @@ fn is_change_true(clause: &str, ledger: &Ledger, now_ms: i64) -> bool {
     let arrivals_ms: Vec<i64> = records().map(|record| record.arrived_ms).collect();
     let mut deliveries_ms: Vec<i64> =
         records().flat_map(|record| &record.deliveries).map(|delivery| delivery.time_ms).collect();
-    if ledger.is_compacted {
-        deliveries_ms.extend(passes_of_compacted_ms(records()));
-    }
+    deliveries_ms.extend(silent_passes_ms(records(), ledger.is_compacted));
     let present_ms = if kind == "writes" { &arrivals_ms } else { &deliveries_ms };
 
     let is_present = WINDOWS_MINUTES.iter().any(|minutes| has_rate(present_ms, after, now_ms, *minutes));
@@ -83,14 +81,22 @@ fn is_change_true(clause: &str, ledger: &Ledger, now_ms: i64) -> bool {
     is_present && was_earlier
 }
 
-/// Rates count offsets, and a consumer passes a compacted record when it gets the next one.
-fn passes_of_compacted_ms<'a>(records: impl DoubleEndedIterator<Item = &'a Record>) -> Vec<i64> {
+/// Rates count offsets. A consumer passes markers, and aborted or compacted records, with its next record.
+fn silent_passes_ms<'a>(
+    records: impl DoubleEndedIterator<Item = &'a Record>,
+    is_compacted: bool,
+) -> Vec<i64> {
     let mut next_delivery_ms = BTreeMap::new();
+    let mut next_offsets = BTreeMap::new();
     let mut passes_ms = Vec::new();
     for record in records.rev() {
+        let next_offset = next_offsets.insert(record.partition, record.offset).unwrap_or(0);
+        for _marker in record.offset + 1..next_offset {
+            passes_ms.extend(next_delivery_ms.get(&record.partition));
+        }
         if let Some(delivery) = record.deliveries.first() {
             next_delivery_ms.insert(record.partition, delivery.time_ms);
-        } else {
+        } else if is_compacted || record.is_aborted {
             passes_ms.extend(next_delivery_ms.get(&record.partition));
         }
     }
