@@ -144,10 +144,22 @@ impl Case {
         let (_, plan) = self.plan_undo("").await;
         if plan.exit_code == 0
             && !asks_for_event(&plan)
+            && !self.restores_deletion_of_laptop(&plan)
             && let Some(flaw) = self.flaw_of_undo(mishap, &plan)
         {
             self.fail(Symptom::WrongUndo, "on a laptop", flaw);
         }
+    }
+
+    /// Without a history, a group that has come back and vanished again looks as the laptop has left it.
+    fn restores_deletion_of_laptop(&self, plan: &Ran) -> bool {
+        let rows = planned_moves(&plan.document, &self.app.group);
+        let elsewhere = self.unseen_changes.iter().filter(|(machine, _)| *machine == Machine::Team);
+        let mut changes = elsewhere.map(|(_, index)| &self.changes[*index]);
+        let Some(last) = changes.rfind(|change| change.origin != Origin::Staged) else { return false };
+        self.world.setup.cluster.is_restricted()
+            && last.subject.starts_with("delete")
+            && mishap::flaw_of_restore(&self.places(), last, &rows).is_none()
     }
 
     /// Returns the command that takes the mishap back, and its plan.
