@@ -82,7 +82,15 @@ pub(super) async fn slow_record(case: &mut Case) {
 pub(super) async fn scale_to_zero(case: &mut Case) {
     for _ in 0..case.rng.u8(2..=4) {
         case.stop();
-        case.wait_until(DAY, |case| case.topic().ledger.oldest_waiting_ms().is_some()).await;
+        let stopped_ms = case.now_ms();
+        // An autoscaler watches the lag of all topics, which also counts aborted records.
+        let has_lag = |case: &mut Case| {
+            case.app.listeners.iter().map(|listener| &listener.topic.ledger).any(|ledger| {
+                let has_grown = ledger.records.last().is_some_and(|last| last.arrived_ms > stopped_ms);
+                has_grown || ledger.oldest_waiting_ms().is_some()
+            })
+        };
+        case.wait_until(DAY, has_lag).await;
         case.wait_seconds(15..=90).await;
         case.catch_up().await;
         case.wait_minutes(1..=3).await;
