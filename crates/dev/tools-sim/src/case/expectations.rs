@@ -4,7 +4,7 @@ use super::{CATCH_UP_MS, Case, Report};
 use crate::operator::{Machine, Risk};
 use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, ENDING_MS, Harm, LIMIT_ANNOUNCEMENT_MS};
 use crate::oracle::evidence::Evidence;
-use crate::oracle::mishap::{self, Sight};
+use crate::oracle::mishap::{self, Sight, SkippedRecord};
 use crate::oracle::{Symptom, list, records, text};
 use crate::setup::{CHECK_INTERVAL_MS, ClusterKind};
 use crate::time::{MINUTE, SECOND};
@@ -117,6 +117,7 @@ impl Case {
             return;
         };
 
+        let sight = sight.max(self.sight_of_earlier_passes(&skipped));
         // The line that every group without members gets is enough only if no history can have the mishap.
         let admits = |line: &str| {
             line.contains(&self.app.group) && (sight == Sight::Hidden || !line.contains("assign()"))
@@ -130,6 +131,17 @@ impl Case {
         for listener in &mut self.app.listeners {
             mishap::write_off(&mut listener.topic.ledger, &skipped);
         }
+    }
+
+    /// To the watcher, a laptop's reset is that of a tool with leader epochs. If it has taken that for
+    /// reading, it cannot know that a later mishap skips the same records.
+    fn sight_of_earlier_passes(&self, skipped: &[SkippedRecord]) -> Sight {
+        let unseen = self.unseen_changes.iter().filter(|(machine, _)| *machine == Machine::Team);
+        let rows: Vec<_> = unseen.flat_map(|(_, index)| &self.changes[*index].moves).collect();
+        if !skipped.iter().all(|record| rows.iter().any(|row| record.was_passed_by(row))) {
+            return Sight::Plain;
+        }
+        if self.app.has_membership() { Sight::Doubtful } else { Sight::Hidden }
     }
 
     /// Ends all trouble: the team follows the remaining advice, the oracle counts, and all alerts must end.

@@ -39,6 +39,10 @@ impl SkippedRecord {
         row.is_in(&self.topic, self.partition) && row.old.is_some_and(|old| old <= self.offset)
     }
 
+    pub(crate) fn was_passed_by(&self, row: &Move) -> bool {
+        self.was_ahead_of(row) && row.new.is_some_and(|new| self.offset < new)
+    }
+
     /// Whether the finding names the record, and has a command that prints it.
     pub(crate) fn is_named_by(&self, finding: &Alert) -> bool {
         let flag = |name| number_after(&finding.read, name).unwrap_or(-1);
