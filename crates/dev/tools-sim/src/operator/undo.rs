@@ -107,6 +107,12 @@ impl Case {
         };
         let is_done = self.confirm(line, Some(plan), risk).await.is_some();
         self.changes[mishap.change].is_undone = is_done;
+
+        // If one poll sees both the leap and the next commit, nothing tells the watcher where the leap ended.
+        let is_unseen = self.machine == Machine::Laptop && self.world.setup.cluster.is_restricted();
+        if is_unseen && !self.app.has_membership() && rows.iter().any(|row| row.old < row.new) {
+            self.wait(15 * SECOND).await;
+        }
         is_done
     }
 
