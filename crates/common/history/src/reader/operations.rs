@@ -148,9 +148,13 @@ impl Reader {
             let time = *time;
             let has_gap = self.history.gaps_of(group).any(|gap| gap.overlaps(time, time));
             let is_covered = logged_until.is_some_and(|until| time <= until) && !has_gap;
+            // There, first offsets are also an event of their own, but an undo needs the whole command.
+            let mut starts = logged.iter().filter(|event| hides_moves && event.kind == EventKind::Start);
+            let is_split = moves.iter().any(|moved| moved.before.is_some())
+                && starts.any(|start| moves.iter().any(|moved| shows(start, moved, time)));
             moves.retain(|moved| {
                 let may_be_missing = !is_covered || (hides_moves && moved.is_forward());
-                may_be_missing && !logged.iter().any(|event| shows(event, moved, time))
+                is_split || (may_be_missing && !logged.iter().any(|event| shows(event, moved, time)))
             });
             !moves.is_empty()
         });
