@@ -15,13 +15,15 @@ use super::alarm::Signal;
 use super::backlog::{self, Backlog, Sample};
 use super::flow::Flow;
 use super::lane::{BEHIND_MIN_MS, LaneState, Movement, Turn, standstill_limit_ms};
-use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting, short_id};
+use super::observation::{
+    GroupState, Holder, LaneObservation, Observation, Presence, System, Waiting, short_id,
+};
 use super::peaks::Peaks;
 use super::rewind::Rewinds;
 use super::rhythm::{Advance, PROMPT_MS, Rhythm};
 use super::stops::{Interval, RAN_MIN_MS, Stops, UNTOLD_STOP_MS};
 use super::turnover::Turnover;
-use super::wait::Wait;
+use super::wait::{Failures, Wait};
 use super::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_LOOK_MS};
 use super::{first_commit, turns};
 
@@ -152,7 +154,7 @@ struct Change {
     presence: Presence,
     has_member_come: bool,
     has_member_left: bool,
-    is_share: bool,
+    group: GroupState,
     /// If a lane has advanced: the time since the advance before.
     advance_gap_ms: Option<i64>,
     /// The distance that all lanes together have advanced.
@@ -358,7 +360,7 @@ impl Behaviour {
             presence,
             has_member_come,
             has_member_left,
-            is_share: observation.group.is_share,
+            group: observation.group,
             advance_gap_ms: None,
             passed: 0,
             turns: Vec::new(),
@@ -502,7 +504,7 @@ impl Behaviour {
             }
 
             has_waited |= lane.holder != Holder::Nobody;
-            let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS && !change.is_share;
+            let has_hung = rhythm.is_prompt() && wait.attended_ms >= HUNG_MS && !change.group.is_share;
             run_clocks(wait, lane, change, Standstill { is_unassigned, is_filling, has_hung, limit_ms });
 
             // An attempt at the record shows in the system's count of failures, or as a member that comes and
@@ -521,6 +523,10 @@ impl Behaviour {
                 wait.signal(Signal::HangIsExcused);
             }
             wait.note_attempts(has_started, has_ended, change.now_ms);
+            // A pause removes the members, and that is no failure of theirs.
+            if change.group.is_paused && !wait.is_stuck() {
+                wait.failures = Failures::default();
+            }
         }
 
         source.note_backlog(lanes, change.now_ms);
