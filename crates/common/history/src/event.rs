@@ -202,7 +202,8 @@ impl Move {
 
     pub(crate) fn is_renewal(&self) -> bool {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return false };
-        before.offset == after.offset && before.metadata == after.metadata && after.leader_epoch.is_none()
+        let replaces_epoch = before.leader_epoch.is_some() && after.leader_epoch.is_some();
+        before.offset == after.offset && before.metadata == after.metadata && !replaces_epoch
     }
 
     /// Whether the server saw a consumer leave offsets out, and read on to this commit.
@@ -290,7 +291,8 @@ impl Event {
     /// retention time does.
     #[must_use]
     pub fn is_renewal(&self) -> bool {
-        self.kind == EventKind::Reset && self.moves.iter().all(Move::is_renewal)
+        self.kind == EventKind::Reset
+            && self.moves.iter().all(|moved| moved.is_renewal() && !moved.has_epoch_after())
     }
 
     /// Whether the event is the difference between two polls.

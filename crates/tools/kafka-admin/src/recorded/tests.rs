@@ -195,6 +195,14 @@ fn a_rewind_to_a_removed_offset_is_a_repair_only_after_a_skip() {
 }
 
 #[test]
+fn a_renewal_that_adds_a_leader_epoch_hides_no_reset() {
+    let mut renewal = moved(99, 30, 30);
+    renewal.moves[0].after.as_mut().unwrap().leader_epoch = Some(milepost_model::LeaderEpoch(0));
+    let history = history([moved(1, 10, 20), renewal]);
+    assert_eq!(choose(&history, None).unwrap().from, Some(Offset(10)));
+}
+
+#[test]
 fn a_removed_offset_is_restored_only_where_there_is_none() {
     let history = history([
         event(1, EventKind::Expiry, Some(5), None),
