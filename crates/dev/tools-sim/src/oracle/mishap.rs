@@ -79,11 +79,14 @@ pub(crate) fn write_off(ledger: &mut Ledger, skipped: &[SkippedRecord]) {
 
 /// Says why these rows do not take the mishap back. Returns `None` if they do.
 pub(crate) fn flaw_of_undo(places: &[Place<'_>], mishap: &Change, rows: &[Move]) -> Option<String> {
+    // Another tool's first commit after a removal belongs to that removal, whose undo has all partitions.
+    let ends_removal = mishap.subject == "foreign reset" && mishap.moves.iter().all(|row| row.old.is_none());
     for place in places.iter().filter(|place| !place.log.is_empty()) {
         let stay = place.move_to(place.committed);
         let undo = place.row(rows).unwrap_or(&stay);
         let flaw = match place.row(&mishap.moves).filter(|wrong| wrong.old != wrong.new) {
             Some(wrong) => flaw_in_partition(place, wrong, undo),
+            None if ends_removal => None,
             None => (undo.old != undo.new).then_some("the mishap has not moved this partition"),
         };
         if let Some(flaw) = flaw {
