@@ -13,6 +13,7 @@ use crate::position::Members;
 
 /// A running consumer commits at least this often. It is Kafka's default of `max.poll.interval.ms`.
 const COMMIT_PAUSE_MS_MAX: i64 = 5 * 60_000;
+const LATE_MS: i64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Fold<'a> {
@@ -196,7 +197,13 @@ impl<'a> Fold<'a> {
             for skip in self.ranges.skips_mut(Offset::ZERO..to).filter(|skip| !skip.is_deleted) {
                 skip.doubt(Evidence::Possible);
             }
-            self.pass(step, from..to, Some(Evidence::Possible), true);
+            // A partition that was empty gets its first commit long after the others, as a new one does.
+            let mut others = step.event.moves.iter().filter_map(|other| other.resumed.as_ref());
+            let is_idle = self.ranges.is_empty()
+                && from == Offset::ZERO
+                && others.any(|other| other.time.plus_ms(LATE_MS) < resumed.time);
+            let evidence = if is_idle { Evidence::Unverified } else { Evidence::Possible };
+            self.pass(step, from..to, Some(evidence), true);
             return;
         };
         let evidence = evidence_of(resumed.delivery, Evidence::Certain).unwrap_or(Evidence::Possible);
