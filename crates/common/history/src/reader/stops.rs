@@ -58,11 +58,11 @@ impl History {
         stop.map(earliest_time).into_iter().chain(self.seen_running.get(group).copied()).max()
     }
 
-    /// The last unusual advance around a stop, unless an event has followed it.
+    /// The last unusual advance around a stop, unless more than first commits have followed it.
     #[must_use]
     pub fn doubtful_stop(&self, group: &str) -> Option<&Event> {
         let stop = self.stops_of(group).rfind(|stop| stop.moves.iter().any(Move::is_in_doubt))?;
-        let has_later_event = self.events_of(group).any(|event| event.time >= stop.time);
-        if has_later_event { None } else { Some(stop) }
+        let mut later = self.events_of(group).filter(|event| event.time >= stop.time);
+        later.all(|event| event.kind == EventKind::Start).then_some(stop)
     }
 }

@@ -255,13 +255,13 @@ fn has_marks_of_tool(step: &Step<'_>, epochs: Epochs) -> bool {
 /// Whether a job that has come and gone between two polls explains a commit in an empty group.
 fn may_be_short_run(step: &Step<'_>, epochs: Epochs) -> bool {
     let Step { event, moved, .. } = step;
-    if !event.is_polled() || event.members != Members::Empty {
+    if !event.is_polled() || event.members == Members::Active || !step.had_members {
         return false;
     }
-    // A recorder compares only advances with epochs or metadata to the group's pace.
-    if moved.has_epoch_after() {
+    // A recorder compares only advances with epochs or metadata to the pace, and none of a restored group.
+    if moved.has_epoch_after() && event.members == Members::Empty {
         return moved.is_in_doubt() || !moved.is_forward();
     }
     let expects_epoch = epochs.are_sent.unwrap_or(epochs.outside_count > 0);
-    !expects_epoch && moved.fits_short_run()
+    (moved.has_epoch_after() || !expects_epoch) && moved.fits_short_run()
 }
