@@ -103,7 +103,7 @@ impl Reader {
             earlier.last().is_some_and(|last| last.is_polled() && last.members == Members::Empty);
         // A consumer with `assign()` can catch up without any event.
         let is_blind = recorded.iter().any(|event| event.kind == EventKind::SelfAssigned)
-            || self.history.gaps_of(group).any(|gap| gap.overlaps(*time, next_poll));
+            || self.history.has_gap_between(group, *time, next_poll);
         if !was_stopped || is_blind {
             return None;
         }
@@ -146,7 +146,7 @@ impl Reader {
 
         own.retain_mut(|Event { group, time, moves, .. }| {
             let time = *time;
-            let has_gap = self.history.gaps_of(group).any(|gap| gap.overlaps(time, time));
+            let has_gap = self.history.has_gap_between(group, time, time);
             let is_covered = logged_until.is_some_and(|until| time <= until) && !has_gap;
             // There, first offsets are also an event of their own, but an undo needs the whole command.
             let mut starts = logged.iter().filter(|event| hides_moves && event.kind == EventKind::Start);

@@ -88,7 +88,14 @@ impl History {
     fn position_at(&self, group: &str, points: &[Point], time: Timestamp) -> PastPosition {
         let (earlier, later) = points.split_at(points.partition_point(|point| point.time <= time));
         let Some(last) = earlier.last() else {
-            return self.position_before_first_point(group, later.first(), time);
+            // A first point without a position comes from the event of a first commit. An earlier offset
+            // would have ended with an event too, so the group had none, if the reader has all events.
+            let Some(first @ Point { position: None, .. }) = later.first() else {
+                return PastPosition::Unknown;
+            };
+            let may_lack_events =
+                self.has_gap_between(group, time, first.time) || self.is_cut || !self.reaches_back_to(time);
+            return if may_lack_events { PastPosition::Unknown } else { PastPosition::NoOffset };
         };
 
         let has_gap = self.has_gap_between(group, last.time, time);
@@ -113,27 +120,7 @@ impl History {
         PastPosition::At { position: position.clone(), seen: last.time, at_most, may_miss_rewind }
     }
 
-    /// Returns the position at a time before the `first` point of a partition.
-    ///
-    /// A first point without a position comes from the event of a first commit. An earlier offset would have
-    /// ended with an event too, so the group had no offset, provided that the reader has all events since
-    /// `time`.
-    fn position_before_first_point(
-        &self,
-        group: &str,
-        first: Option<&Point>,
-        time: Timestamp,
-    ) -> PastPosition {
-        let Some(Point { time: first_time, position: None, .. }) = first else {
-            return PastPosition::Unknown;
-        };
-        if self.has_gap_between(group, time, *first_time) || self.is_cut || !self.reaches_back_to(time) {
-            return PastPosition::Unknown;
-        }
-        PastPosition::NoOffset
-    }
-
-    fn has_gap_between(&self, group: &str, from: Timestamp, until: Timestamp) -> bool {
+    pub(super) fn has_gap_between(&self, group: &str, from: Timestamp, until: Timestamp) -> bool {
         self.gaps_of(group).any(|gap| gap.overlaps(from, until))
     }
 

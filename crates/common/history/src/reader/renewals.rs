@@ -57,7 +57,6 @@ impl History {
         }
 
         // While no recorder ran, there was time for a reset and for a consumer's commit after it.
-        let since = jump.previous.unwrap_or(jump.time);
-        has_dropped_epoch && !self.gaps_of(&jump.group).any(|gap| gap.overlaps(since, jump.time))
+        has_dropped_epoch && !self.has_gap_between(&jump.group, jump.previous.unwrap_or(jump.time), jump.time)
     }
 }
