@@ -114,7 +114,9 @@ impl Evidence<'_> {
     fn lasting_harm(&self, alerts: &[Alert], begin: &Alert, end_ms: i64) -> Option<&'static str> {
         let (heard, later) = alerts.split_at(alerts.partition_point(|alert| alert.time_ms <= end_ms));
         let open = alerts::open(heard);
-        let stands = self.stands(begin, end_ms);
+        // The expiry of an idle partition's offset does not concern the records of the others.
+        let is_idle = begin.rule == "near-expiry" && !begin.cost.contains("yet to read");
+        let stands = !is_idle && self.stands(begin, end_ms);
         if alerts::claims_wait(&begin.rule) {
             if stands && open.is_empty() {
                 return Some("the records still wait");
