@@ -66,7 +66,7 @@ impl Reader {
         self.events.iter().any(Event::is_polled)
     }
 
-    /// Replaces polled events for the time since the last gap of `log`, which has all of `__consumer_offsets`.
+    /// Replaces polled events since the last gap of `log`, which has all of `__consumer_offsets`.
     pub fn replace_polls(&mut self, mut log: Self) {
         // For each group: the end of its last gap, and the times of its events after that.
         let mut bounds = BTreeMap::new();
