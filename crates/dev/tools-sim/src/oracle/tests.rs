@@ -238,6 +238,8 @@ fn an_alert_of_a_loss_ends_only_with_the_records_or_an_acknowledgement() {
 fn an_ignored_alert_of_an_expiry_may_only_give_way_to_the_loss() {
     let waiting = ledger(vec![record(&[])]);
     let mut alerts = vec![alert("near-expiry", "begins", "", 1), alert("near-expiry", "ends", "", 5)];
+    assert_eq!(evidence(&waiting, &[]).early_ends(&alerts), []);
+    alerts[0].cost = "the group has yet to read up to 1 record there".to_owned();
     assert_eq!(evidence(&waiting, &[]).early_ends(&alerts).len(), 1);
     alerts.push(alert("lost-offsets", "begins", "", 6));
     assert_eq!(evidence(&waiting, &[]).early_ends(&alerts), []);
