@@ -257,7 +257,9 @@ fn without_minor_notices(found: &[Finding]) -> Vec<&Finding> {
         let is_restated = |warning: &&Finding| {
             repeats(notice.rule, warning.rule) && (topic.is_none() || *topic == warning.subject.topic)
         };
-        is_about_setup(notice.rule) || warnings.any(is_restated)
+        // The finding about a topic's new partitions names its groups.
+        let is_part_of_topic = notice.extent.grown_to.is_some() && notice.subject.group.is_some();
+        is_about_setup(notice.rule) || is_part_of_topic || warnings.any(is_restated)
     };
     found.iter().filter(|finding| finding.severity > Severity::Notice || !is_minor(finding)).collect()
 }

@@ -301,6 +301,8 @@ pub struct GroupFacts {
     pub subscribed: Option<BTreeSet<String>>,
     /// Its kind.
     pub kind: Option<GroupKind>,
+    /// Whether it is a Kafka Streams application.
+    pub is_streams: bool,
     /// Since when it has been empty, if the records in `__consumer_offsets` show that.
     pub empty_since: Option<Timestamp>,
     /// How long its unused offsets are kept.

@@ -206,6 +206,8 @@ pub struct Extent {
     pub missed_records: Option<u64>,
     /// Whether it covers only a topic that the group runs without, although its rule is about a whole reader.
     pub is_topic_dropped: bool,
+    /// If it is about new partitions: the highest one, which tells one growth of a topic from the next.
+    pub grown_to: Option<PartitionIndex>,
 }
 
 impl Finding {

@@ -6,6 +6,7 @@
 //! crate never asks a cluster, a clock or a person: `kafka-admin` collects the facts, and the command line
 //! prints the findings.
 
+mod added_partitions;
 mod elsewhere;
 mod expiry;
 mod facts;
@@ -21,6 +22,7 @@ mod time;
 pub mod visibility;
 mod words;
 
+pub use added_partitions::{AddedPartition, PartitionAtRisk, examine_added_partitions};
 pub use elsewhere::Elsewhere;
 pub use expiry::{KAFKAS_DEFAULT_MS, NEAR_PART, expires, lifetime_ms, retention_ms};
 pub use facts::{

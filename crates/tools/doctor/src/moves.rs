@@ -1,9 +1,10 @@
 //! The fixes that move a group. Each is safe to run late or twice, and follows from the state of the group.
 
-use milepost_model::Offset;
+use milepost_model::{Offset, Timestamp};
 
 use crate::facts::GroupFacts;
 use crate::finding::{Command, Fix, IF_AT};
+use crate::time::moment;
 
 const RESET: &str = "group reset";
 const UNDO: &str = "group undo";
@@ -28,6 +29,13 @@ pub(crate) fn reset(group: &str, partition: String, from: Offset, target: &str) 
 /// Moves a group to the first record of the partitions in which it still has no valid offset.
 pub(crate) fn begin_at_start(group: &str, partitions: String) -> Command {
     Command::new(RESET, &[group, "earliest"]).with_topic(partitions).with(IF_AT, "invalid")
+}
+
+/// Moves groups to the first record of these partitions, unless that was done after `since`. A stopped group
+/// may start before somebody runs the command, so it is always a live move.
+pub(crate) fn rewind_once(groups: Vec<&str>, partitions: String, since: Timestamp) -> Command {
+    let operands = [groups, vec!["earliest"]].concat();
+    Command::new(RESET, &operands).with_topic(partitions).with("--once-since", moment(since)).flag("--live")
 }
 
 /// Commits the present offsets again, so that they expire later.

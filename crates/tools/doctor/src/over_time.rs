@@ -105,9 +105,12 @@ pub const BEHIND_LIMIT: RuleInfo = RuleInfo {
 pub const UNCERTAIN_START: RuleInfo = RuleInfo {
     id: "uncertain-start",
     severity: Severity::Notice,
-    exceptions: &[(Severity::Warning, "for five minutes, if the records had a warning")],
+    exceptions: &[(
+        Severity::Warning,
+        "for a topic whose new partitions got records before a member, or for five minutes if the records had a warning",
+    )],
     needs: Some(Need::Observations),
-    finds: "a Kafka group's [first commit](../findings.md#partitions-without-a-commit) has passed records that waited when its member began",
+    finds: "a Kafka group's [first commit](../findings.md#partitions-without-a-commit) has passed records that waited when its member began, or groups may miss the first records of [new partitions](../findings.md#new-partitions)",
     why: "with auto.offset.reset=latest, the default, the member has skipped these records",
     fix: "check the consumer's auto.offset.reset; unless it is earliest, find out whether these records were processed",
 };

@@ -6,7 +6,7 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::{Committed, GroupDescription, GroupKind};
 use milepost_model::{Offset, Timestamp};
 
-use crate::commit_metadata::{self, Elsewhere};
+use crate::commit_metadata::{self, CommitMetadata, Elsewhere};
 use crate::lag::{Lag, PositionStatus};
 use crate::reason::Reason;
 use crate::words::shown_name;
@@ -265,6 +265,16 @@ impl GroupFacts {
     #[must_use]
     pub fn elsewhere(&self) -> Option<Elsewhere> {
         commit_metadata::elsewhere(self.partitions.iter().filter_map(|facts| facts.position.committed()))
+    }
+
+    /// Whether it is a Kafka Streams application. A stopped one has no assignor that would show that, but the
+    /// metadata of its offsets does.
+    #[must_use]
+    pub fn is_streams(&self) -> bool {
+        let mut commits = self.partitions.iter().filter_map(|facts| facts.position.committed());
+        self.known().is_some_and(|known| known.kind == GroupKind::Streams || known.assignor == "stream")
+            || commits
+                .any(|commit| matches!(commit_metadata::decode(commit), Some(CommitMetadata::Streams(_))))
     }
 
     /// Every topic with a committed offset, an assignment or a subscription, as far as known.

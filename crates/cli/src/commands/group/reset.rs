@@ -3,6 +3,7 @@
 use clap::Args;
 use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::reset::Metadata;
+use milepost_kafka_admin::time::parse_time;
 use milepost_kafka_admin::{Target, TargetError, TopicFilter, shown_name};
 use milepost_ops::addresses::is_address;
 use milepost_ops::change::{self as ops, Request};
@@ -90,6 +91,12 @@ pub(crate) struct Reset {
     /// of range.
     #[arg(long, value_name = "OFFSET,...", value_delimiter = ',', hide_short_help = true)]
     if_at: Vec<ops::IfAt>,
+    /// Leave out the partitions that were already rewound since this time
+    ///
+    /// --once-since makes the rewind of a running group safe to repeat. A partition stays as it is if the
+    /// offset history or the operation log shows a move to the target, or before it, since TIME.
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, hide_short_help = true)]
+    once_since: Option<String>,
     #[command(flatten)]
     chosen: Chosen,
     /// Keep the metadata of the committed offsets
@@ -148,7 +155,9 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
         metadata: if reset.keep_metadata { Metadata::Kept } else { Metadata::Cleared },
         unchanged: if reset.renew { Unchanged::Renewed } else { Unchanged::Skipped },
     });
+    let once_since = reset.once_since.as_deref().map(|text| parse_time(text, host::now())).transpose();
     let options = ops::Options {
+        once_since: once_since.map_err(|error| Failure::Usage(format!("--once-since: {error}")))?,
         only_back: reset.only_back,
         if_at: reset.if_at.clone(),
         ..reset.moves.options(&reset.topics)

@@ -27,6 +27,7 @@ pub fn group_facts(group: &GroupFacts, pending: &BTreeSet<TopicPartition>) -> do
         guest: known
             .and_then(GroupDescription::guest)
             .map(|guest| (guest.member_id.clone(), guest.host.clone())),
+        is_streams: group.is_streams(),
         elsewhere: group.elsewhere(),
         epoch: known.and_then(|description| description.epochs).map(|epochs| epochs.group),
         members_behind: known.map(members_behind).unwrap_or_default(),

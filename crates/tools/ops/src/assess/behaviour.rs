@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Signal;
 use super::backlog::{self, Backlog, Sample};
 use super::flow::Flow;
+use super::growth::Growth;
 use super::lane::{LaneState, Movement, Turn, standstill_limit_ms};
 use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting, short_id};
 use super::peaks::Peaks;
@@ -86,6 +87,8 @@ pub(super) struct TopicBehaviour {
     pub(super) peaks: Peaks,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) flow: Option<Box<Flow>>,
+    #[serde(default)]
+    pub(super) growth: Growth,
     pub(super) lanes: BTreeMap<i32, LaneState>,
 }
 
@@ -390,8 +393,17 @@ impl Behaviour {
             // A deleted topic may be created again, and its reader then has the same rhythm.
             source.backlog = None;
             source.flow = None;
-            source.rhythm.has_advanced()
-                && source.assigned_ms.is_some_and(|assigned_ms| observation.time_ms - assigned_ms < HOUR_MS)
+            let keeps_rhythm = source.rhythm.has_advanced()
+                && source.assigned_ms.is_some_and(|assigned_ms| observation.time_ms - assigned_ms < HOUR_MS);
+            let growth = std::mem::take(&mut source.growth);
+            if !keeps_rhythm {
+                *source = TopicBehaviour::default();
+            }
+            // A new partition causes a rebalance, during which Kafka names only the topics with commits.
+            if observation.group.is_rebalancing {
+                source.growth = growth;
+            }
+            keeps_rhythm || observation.group.is_rebalancing
         });
     }
 
@@ -412,6 +424,9 @@ impl Behaviour {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
             first_commit::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
+            state
+                .late_start
+                .take_if(|start| !start.had_finding && source.growth.covers(lane.index(), start.offsets.end));
             let Movement::Advanced(step) = state.move_to(position) else { continue };
 
             let advance = advance.get_or_insert_default();

@@ -1,7 +1,9 @@
-//! Notes what only real looks can show: moves back, and rates. A replay of recorded commits guesses at the
-//! ends of the logs, and knows no operations.
+//! Notes what only real looks can show: moves back, new partitions, and rates. A replay of recorded commits
+//! guesses at the ends of the logs, and knows no operations.
 
 use std::collections::BTreeSet;
+
+use milepost_doctor::{AddedPartition, GroupFacts};
 
 use super::behaviour::Behaviour;
 use super::flow::Flow;
@@ -70,6 +72,44 @@ impl Behaviour {
         for state in self.sources.values_mut().flat_map(|source| source.lanes.values_mut()) {
             state.end = None;
             state.overrun = None;
+        }
+        for source in self.sources.values_mut() {
+            source.growth.forget_size();
+        }
+    }
+
+    /// Follows the new partitions of a consumer group. It must precede all other notes of a look.
+    pub(super) fn note_growth(&mut self, observation: &Observation<'_>) {
+        if observation.system != System::Kafka
+            || observation.group.is_share
+            || GroupFacts::is_name_for_one_run(observation.reader)
+        {
+            return;
+        }
+        // A consumer that uses `assign()` chooses its partitions, and a look has only those with a commit.
+        let is_followed = observation.presence != Presence::Untold && !observation.is_thrown_away();
+        for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
+            let source = self.sources.entry(lanes[0].source.to_owned()).or_default();
+            if is_followed && !source.is_abandoned(observation.time_ms) {
+                source.growth.note(observation, lanes, &source.lanes);
+            } else {
+                source.growth.forget_size();
+            }
+        }
+    }
+
+    /// Returns the new partitions in which the group may miss records.
+    pub(crate) fn added_partitions(&self, group: &str, now_ms: i64) -> Vec<AddedPartition> {
+        self.sources.iter().flat_map(|(topic, source)| source.growth.at_risk(group, topic, now_ms)).collect()
+    }
+
+    pub(crate) fn growth_stages(&self) -> impl Iterator<Item = &'static str> {
+        self.sources.values().flat_map(|source| source.growth.stages())
+    }
+
+    pub(crate) fn forget_added_partition(&mut self, added: &AddedPartition) {
+        if let Some(source) = self.sources.get_mut(&added.topic) {
+            source.growth.forget(added.partition);
         }
     }
 

@@ -53,6 +53,7 @@
 //! | `danger`, `misplacement`, `overrun` | a near loss, a position outside its log, and how it got there |
 //! | `backlog`, `turns` | whether a reader gains on a backlog, and whether that explains a lane's wait |
 //! | `uncommitted` | the position in a partition without a commit |
+//! | `growth` | the records that reach a new partition before a member |
 //! | `causes`, `verdict`, `wording` | which findings hold, and their texts |
 //! | `alarm`, `ceiling` | the state of a wait, and the bound of all excuses |
 //! | `course`, `flow`, `rewind`, `turnover` | the rates, the moves back, and the members that came and left |
@@ -69,6 +70,7 @@ mod danger;
 mod explain;
 mod first_commit;
 mod flow;
+mod growth;
 mod lane;
 mod limits;
 mod misplacement;
@@ -155,6 +157,7 @@ pub fn assess(
         return Assessment { findings: behaviour.last_findings.clone(), ..Assessment::default() };
     }
 
+    behaviour.note_growth(observation);
     let vanished = uncommitted::vanished(observation, behaviour, lag_limit_ms.is_some());
     let placed = course::steady_shares(observation, behaviour)
         .or_else(|| uncommitted::place(observation, &vanished, behaviour));

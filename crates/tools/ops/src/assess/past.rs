@@ -152,6 +152,7 @@ impl TopicBehaviour {
         self.backlog = watched.backlog;
         self.peaks = watched.peaks;
         self.flow = watched.flow;
+        self.growth = watched.growth;
         for (index, watched_lane) in watched.lanes {
             let Some(lane) = self.lanes.get_mut(&index) else {
                 self.lanes.insert(index, watched_lane);

@@ -1,12 +1,16 @@
-//! The condition of `--if-at`, which makes a reset or a copy safe to run late or twice.
+//! The conditions `--if-at` and `--once-since`, which make a reset or a copy safe to run late or twice.
 
 use std::str::FromStr;
 
+use milepost_client::Cluster;
 use milepost_kafka_admin::plan::{Move, OffsetPlan};
+use milepost_kafka_admin::recorded::place;
 use milepost_kafka_admin::{counted, shown_name};
-use milepost_model::Offset;
+use milepost_model::{Offset, Timestamp};
 
-use crate::Session;
+use crate::recorded::rewinds::{Rewind, Rewinds};
+use crate::recorded::{self, OffsetsLog, Wanted};
+use crate::{Error, Session};
 
 /// Where a partition must be for a reset to move it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +64,41 @@ pub(super) fn apply(session: &Session, conditions: &[IfAt], plan: &mut OffsetPla
     session.note(&format!("{group}: nothing to change in {partitions}, where --if-at does not hold"));
     let doubts: Vec<String> = unmet.iter().filter_map(possible_skip).collect();
     session.note_few(&doubts);
+}
+
+/// Removes the moves that have been made since this time.
+pub(super) fn apply_once(
+    session: &Session,
+    cluster: &mut Cluster,
+    since: Timestamp,
+    plans: &mut [OffsetPlan],
+) -> Result<(), Error> {
+    let groups = Some(plans.iter().map(|plan| plan.group.clone()).collect());
+    let wanted = Wanted { groups, offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() };
+    let found = recorded::load(session, cluster, &wanted)?;
+    session.note_few(&found.notes);
+    let rewinds = Rewinds::read(session, cluster, since)?;
+
+    let mut notes = Vec::new();
+    for OffsetPlan { group, moves, .. } in plans {
+        let timelines = found.history.timelines(group, &|_| None);
+        let is_done = |planned: &mut Move| {
+            // An offset that has expired since, or that lies before the target, still needs its move.
+            planned.old.as_ref().is_some_and(|old| old.offset >= planned.new.offset)
+                && rewinds.find(group, &timelines, &place(&planned.partition), planned.new.offset, since)
+                    == Rewind::Done
+        };
+        let done_count = moves.extract_if(.., is_done).count();
+        if done_count > 0 {
+            let partitions = counted(done_count, "partition");
+            notes.push(format!(
+                "{}: already rewound in {partitions}; to repeat that, leave out --once-since",
+                shown_name(group)
+            ));
+        }
+    }
+    session.note_few(&notes);
+    Ok(())
 }
 
 /// A group that is beyond the target has either been moved and read on, or has started before the move.

@@ -211,6 +211,8 @@ pub struct Options {
     pub only_back: bool,
     /// If this is not empty, a reset moves only the partitions that meet one of these conditions.
     pub if_at: Vec<IfAt>,
+    /// A reset leaves out the partitions that have been moved to its target, or before it, since this time.
+    pub once_since: Option<milepost_model::Timestamp>,
     /// Whether a Kafka group moves while its consumers run.
     pub live: Option<Live>,
 }

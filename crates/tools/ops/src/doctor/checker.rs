@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use milepost_client::Options;
+use milepost_doctor::AddedPartition;
 use milepost_kafka_admin::checkup::Withheld;
 
 use super::background::BackgroundReading;
@@ -121,7 +122,11 @@ impl Checker {
         let is_reading = self.background.is_running();
         let query = Query {
             selection: self.watcher.settings.scope.selection.clone(),
-            judge: Judge::Monitor { well_known: self.well_known(), earlier: checks.continuity.earlier() },
+            judge: Judge::Monitor {
+                well_known: self.well_known(),
+                earlier: checks.continuity.earlier(),
+                added: self.added_partitions(),
+            },
             history: if is_reading { LogTime::AtMost(Duration::ZERO) } else { self.log_time(&checks) },
             ..Query::default()
         };
@@ -170,13 +175,18 @@ impl Checker {
         self.watcher.with_monitor(|monitor| monitor.memory().well_known(self.watcher.session.clock.now().0))
     }
 
+    fn added_partitions(&self) -> Vec<AddedPartition> {
+        let now = self.watcher.session.clock.now();
+        self.watcher.with_monitor(|monitor| monitor.memory().added_partitions(now.0))
+    }
+
     /// Checks some groups of a Kafka cluster between two checks of all.
     pub fn check_groups(&self, names: &[String], well_known: BTreeSet<String>) -> Result<Checked, Error> {
         self.examine(
             &mut another_connection(&self.watcher.session),
             &Query {
                 selection: Selection { names: names.to_vec(), ..Selection::default() },
-                judge: Judge::Monitor { well_known, earlier: None },
+                judge: Judge::Monitor { well_known, earlier: None, added: self.added_partitions() },
                 history: LogTime::AtMost(LATER_WAIT),
                 ..Query::default()
             },
@@ -203,6 +213,10 @@ impl Checker {
             self.watcher.with_monitor(|monitor| {
                 monitor.memory_mut().add_past(group, past, self.watcher.session.clock.now().0);
             });
+        }
+        if !examined.settled.is_empty() {
+            self.watcher
+                .with_monitor(|monitor| monitor.memory_mut().forget_added_partitions(&examined.settled));
         }
         examined.found.sort_by_key(|finding| Reverse(finding.severity));
         let refusal = examined.refusal().map(|reason| reason.message.clone());

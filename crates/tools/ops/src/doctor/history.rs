@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
-use milepost_doctor::{Command, GroupFacts, GroupKind, Log, Position};
+use milepost_doctor::{AddedPartition, Command, GroupFacts, GroupKind, Log, Position};
 use milepost_history::{EventKind, Evidence, Gap, GapReason, Members, Move, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::recorded::words;
@@ -67,6 +67,7 @@ pub(super) fn note_skips(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
     found: &Found,
+    added: &[AddedPartition],
     checkup: &mut Checkup,
 ) -> Result<(), Error> {
     let now = scope.session.clock.now();
@@ -87,8 +88,14 @@ pub(super) fn note_skips(
     let groups: BTreeMap<_, _> = checkup.facts.groups.iter().map(|group| (&*group.group, group)).collect();
     let is_impossible =
         |skip: &Skip<'_>| groups.get(&*skip.event.group).is_some_and(|group| leaves_log(skip, group));
-    let (unverified, verified): (Vec<_>, Vec<_>) =
+    let (mut unverified, verified): (Vec<_>, Vec<_>) =
         skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified && !is_impossible(skip));
+    // The finding `uncertain-start` says more about the first commit in a new partition.
+    let added: BTreeSet<_> =
+        added.iter().map(|added| (&*added.group, &*added.topic, added.partition)).collect();
+    unverified.retain(|Skip { event, place, .. }| {
+        event.kind != EventKind::Start || !added.contains(&(&*event.group, &*place.topic, place.partition))
+    });
     note_unverified(found, &unverified, &FixFlags::for_cluster(scope.session), now, checkup);
     let is_from_recorder =
         matches!(found.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{
-    EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity, examine, has_better_fix,
-    is_about_position,
+    AddedPartition, EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity, examine,
+    has_better_fix, is_about_position,
 };
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
 use milepost_kafka_admin::{Reason, counted, few, truncation};
@@ -20,7 +20,7 @@ use super::history::{note_history_problems, note_lost_offsets, note_skips, note_
 use super::logs::{LogRequest, LogTime, Logs};
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
-use super::{Coverage, Examined, FixFlags, Judge, Query, Scope, expiries, markers, unlisted};
+use super::{Coverage, Examined, FixFlags, Judge, Query, Scope, expiries, growth, markers, unlisted};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
@@ -129,7 +129,9 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         expiries::estimate(session, cluster, recorded, &mut checkup)?;
     }
     note_history_problems(scope, recorded, &mut checkup);
-    note_skips(scope, cluster, recorded, &mut checkup)?;
+    let added = added_partitions(scope, watch.as_ref());
+    let growth = growth::judge(scope, cluster, &added, &checkup.facts, &recorded.history)?;
+    note_skips(scope, cluster, recorded, &added, &mut checkup)?;
     note_lost_offsets(scope, cluster, recorded, &mut checkup)?;
     note_unchecked(recorded, &mut checkup);
 
@@ -142,7 +144,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
     }
     let lacks_history = lacks_history(scope, &logs, &checkup);
 
-    let mut found = findings(session, &checkup, watch.as_ref(), outages);
+    let mut found = findings(session, &checkup, watch.as_ref(), outages, growth.findings);
     if query.is_for_people {
         note_rebalances(session, &checkup);
     }
@@ -168,6 +170,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         flags: FixFlags::for_cluster(session),
         undecided: watch.as_ref().map(Watch::undecided).unwrap_or_default(),
         pasts,
+        settled: growth.settled,
         poll: None,
         unseen: checkup.unseen(),
         coverage: Coverage::new(
@@ -185,6 +188,14 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
         facts: checkup.facts,
     })
+}
+
+fn added_partitions(scope: &Scope<'_>, watch: Option<&Watch>) -> Vec<AddedPartition> {
+    if let Judge::Monitor { added, .. } = &scope.query.judge {
+        return added.clone();
+    }
+    let Some(watch) = watch else { return Vec::new() };
+    watch.watcher.with_monitor(|monitor| monitor.memory().added_partitions(scope.session.clock.now().0))
 }
 
 fn note_rebalances(session: &Session, checkup: &Checkup) {
@@ -273,8 +284,15 @@ fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
 
 /// Returns the findings of the rules, the most severe first. With a watch, it adds those of the assessment,
 /// and those about outages.
-fn findings(session: &Session, checkup: &Checkup, watch: Option<&Watch>, outages: Outages) -> Vec<Finding> {
+fn findings(
+    session: &Session,
+    checkup: &Checkup,
+    watch: Option<&Watch>,
+    outages: Outages,
+    about_growth: Vec<Finding>,
+) -> Vec<Finding> {
     let mut rule_findings = examine(&checkup.facts);
+    rule_findings.extend(about_growth);
     // The assessment reports a position outside its log, once a second look has confirmed it.
     rule_findings.retain(|finding| !is_about_position(finding.rule));
 

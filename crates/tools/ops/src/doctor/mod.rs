@@ -7,6 +7,7 @@ mod coverage;
 mod expiries;
 mod fixes;
 mod gaps;
+mod growth;
 mod history;
 mod ignored;
 mod kafka;
@@ -22,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::Cluster;
-use milepost_doctor::{Finding, Severity, over_time, visibility};
+use milepost_doctor::{AddedPartition, Finding, Severity, over_time, visibility};
 use milepost_kafka_admin::{Reason, counted, few, shown_name};
 use milepost_model::words::format_ms;
 use milepost_positions::Address;
@@ -58,6 +59,8 @@ pub enum Judge {
         well_known: BTreeSet<String>,
         /// The poll that the caller's last check has made of systems other than Kafka.
         earlier: Option<Arc<Poll>>,
+        /// The new partitions that the monitor has seen.
+        added: Vec<AddedPartition>,
     },
 }
 
@@ -100,6 +103,8 @@ pub struct Examined {
     pub undecided: Vec<Undecided>,
     /// For [`Judge::Monitor`]: the recorded past of the groups that may be stuck or stopped.
     pub pasts: BTreeMap<String, Past>,
+    /// The new partitions that need no finding any more.
+    settled: Vec<AddedPartition>,
     /// The last poll of other systems. It is `None` for a Kafka cluster.
     pub poll: Option<Arc<Poll>>,
     /// What could not be checked.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use milepost_client::TopicPartition;
-use milepost_doctor::{Finding, Severity, over_time};
+use milepost_doctor::{AddedPartition, Finding, Severity, over_time};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::watch::{Coverage, Headline};
 use milepost_model::words::format_ms;
@@ -94,7 +94,7 @@ struct Saving {
     name: String,
     saved_at: Instant,
     pause: Duration,
-    /// A hash of the warnings and critical findings at the last write.
+    /// A hash of the warnings and critical findings, and of the new partitions, at the last write.
     findings_hash: u64,
     has_failed: bool,
 }
@@ -298,6 +298,20 @@ impl Memory {
         self.readers.values().flat_map(|known| &known.last.findings)
     }
 
+    /// Returns the new partitions in which groups may miss records, in the order of the groups' names.
+    pub(crate) fn added_partitions(&self, now_ms: i64) -> Vec<AddedPartition> {
+        self.readers.iter().flat_map(|(name, known)| known.behaviour.added_partitions(name, now_ms)).collect()
+    }
+
+    /// Forgets new partitions that a check has settled, because a later check may lack the history for that.
+    pub(crate) fn forget_added_partitions(&mut self, settled: &[AddedPartition]) {
+        for added in settled {
+            if let Some(known) = self.readers.get_mut(&added.group) {
+                known.behaviour.forget_added_partition(added);
+            }
+        }
+    }
+
     /// Whether a watcher has saved what it knows of this reader.
     pub(crate) fn is_from_file(&self, reader: &str) -> bool {
         self.readers.get(reader).is_some_and(|known| known.is_from_file)
@@ -368,9 +382,13 @@ impl Memory {
         let Some(mut saving) = self.saving.take() else { return };
 
         let serious = self.findings().filter(|finding| finding.severity > Severity::Notice);
-        let findings_hash = stable_hash(
-            serious.flat_map(|finding| [finding.rule, finding.subject.group.as_deref().unwrap_or_default()]),
-        );
+        let subjects =
+            serious.flat_map(|finding| [finding.rule, finding.subject.group.as_deref().unwrap_or_default()]);
+        let mut words: Vec<&str> = subjects.collect();
+        for stage in self.readers.values().flat_map(|known| known.behaviour.growth_stages()) {
+            words.push(stage);
+        }
+        let findings_hash = stable_hash(words);
         let have_findings_changed = findings_hash != saving.findings_hash;
         let pause_by_size = SAVE_PAUSE_PER_LANE * u32::try_from(self.lane_count).unwrap_or(u32::MAX);
         let pause = if have_findings_changed { pause_by_size / 10 } else { saving.pause.max(pause_by_size) };

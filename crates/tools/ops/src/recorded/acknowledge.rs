@@ -8,8 +8,8 @@ use std::ops::ControlFlow;
 
 use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
-use milepost_doctor::{OverwrittenFacts, RemovedFacts};
-use milepost_history::{AcknowledgedRange, Acknowledgement, ChunkHeader, Place, Skip, Tier};
+use milepost_doctor::{AddedPartition, OverwrittenFacts, RemovedFacts};
+use milepost_history::{AcknowledgedRange, Acknowledgement, ChunkHeader, History, Place, Skip, Tier};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::OffsetPlan;
@@ -20,6 +20,7 @@ use milepost_model::{Offset, Timestamp};
 use super::{HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
 use crate::log::Operation;
 use crate::log::events::unconfirmed_skips;
+use crate::monitor::Memory;
 use crate::pipeline::resolve_group;
 use crate::{Error, Session};
 
@@ -43,6 +44,13 @@ impl Accepted {
                 words::headline(event)
             ),
         }
+    }
+
+    fn added(added: &AddedPartition) -> Self {
+        let place = Place::new(added.topic.as_str(), added.partition);
+        let sentence = format!("offsets 0 to {} of the new partition {place}", added.end.plus(-1));
+        let range = AcknowledgedRange { place, from: Some(Offset::ZERO), to: added.end };
+        Self { range, time: added.since, sentence }
     }
 
     fn removed(removed: &RemovedFacts) -> Self {
@@ -94,6 +102,17 @@ pub fn acknowledge(
     let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
     accepted.extend(overwritten.iter().map(Accepted::overwritten));
 
+    for added in Memory::load_for_cluster(session)?.added_partitions(now.0) {
+        let is_listed = accepted.iter().any(|accepted| is_start_of(&accepted.range, &added));
+        if added.group == *group
+            && added.end > Offset::ZERO
+            && !is_listed
+            && !is_accepted(&found.history, &added)
+        {
+            accepted.push(Accepted::added(&added));
+        }
+    }
+
     // A gap may hide a skip in any topic, so only an acknowledgement of all topics covers it.
     let mut gaps = Vec::new();
     if topics.is_empty() {
@@ -144,6 +163,18 @@ pub fn acknowledge(
     let mut sentences: Vec<String> = accepted.into_iter().map(|accepted| accepted.sentence).collect();
     sentences.extend(gaps.into_iter().map(words::gap));
     Ok(sentences)
+}
+
+/// Whether somebody has accepted that a group may miss the first records of a new partition.
+pub(crate) fn is_accepted(history: &History, added: &AddedPartition) -> bool {
+    let acknowledgements = history.acknowledged_at(&added.group, added.added_after);
+    acknowledgements.flat_map(|noted| &noted.ranges).any(|range| is_start_of(range, added))
+}
+
+fn is_start_of(range: &AcknowledgedRange, added: &AddedPartition) -> bool {
+    *range.place.topic == *added.topic
+        && range.place.partition == added.partition
+        && range.from == Some(Offset::ZERO)
 }
 
 fn to_wire(range: &AcknowledgedRange) -> SkippedRange<'_> {

@@ -104,7 +104,8 @@ fn identity(found: &doctor::Finding) -> u64 {
     if [over_time::TOO_SLOW.id, over_time::FAR_BEHIND.id, over_time::HELD_BACK.id].contains(&found.rule) {
         return stable_hash([topic, "", severity, ""]);
     }
-    let partition = found.subject.partition.map(|index| index.to_string()).unwrap_or_default();
+    let partition =
+        found.subject.partition.or(found.extent.grown_to).map(|index| index.to_string()).unwrap_or_default();
     let extent = match found.extent.missed_records {
         // A count of missed records grows while the loss goes on, so only its order of magnitude makes a new
         // finding.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_doctor::LOST_OFFSETS;
-use milepost_doctor::over_time::{NEAR_LOSS, speaks_for_itself};
+use milepost_doctor::over_time::{NEAR_LOSS, UNCERTAIN_START, speaks_for_itself};
 use serde::{Deserialize, Serialize};
 
 use crate::board::Board;
@@ -20,7 +20,8 @@ const BELOW_LOG_START: &str = "below-log-start";
 /// The most characters of a text in an alert.
 const TEXT_CHARS_MAX: usize = 2_000;
 
-/// All findings of one rule about one reader, or about a cluster.
+/// All findings of one rule about one reader, or about a cluster. The new partitions of each topic have an
+/// alert of their own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Alert {
     /// A hash of the cluster, the rule and the reader.
@@ -53,6 +54,12 @@ pub(super) struct Alert {
     /// The events that caused the reader's skips, or removed its offsets. A further event is news, although
     /// the alert is still open.
     pub(super) events: BTreeSet<String>,
+    /// For an alert about new partitions: their topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) topic: Option<String>,
+    /// For an alert about new partitions: the groups at risk, whose teams hear of it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) groups: Vec<String>,
 }
 
 /// Returns the alerts of a board that have at least this severity.
@@ -65,12 +72,33 @@ pub(super) fn from_board(board: &Board, least_severity: Severity) -> Vec<Arc<Ale
         }
         for same_rule in by_rule(findings) {
             let worst = same_rule[0];
-            if worst.is_open() && worst.severity >= least_severity {
+            let is_wanted = |finding: &Finding| finding.is_open() && finding.severity >= least_severity;
+            if reader.is_none() && worst.rule == UNCERTAIN_START.id {
+                let wanted = same_rule.iter().filter(|finding| is_wanted(finding));
+                alerts.extend(wanted.map(|finding| Arc::new(about_new_partitions(board, finding))));
+            } else if is_wanted(worst) {
                 alerts.push(Arc::new(from_findings(board, reader, &same_rule)));
             }
         }
     }
     alerts
+}
+
+fn about_new_partitions(board: &Board, finding: &Finding) -> Alert {
+    let mut alert = from_findings(board, None, &[finding]);
+    alert.id = stable_hash([&alert.cluster, finding.rule, "", finding.lane.as_deref().unwrap_or_default()]);
+    alert.topic.clone_from(&finding.lane);
+    // If the topic grows again while the alert is open, the identity changes, and that is news.
+    if finding.is_serious() {
+        alert.events.insert(finding.identity.to_string());
+    }
+
+    for (reader, findings) in board.findings.all() {
+        if findings.iter().any(|notice| notice.rule == finding.rule && notice.lane == finding.lane) {
+            alert.groups.extend(reader.map(str::to_owned));
+        }
+    }
+    alert
 }
 
 /// Makes one alert of `findings`, which are all of one rule and begin with the most severe.
@@ -100,6 +128,8 @@ fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> 
         positions: Vec::new(),
         is_lasting: worst.rule == BELOW_LOG_START,
         events: causing_events(board, reader, worst.rule),
+        topic: None,
+        groups: Vec::new(),
     };
     if worst.rule == NEAR_LOSS.id {
         alert.lane.clone_from(&worst.lane);

@@ -71,7 +71,9 @@ impl<'a> EndDetector<'a> {
 
         // Open findings come first in the list, so this finding is acknowledged only if all findings of the
         // rule are.
-        let finding = findings.iter().find(|finding| finding.rule == alert.rule);
+        let finding = findings.iter().find(|finding| {
+            finding.rule == alert.rule && (alert.topic.is_none() || finding.lane == alert.topic)
+        });
         if let Some(by) = finding.and_then(|finding| finding.acknowledged.as_deref()) {
             return Evidence::Acknowledged(by.clone());
         }

@@ -390,6 +390,27 @@ fn a_second_skip_is_announced_in_its_own_words() {
 }
 
 #[test]
+fn each_topic_with_new_partitions_has_one_alert_that_knows_its_groups() {
+    let grown = |topic: &str, severity| Finding {
+        lane: Some(topic.to_owned()),
+        ..finding("uncertain-start", severity)
+    };
+    let mut world = World::new();
+    for (topic, group) in [("orders", "billing"), ("refunds", "audit")] {
+        world.checks.general.push(grown(topic, Severity::Warning));
+        world.find(group, vec![grown(topic, Severity::Notice)]);
+        let news = world.messages(600).concat();
+        assert_eq!(news.len(), 1);
+        assert_eq!(news[0].alert.groups, [group]);
+        world.restart();
+    }
+    world.checks.general[0].identity += 1;
+    assert_eq!(world.hears(600), "uncertain-start worsens in eu");
+    world.checks.general.pop();
+    assert_eq!(world.hears(600), "uncertain-start ends in eu");
+}
+
+#[test]
 fn replicas_out_of_sync_are_news_only_if_that_outlasts_a_rolling_restart() {
     let mut world = World::new();
     world.checks.general = vec![finding(milepost_doctor::UNDER_REPLICATED, Severity::Warning)];

@@ -104,9 +104,10 @@ impl Webhook {
     pub(super) fn takes(&self, alert: &Alert) -> bool {
         // Every team must know when nothing guards the cluster, whichever groups the team has chosen.
         let is_for_all_teams = alert.reader.is_none() && RULES_FOR_ALL_TEAMS.contains(&alert.rule.as_str());
+        let names_own_group = alert.groups.iter().any(|group| self.groups.takes(Some(group)));
         self.clusters.matches(&alert.cluster)
             && self.rules.takes(Some(&alert.rule))
-            && (is_for_all_teams || self.groups.takes(alert.reader.as_deref()))
+            && (is_for_all_teams || names_own_group || self.groups.takes(alert.reader.as_deref()))
     }
 
     /// Posts a message once, and waits for the answer.

@@ -9,6 +9,7 @@ use super::*;
 
 mod ceiling;
 mod explanations;
+mod growth;
 mod habits;
 mod service;
 mod without_commit;

@@ -38,7 +38,7 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
     let is_kafka_only = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
     if let Some(pipeline) = filtered::pipeline(session, &reset.selection)? {
         // With a target that only Kafka has, `kafka://` addresses are planned and shown like names of groups.
-        let needs_kafka = is_kafka_only || !options.if_at.is_empty();
+        let needs_kafka = is_kafka_only || !options.if_at.is_empty() || options.once_since.is_some();
         let is_like_names = needs_kafka && pipeline.addresses.iter().all(is_kafka);
         if !is_like_names {
             let change = plan_for_readers(&pipeline, reset, options)?;
@@ -57,6 +57,7 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
 fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<ReaderChange, Error> {
     select::refuse(&[
         ("--if-at", !options.if_at.is_empty()),
+        ("--once-since", options.once_since.is_some()),
         ("--keep-metadata", reset.metadata == Metadata::Kept),
         ("--renew", reset.unchanged == Unchanged::Renewed),
     ])?;
@@ -184,6 +185,9 @@ fn plan_for_groups(
         return Err(Error::Failed("no group to move".to_owned()));
     }
 
+    if let Some(since) = options.once_since {
+        condition::apply_once(session, &mut cluster, since, &mut planned.plans)?;
+    }
     let mut change = GroupChange::new(session, cluster, planned.plans)?;
     change.unlisted = unlisted;
     Ok(change)

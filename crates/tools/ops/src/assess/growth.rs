@@ -1,0 +1,180 @@
+//! Notices partitions that are added to a group's topic, and the records that reach them before a member.
+//!
+//! ```text
+//! look   new partition   member   what is known
+//! 1      ends at 0       none     nothing is at risk
+//! 2      ends at 30      none     records have arrived before a member
+//! 3      ends at 60      none     a member with `latest` will begin at 30 or later
+//! 4      ends at 90      m-1      the offsets 0 to 89 are at risk
+//! ```
+//!
+//! Without the looks 2 and 3, nobody can tell whether the records or the member came first. If look 4 finds
+//! the partition empty, or the first commit is below 30, the group has missed nothing.
+//!
+//! The finding is about all groups of the topic and needs their histories, so a check makes it.
+
+use std::collections::BTreeMap;
+
+use milepost_doctor::AddedPartition;
+use milepost_model::{Offset, PartitionIndex, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::lane::LaneState;
+use super::observation::{LaneObservation, Observation, Waiting};
+use super::{DAY_MS, MINUTE_MS, SECOND_MS};
+
+/// A command that adds partitions gets this time to commit their first offsets.
+const GRACE_MS: i64 = 20 * SECOND_MS;
+/// How far the clock of a broker or of another machine may be behind.
+const CLOCK_SKEW_MS: i64 = MINUTE_MS;
+
+/// The size of one topic of a group, and those of its new partitions in which the group may miss records.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Growth {
+    /// The highest partition so far, and the time of the last look at the topic.
+    highest: Option<(i32, i64)>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    added: BTreeMap<i32, Added>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Added {
+    /// The time of the last look without the partition.
+    absent_ms: i64,
+    /// The time of the first look with records, or until then of the first look with the partition.
+    since_ms: i64,
+    /// The end of the offsets that are at risk.
+    end: u64,
+    /// The lowest offset at which a member with `latest` can have begun.
+    lowest_late_start: u64,
+    /// Whether a look has shown records, but no member.
+    has_waited: bool,
+    /// Whether a look has shown a member or a commit, so that later records are not at risk.
+    has_begun: bool,
+}
+
+impl Growth {
+    /// Adds a look at the lanes of the topic. `states` must still be those of the look before.
+    pub(super) fn note(
+        &mut self,
+        observation: &Observation<'_>,
+        lanes: &[LaneObservation<'_>],
+        states: &BTreeMap<i32, LaneState>,
+    ) {
+        let now_ms = observation.time_ms;
+        // If the topic could not be described, the look lacks the partitions without a commit.
+        if lanes.iter().all(|lane| lane.end.is_none()) {
+            return;
+        }
+        if is_recreated(lanes, states) {
+            *self = Self::default();
+        }
+
+        let mut highest = lanes.iter().map(LaneObservation::index).max().unwrap_or(0);
+        if let Some((known, absent_ms)) = self.highest
+            && now_ms - absent_ms < DAY_MS
+        {
+            for lane in lanes.iter().filter(|lane| lane.index() > known) {
+                self.added.insert(lane.index(), Added { absent_ms, since_ms: now_ms, ..Added::default() });
+            }
+            // The brokers learn of a new partition one after the other, so a look may lack it again.
+            highest = highest.max(known);
+        }
+        self.highest = Some((highest, now_ms));
+
+        self.added.retain(|_, added| now_ms - added.since_ms < DAY_MS);
+        for lane in lanes {
+            let Some(added) = self.added.get_mut(&lane.index()) else { continue };
+            added.note(lane, observation);
+            let is_first_commit = states.get(&lane.index()).is_none_or(|state| state.is_uncommitted);
+            if added.is_safe(lane, is_first_commit) {
+                self.added.remove(&lane.index());
+            }
+        }
+    }
+
+    /// Makes the next look the first one, because the topic may be another by then.
+    pub(super) const fn forget_size(&mut self) {
+        self.highest = None;
+    }
+
+    pub(super) fn forget(&mut self, partition: PartitionIndex) {
+        self.added.remove(&partition.0);
+    }
+
+    /// Whether the offsets of this partition before `end` are reported as those of a new partition.
+    pub(super) fn covers(&self, index: i32, end: u64) -> bool {
+        self.added.get(&index).is_some_and(|added| end <= added.end)
+    }
+
+    /// Returns a word for each new partition, which changes when a look has shown what no later one can.
+    pub(super) fn stages(&self) -> impl Iterator<Item = &'static str> {
+        self.added.values().map(|added| match (added.has_begun, added.has_waited) {
+            (true, _) => "begun",
+            (false, true) => "waiting",
+            (false, false) => "empty",
+        })
+    }
+
+    pub(super) fn at_risk(&self, group: &str, topic: &str, now_ms: i64) -> Vec<AddedPartition> {
+        let is_due = |added: &Added| now_ms - added.absent_ms >= GRACE_MS && now_ms - added.since_ms < DAY_MS;
+        let due = self.added.iter().filter(|(_, added)| is_due(added));
+        due.map(|(index, added)| AddedPartition {
+            group: group.to_owned(),
+            topic: topic.to_owned(),
+            partition: PartitionIndex(*index),
+            added_after: Timestamp(added.absent_ms - CLOCK_SKEW_MS),
+            since: Timestamp(added.since_ms),
+            end: Offset(added.end.cast_signed()),
+            has_waited: added.has_waited,
+        })
+        .collect()
+    }
+}
+
+impl Added {
+    fn note(&mut self, lane: &LaneObservation<'_>, observation: &Observation<'_>) {
+        let Some(end) = lane.end else { return };
+        if self.has_begun {
+            return;
+        }
+        if self.end == 0 && end > 0 {
+            self.since_ms = observation.time_ms;
+        }
+
+        if lane.is_uncommitted && lane.owner().is_none() {
+            // A look reads the members before the end, so only the earlier end is sure to precede a member.
+            self.lowest_late_start = self.end;
+            // A command that pauses the group commits the start of a new partition itself.
+            self.has_waited |= end > 0 && !observation.group.is_paused;
+        } else {
+            // An open transaction hides records that a consumer with `read_uncommitted` may have passed.
+            self.has_begun = lane.waiting != Waiting::HeldBack;
+        }
+        self.end = if lane.is_uncommitted { end } else { lane.number().unwrap_or(end).min(end) };
+    }
+
+    /// Whether the group is known to get all records of the partition.
+    fn is_safe(&self, lane: &LaneObservation<'_>, is_first_commit: bool) -> bool {
+        if self.has_begun && self.end == 0 {
+            return true;
+        }
+        if lane.is_uncommitted {
+            return false;
+        }
+        lane.number()
+            .is_some_and(|offset| offset == 0 || (is_first_commit && offset < self.lowest_late_start))
+    }
+}
+
+/// Whether a log has become shorter, or all offsets are gone, as after the deletion of the topic.
+fn is_recreated(lanes: &[LaneObservation<'_>], states: &BTreeMap<i32, LaneState>) -> bool {
+    let has_shrunk = |lane: &LaneObservation<'_>| {
+        let Some(state) = states.get(&lane.index()) else { return false };
+        // An offset that was beyond the end already says nothing about the log.
+        let reached = state.end.map_or(state.mark, |(end, _)| end.min(state.mark));
+        lane.end.is_some_and(|end| end < reached)
+    };
+    let had_commits = states.values().any(|state| !state.is_uncommitted);
+    (had_commits && lanes.iter().all(|lane| lane.is_uncommitted)) || lanes.iter().any(has_shrunk)
+}
