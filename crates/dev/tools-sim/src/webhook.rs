@@ -29,7 +29,7 @@ pub(crate) fn receive(listener: &TcpListener, now_ms: i64) -> io::Result<Vec<Ale
     let mut alerts = Vec::new();
     for alert in list(&message["alerts"]) {
         let field = |name: &str| text(&alert[name]).to_owned();
-        alerts.push(Alert {
+        let alert = Alert {
             time_ms: now_ms,
             reader: field("reader"),
             rule: field("rule"),
@@ -38,7 +38,8 @@ pub(crate) fn receive(listener: &TcpListener, now_ms: i64) -> io::Result<Vec<Ale
             cost: field("cost"),
             fix: field("fix"),
             read: field("read"),
-        });
+        };
+        alerts.push(alert.attributed());
     }
     // The order in a message depends on the broker's port, which differs between runs.
     alerts.sort_by(|first, second| first.rule.cmp(&second.rule));

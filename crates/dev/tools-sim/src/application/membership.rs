@@ -13,7 +13,6 @@ use milepost_wire::messages::consumer_group_heartbeat::{
 use milepost_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use milepost_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse};
 use milepost_wire::messages::leave_group::LeaveGroupRequest;
-use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milepost_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse};
 
 use super::{Behaviour, Protocol, Topic};
@@ -110,7 +109,7 @@ impl Membership {
 
     fn step_classic(&mut self, behaviour: &Behaviour, topic: &Topic) {
         if self.phase == Phase::Stable {
-            return self.classic_heartbeat(topic);
+            return self.classic_heartbeat(behaviour, topic);
         }
         if self.phase == Phase::Outside || self.connection.is_broken() {
             self.join(topic);
@@ -124,7 +123,7 @@ impl Membership {
         }
     }
 
-    fn classic_heartbeat(&mut self, topic: &Topic) {
+    fn classic_heartbeat(&mut self, behaviour: &Behaviour, topic: &Topic) {
         let request = HeartbeatRequest {
             group_id: &self.group,
             generation_id: self.generation,
@@ -134,14 +133,16 @@ impl Membership {
         let error = self.connection.ask(3, &request).read::<HeartbeatResponse>().error_code;
         if error != ErrorCode::None {
             self.rejoin_after(error);
-        } else if self.known_partitions != topic.ends.len() || self.has_other_topic_grown(topic) {
+        } else if self.connection.broker.time.now_ms() >= behaviour.metadata_refresh_ms
+            && (self.known_partitions != topic.ends.len() || self.has_other_topic_grown(topic))
+        {
             self.rejoin_after(ErrorCode::RebalanceInProgress);
         }
     }
 
     fn has_other_topic_grown(&mut self, own: &Topic) -> bool {
         let mut others = self.dealt_topics.clone().into_iter().filter(|(name, _)| name != own.name());
-        others.any(|(name, count)| self.partition_count(&name) != count)
+        others.any(|(name, count)| self.connection.partition_count(&name) != count)
     }
 
     fn join(&mut self, topic: &Topic) {
@@ -199,7 +200,7 @@ impl Membership {
         self.dealt_topics.clear();
         let mut assignments = Vec::new();
         for (topic, members) in subscribers {
-            let partition_count = self.partition_count(topic);
+            let partition_count = self.connection.partition_count(topic);
             self.dealt_topics.push((topic.to_owned(), partition_count));
             for (first, member_id) in (0..).zip(&members) {
                 let dealt = (first..partition_count).step_by(members.len());
@@ -210,12 +211,6 @@ impl Membership {
             }
         }
         assignments
-    }
-
-    fn partition_count(&mut self, topic: &str) -> i32 {
-        let topics = Some(vec![MetadataRequestTopic { name: Some(topic), ..Default::default() }]);
-        let answer = self.connection.ask(9, &MetadataRequest { topics, ..Default::default() });
-        answer.expect_success::<MetadataResponse<'_>>().topics[0].partitions.len() as i32
     }
 
     fn take_assignment(&mut self, answer: &Answer) {

@@ -72,6 +72,8 @@ pub(crate) struct Behaviour {
     pub(crate) hung: Vec<i32>,
     /// The partition that the classic assignor leaves out.
     pub(crate) unassigned: Option<i32>,
+    /// Before this time, a classic member finds a new partition only in a rebalance.
+    pub(crate) metadata_refresh_ms: i64,
 }
 
 /// What a story chooses before its application starts.
@@ -111,6 +113,7 @@ impl Behaviour {
             purges: false,
             hung: Vec::new(),
             unassigned: None,
+            metadata_refresh_ms: 0,
         }
     }
 

@@ -40,6 +40,8 @@ pub(crate) struct Topic {
     pub(crate) records_per_write: usize,
     /// How old the timestamps of new records are.
     pub(crate) backdating_ms: i64,
+    /// The producers look for a partition that a command adds, and write to it at once.
+    pub(crate) awaits_partition: bool,
     record_gap_ms: i64,
     is_transactional: bool,
     next_write_ms: i64,
@@ -84,6 +86,7 @@ impl Topic {
             busy: 0..shape.partitions,
             records_per_write: 1,
             backdating_ms: 0,
+            awaits_partition: false,
             record_gap_ms: shape.record_gap_ms,
             is_transactional: shape.is_transactional,
             next_write_ms: broker.time.now_ms() + FIRST_RECORD_AFTER_MS,
@@ -118,6 +121,13 @@ impl Topic {
     }
 
     pub(super) fn step(&mut self, now_ms: i64) {
+        if self.awaits_partition
+            && self.connection.partition_count(&self.ledger.topic) > self.partitions().end
+        {
+            self.ends.push(0);
+            self.write_to_all_partitions();
+            self.write_burst(3);
+        }
         if now_ms < self.next_write_ms || self.records_per_write == 0 {
             return;
         }

@@ -17,6 +17,7 @@ use milepost_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsRe
 use milepost_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
+use milepost_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use milepost_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
@@ -97,6 +98,12 @@ impl Connection {
     pub(crate) fn delete_topic(&mut self, name: &str) {
         let request = DeleteTopicsRequest { topic_names: vec![name], timeout_ms: 30_000, topics: Vec::new() };
         self.ask(5, &request).expect_success::<DeleteTopicsResponse<'_>>();
+    }
+
+    pub(crate) fn partition_count(&mut self, topic: &str) -> i32 {
+        let topics = Some(vec![MetadataRequestTopic { name: Some(topic), ..Default::default() }]);
+        let answer = self.ask(9, &MetadataRequest { topics, ..Default::default() });
+        answer.expect_success::<MetadataResponse<'_>>().topics[0].partitions.len() as i32
     }
 
     pub(crate) fn set_partition_count(&mut self, name: &str, count: i32) {

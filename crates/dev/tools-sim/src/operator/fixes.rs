@@ -30,9 +30,9 @@ impl Fix {
         Self { must_stay: true, ..self }
     }
 
-    /// Returns `None` for advice in words.
+    /// Returns `None` for advice in words. The rewind of new partitions is a choice, which only a story makes.
     pub(crate) fn parse(source: &str, advice: &str) -> Option<Self> {
-        let is_command = advice.starts_with("milepost ");
+        let is_command = advice.starts_with("milepost ") && source != alerts::NEW_PARTITIONS;
         is_command.then(|| Self {
             source: source.to_owned(),
             line: advice.to_owned(),
@@ -100,7 +100,7 @@ impl Case {
         for finding in list(&document["findings"]).iter().filter(|finding| finding["group"] == group) {
             let rule = text(&finding["rule"]);
             fixes.extend(Fix::parse(rule, text(&finding["read"])));
-            if finding["is_command"] == true {
+            if finding["is_command"] == true && rule != "uncertain-start" {
                 let line = text(&finding["fix"]);
                 match Fix::parse(rule, line) {
                     Some(fix) => fixes.push(fix),

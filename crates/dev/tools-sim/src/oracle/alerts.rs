@@ -15,6 +15,9 @@ pub(crate) const LIMIT_ANNOUNCEMENT_MS: i64 = 3 * MINUTE;
 /// An alert may outlast its cause by this time.
 pub(crate) const ENDING_MS: i64 = 15 * MINUTE;
 
+/// The oracle's name for the `uncertain-start` of a topic, which may be open beside that of a group.
+pub(crate) const NEW_PARTITIONS: &str = "uncertain-start of a topic";
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Alert {
     pub(crate) time_ms: i64,
@@ -26,6 +29,20 @@ pub(crate) struct Alert {
     pub(crate) cost: String,
     pub(crate) fix: String,
     pub(crate) read: String,
+}
+
+impl Alert {
+    /// Gives the alert about a topic to the group that it names. Each topic has only one group here.
+    pub(crate) fn attributed(mut self) -> Self {
+        if self.rule == "uncertain-start"
+            && self.reader.is_empty()
+            && let Some((group, _)) = self.cost.split_once(" may miss ")
+        {
+            group.clone_into(&mut self.reader);
+            NEW_PARTITIONS.clone_into(&mut self.rule);
+        }
+        self
+    }
 }
 
 /// What a team must hear of.
@@ -51,6 +68,8 @@ pub(crate) enum Harm {
     Skip,
     BeyondEnd,
     NoFirstCommit,
+    /// Records reach a new partition before a member.
+    NewPartition,
 }
 
 /// A period in which certain rules may warn of a group.
@@ -83,6 +102,7 @@ impl Harm {
             Self::Skip => &["skipped-records"],
             Self::BeyondEnd => &["beyond-log-end"],
             Self::NoFirstCommit => &["partly-committed"],
+            Self::NewPartition => &[NEW_PARTITIONS],
         }
     }
 
@@ -127,16 +147,19 @@ pub(super) fn claims_wait(rule: &str) -> bool {
 /// The warnings of `doctor` about a group, as alerts that begin now.
 pub(crate) fn from_doctor(doctor: &Value, group: &str, now_ms: i64) -> Vec<Alert> {
     let findings = list(&doctor["findings"]).iter();
-    let warnings = findings.filter(|finding| finding["group"] == group && finding["severity"] != "notice");
+    let warnings = findings.filter(|finding| finding["severity"] != "notice");
     warnings
         .map(|finding| Alert {
             time_ms: now_ms,
+            reader: text(&finding["group"]).to_owned(),
             rule: text(&finding["rule"]).to_owned(),
             status: "begins".to_owned(),
             cost: text(&finding["says"]).to_owned(),
             read: text(&finding["read"]).to_owned(),
             ..Alert::default()
         })
+        .map(Alert::attributed)
+        .filter(|alert| alert.reader == group)
         .collect()
 }
 

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use super::profile::{Need, Profile};
-use super::{causes, expiry, healthy, moves, waiting};
+use super::{causes, expiry, growth, healthy, moves, waiting};
 use crate::case::Case;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,6 +69,7 @@ pub(crate) const ACTIONS: &[Action] = actions! {
     Chore    healthy::pause                 1  3 NoTrouble Prompt Members;
     Chore    healthy::replay                1  5 Prompt LongRetention;
     Chore    healthy::restore_neighbour     1  3 NoTrouble Prompt Members LongRetention;
+    Chore    growth::own_growth             2  8 Prompt Members;
     Ending   healthy::rename                1  3 Prompt NoLimit;
     Opening  waiting::hang_before_commit   20 25 Members Limit LongRetention;
     Incident waiting::hang                  6 35 LongRetention;
@@ -78,6 +79,7 @@ pub(crate) const ACTIONS: &[Action] = actions! {
     Incident waiting::open_transaction      4 40 LongRetention;
     Incident waiting::bad_record            9 35 LongRetention;
     Incident waiting::lose_to_retention    40 45 ShortRetention;
+    Incident growth::foreign_growth         5 20 LongRetention Members;
     Incident moves::partly_committed        6  5 LongRetention;
     Incident moves::delete_on_purpose       3  8 LongRetention;
     Incident moves::restore_backup          2 10 LongRetention;

@@ -6,6 +6,7 @@
 mod actions;
 mod causes;
 mod expiry;
+mod growth;
 mod healthy;
 mod moves;
 mod profile;

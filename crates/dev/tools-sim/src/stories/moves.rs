@@ -136,7 +136,7 @@ pub(super) async fn restore_backup(case: &mut Case) {
 /// Records wait in a partition in which the group has never committed.
 pub(super) async fn partly_committed(case: &mut Case) {
     case.stop_with_lag().await;
-    case.trouble(&[Harm::NoFirstCommit], "a new partition gets records");
+    case.trouble(&[Harm::NoFirstCommit, Harm::NewPartition], "a new partition gets records");
     case.topic().add_partition();
     if case.app.has_membership() && case.rng.u8(..3) == 0 {
         case.app.behaviour.commits_all = false;

@@ -1,5 +1,6 @@
 //! Incidents in which records wait for a reader that used to keep up.
 
+use super::growth::acknowledge_new_partition;
 use crate::application::{Commits, OnBadRecord};
 use crate::case::Case;
 use crate::cluster::admin::LogEdge;
@@ -63,7 +64,9 @@ pub(super) async fn slow_down(case: &mut Case) {
 pub(super) async fn leave_partition_out(case: &mut Case) {
     case.keep_up().await;
     case.stop();
-    if case.topic().busy.len() == 1 || case.rng.bool() {
+    let is_new = case.topic().busy.len() == 1 || case.rng.bool();
+    if is_new {
+        case.trouble(&[Harm::NewPartition], "the topic gets a new partition");
         case.app.behaviour.offset_reset = LogEdge::Earliest;
         case.topic().add_partition();
         case.topic().write_to_all_partitions();
@@ -74,6 +77,9 @@ pub(super) async fn leave_partition_out(case: &mut Case) {
     case.stop();
     case.app.behaviour.unassigned = None;
     case.catch_up().await;
+    if is_new {
+        acknowledge_new_partition(case).await;
+    }
 }
 
 pub(super) async fn open_transaction(case: &mut Case) {
