@@ -41,7 +41,7 @@ class Group:
     def poll(self):
         while not self.stopping.is_set():
             try:
-                self.got.update(int(value) for _, _, value in self.member.poll(100, seconds=0.5))
+                self.got.update(int(value) for _, _, value in self.member.poll(1, seconds=0.5))
             except Refused as error:
                 print(error)
 
