@@ -6,6 +6,7 @@ import json
 import shlex
 import shutil
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from confluent_kafka import Consumer
@@ -37,7 +38,7 @@ def set_offsets(server, group, offsets, topic="orders"):
 
 
 @contextlib.contextmanager
-def member(server, group):
+def member(server, group, partitions=2):
     """A consumer that has reached the ends, and commits nothing. Gives the orders that it got, which are none without an offset."""
     settings = {"bootstrap.servers": server.bootstrap, "group.id": group, "auto.offset.reset": "latest", "enable.auto.commit": False}
     numbers, ended = [], set()
@@ -48,7 +49,7 @@ def member(server, group):
                 ended.add(message.partition())
             else:
                 numbers.append(int(message.value().split()[1]))
-        return len(ended) == len(ORDERS)
+        return len(ended) == partitions
 
     with contextlib.closing(Consumer({**settings, "enable.partition.eof": True, "fetch.wait.max.ms": 10})) as consumer:
         consumer.subscribe(["orders"])
@@ -56,8 +57,8 @@ def member(server, group):
         yield sorted(numbers)
 
 
-def gets(server, group):
-    with member(server, group) as numbers:
+def gets(server, group, partitions=2):
+    with member(server, group, partitions) as numbers:
         return numbers
 
 
@@ -98,6 +99,22 @@ def test_keep_offsets(reader, cli):
     left = [datetime.datetime.fromisoformat(one) - datetime.datetime.now(datetime.UTC) for one in times]
     assert [round(one / datetime.timedelta(days=1)) for one in left] == [90, 90]
     assert gets(reader.server, "billing") == UNREAD
+
+
+def test_add_partitions(reader):
+    set_offsets(reader.server, "shipping", READ)
+    settings = {"bootstrap.servers": reader.server.bootstrap, "group.id": "shipping", "enable.auto.commit": False}
+    with contextlib.closing(Consumer({**settings, "heartbeat.interval.ms": 300})) as consumer, ThreadPoolExecutor() as pool:
+        consumer.subscribe(["orders"])
+        wait_until(lambda: consumer.poll(0.1))
+        followed = pool.submit(reader.follow, GUIDES / "add-partitions.md")
+        while not followed.done():
+            consumer.poll(0.1)
+        followed.result()
+
+    reader.shell("echo order 41 | milepost produce orders --partition 3")
+    for group in ("billing", "shipping"):
+        assert gets(reader.server, group, partitions=4) == [*UNREAD, 41]
 
 
 def test_copy(reader):

@@ -11,6 +11,7 @@ from stories.test_guides_routine import (  # noqa: F401
     cli,
     gets,
     reader,
+    test_add_partitions,
     test_alerts,
     test_backup,
     test_clean_up,

@@ -47,7 +47,7 @@ def test_only_the_protected_group_gets_every_record(own: tuple[Any, Cli]) -> Non
     assert [one["rule"] for one in safe.doctor()["findings"] if one["severity"] != "notice"] == []
     for scene, skips in [(safe, 0), (other, 2 * WAITING)]:
         warning = cli.run("topic", "alter", scene.name, "--partitions", "2", "--yes").err
-        assert (f"notice it: {scene.name}" in warning) == bool(skips)
+        assert (f"notice it: {scene.name}" in warning) == ("--init-offsets" in warning) == bool(skips)
         scene.write(WAITING, 1)
         scene.check.judge(lambda scene=scene: scene.run(partitions=2), skips=skips)
 

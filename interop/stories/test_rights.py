@@ -94,6 +94,7 @@ COMMANDS = {
     "topic list": ("topic list", names(ORDERS)),
     "topic describe": (f"topic describe {ORDERS}", succeeds),
     "topic alter": (f"topic alter {PREFIX}{{user}} --partitions 2 --yes", succeeds),
+    "topic alter --init-offsets": (f"topic alter {PREFIX}{{user}} --partitions 2 --init-offsets --yes", names("verified for 1 group")),
     "topic delete": (f"topic delete {PREFIX}{{user}} --yes", succeeds),
     "produce": (f"produce {PREFIX}{{user}}", succeeds),
     "consume": (f"consume {ORDERS} --count 1", succeeds),
@@ -178,12 +179,13 @@ def prepare(cli, server, users):
         cli.run("topic", "create", topic).ok()
         cli.run("produce", topic, stdin="one\ntwo\nthree\n").ok()
     for user in users:
-        if user.command in ("topic alter", "topic delete", "produce"):
+        if user.command in ("topic alter", "topic alter --init-offsets", "topic delete", "produce"):
             cli.run("topic", "create", f"{PREFIX}{user.name}").ok()
     write = lambda *offsets: cli.run("group", "import", "-", "--yes", "--no-snapshot", stdin="".join(offsets)).ok()
     write(rows(users, ORDERS, 1))
     cli.run("group", "snapshot", "create", "--all", "--name", "before").ok()
     write(rows(users, ORDERS, 2), rows(users, AUDIT, 1))
+    write(*(rows([user], f"{PREFIX}{user.name}", 0) for user in users if user.command == "topic alter --init-offsets"))
     deleted = [user.name for user in users if user.command == "group undelete"]
     # Another tool deletes them, because milepost finds its own deletions without `__consumer_offsets`.
     with server.connect() as connection:
@@ -199,6 +201,8 @@ def test_cve_2026_41115_the_page_lists_what_each_command_needs(users, login):
         ran = login(user, arguments)
         for arguments in shown:
             ran = login(user, arguments)
+        # Without Read on the group, the user does not see it. Any other lack must be found before the partitions are added.
+        assert not (ran.code and "now has" in ran.out), ran
         if works(ran) != (user.lacks is None):
             wrong.append(f"{user.command}, without {user.lacks}: {ran}")
     assert not wrong, "\n".join(wrong)

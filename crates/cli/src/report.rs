@@ -22,6 +22,7 @@ use milepost_kafka_admin::formats::{COMMENT, formula};
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::cluster_flags::Format;
 use crate::failure::{Failure, say};
 use crate::output::{self, Output};
 use crate::table::{self, Cell, Column, Headings, Surface};
@@ -78,6 +79,16 @@ pub(crate) struct ReportFlags {
     /// Omit the column names
     #[arg(long, help_heading = OUTPUT_HEADING, hide_short_help = true)]
     no_headers: bool,
+}
+
+impl From<Format> for ReportFlags {
+    fn from(format: Format) -> Self {
+        let format = match format {
+            Format::Text => ReportFormat::Table,
+            Format::Json => ReportFormat::Json,
+        };
+        Self { format, columns: Vec::new(), no_headers: false }
+    }
 }
 
 impl ReportFlags {

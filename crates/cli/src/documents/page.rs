@@ -118,6 +118,10 @@ fn all() -> Vec<Described> {
         described::<topics::TopicDescribe>(&["topic describe"], Form::Document),
         described::<topics::TopicCreate>(&["topic create"], Form::Document),
         described::<topics::TopicAlter>(&["topic alter"], Form::Document),
+        described::<milepost_ops::documents::init_offsets::PartitionChange>(
+            &["topic alter --init-offsets"],
+            Form::Document,
+        ),
         described::<topics::TopicDelete>(&["topic delete"], Form::Document),
         described::<administration::SettingList>(&["topic config", "group config"], Form::Document),
         described::<Altered<administration::SettingChange>>(SETTING_CHANGES, Form::Document),

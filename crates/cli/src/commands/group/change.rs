@@ -9,8 +9,8 @@ use milepost_ops::change::{
 use milepost_ops::log::{Origin, State};
 use milepost_ops::{Code, Error, Session};
 
-use super::plan_view;
 use super::readers::MoveFlags;
+use super::{partitions_view, plan_view};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::failure::{Failure, say, say_above, say_all};
 use crate::host;
@@ -22,30 +22,30 @@ use crate::{confirm, output, terminal};
 
 /// The flags of every change.
 #[derive(Debug, Args)]
-pub(super) struct ChangeFlags {
+pub(crate) struct ChangeFlags {
     /// Do not ask for confirmation; required without a terminal
     #[arg(long, short, help_heading = HEADING)]
-    pub(super) yes: bool,
+    pub(crate) yes: bool,
     /// Show the plan, but change nothing
     #[arg(long, conflicts_with = "yes", help_heading = HEADING)]
-    dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Refuse a plan, and fail a result, that warns of a possible loss
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
-    strict: bool,
+    pub(crate) strict: bool,
     /// Why you make the change; `milepost group operations` shows it
     #[arg(long, value_name = "TEXT", value_parser = parse_reason, help_heading = HEADING, hide_short_help = true)]
-    reason: Option<String>,
+    pub(crate) reason: Option<String>,
     /// Save no snapshot; only a Kafka group's history can undo the change
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
-    no_snapshot: bool,
+    pub(crate) no_snapshot: bool,
     #[command(flatten)]
-    store: StoreFlags,
+    pub(crate) store: StoreFlags,
     #[command(flatten)]
-    recorded: RecordedFlags,
+    pub(crate) recorded: RecordedFlags,
     #[command(flatten)]
-    pub(super) report: ReportFlags,
+    pub(crate) report: ReportFlags,
     #[command(flatten)]
-    pub(super) cluster: ClusterFlags,
+    pub(crate) cluster: ClusterFlags,
 }
 
 impl ChangeFlags {
@@ -58,7 +58,7 @@ impl ChangeFlags {
         self.run_with(&self.session()?, request, moves.options(topics))
     }
 
-    pub(super) fn session(&self) -> Result<Session, Failure> {
+    pub(crate) fn session(&self) -> Result<Session, Failure> {
         let mut session = self.cluster.session_for_change(&self.recorded, &self.store)?;
         session.is_brief = self.report.is_default_table();
         Ok(session)
@@ -67,7 +67,7 @@ impl ChangeFlags {
     /// Plans the change, shows the plan, asks for confirmation, applies the change and prints the result.
     ///
     /// `--no-snapshot`, `--yes` and `--strict` replace the corresponding fields of `options`.
-    pub(super) fn run_with(
+    pub(crate) fn run_with(
         &self,
         session: &Session,
         request: Request,
@@ -85,7 +85,7 @@ impl ChangeFlags {
         };
         let mut prepared = self.plan(session, request, &options)?;
         let document = prepared.document();
-        let is_noop = prepared.subjects().is_empty();
+        let is_noop = prepared.is_noop();
         let refusals = prepared.refusals();
         plan_view::check_columns(&self.report, &document.change)?;
 
@@ -275,6 +275,7 @@ fn ask_for_confirmation(session: &Session, prepared: &Prepared, plan: &PlanDocum
             Some(ms) => format!("Pause {names} for {}?", format_ms(ms)),
             None => format!("Remove these members from {names}?"),
         },
+        (Document::Partitions(plan), _) => partitions_view::question(plan),
         (Document::Protection(_), _) => format!("Change the protection of {names}?"),
         (Document::Keepers(_), _) => format!(
             "Release {names} on {cluster}? Its move can then no longer be undone, and the records that only it holds are deleted."
@@ -284,7 +285,7 @@ fn ask_for_confirmation(session: &Session, prepared: &Prepared, plan: &PlanDocum
     confirm::ask(&question, otherwise, &session.stop)
 }
 
-pub(super) fn parse_reason(text: &str) -> Result<String, String> {
+pub(crate) fn parse_reason(text: &str) -> Result<String, String> {
     if text.chars().count() > change::REASON_CHARS_MAX {
         return Err(format!("use at most {} characters", change::REASON_CHARS_MAX));
     }

@@ -18,7 +18,7 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The flags of the commands that remove the members of a group for a while.
 #[derive(Debug, Args)]
-pub(super) struct InterruptionFlags {
+pub(crate) struct InterruptionFlags {
     /// Wait this long for busy members, then leave without a change
     ///
     /// Before milepost changes the offsets of a running group, it removes the consumers from the group. It
@@ -43,7 +43,7 @@ enum BeginAt {
 }
 
 impl InterruptionFlags {
-    pub(super) fn live(&self, change: &ChangeFlags) -> Live {
+    pub(crate) fn live(&self, change: &ChangeFlags) -> Live {
         let missing_members = if let Some(limit) = self.wait_for_members {
             MissingMembers::WaitFor(limit)
         } else if self.assume_dead {

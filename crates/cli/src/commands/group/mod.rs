@@ -14,6 +14,7 @@ mod members;
 mod metadata_view;
 mod operations;
 mod partition_row;
+mod partitions_view;
 mod pause;
 mod peek;
 mod plan_view;
@@ -40,6 +41,8 @@ use clap::Subcommand;
 use super::config;
 use crate::failure::Failure;
 
+pub(super) use change::{ChangeFlags, parse_reason};
+pub(super) use live::InterruptionFlags;
 pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::FilterFlags;
 

@@ -10,6 +10,7 @@ use milepost_ops::documents::plan::ClusterName;
 use milepost_ops::log::State;
 
 use super::partition_row::PartitionRow;
+use super::partitions_view;
 use super::short_plan::{self, ROWS_MAX};
 use crate::documents::group_delete::{self, Deletion};
 use crate::documents::group_retention::GroupRetention;
@@ -172,6 +173,7 @@ pub(super) fn check_columns(report: &ReportFlags, document: &Document) -> Result
         Document::Moves(_) => report.check_columns(STEPS),
         Document::Deletions(_) => report.check_columns(DELETIONS),
         Document::Members(_) => report.check_columns(MEMBERS),
+        Document::Partitions(_) => report.check_columns(partitions_view::COLUMNS),
         Document::Keepers(_) => report.check_columns(KEEPERS),
         Document::Protection(_) => report.check_columns(PROTECTIONS),
         Document::Retention(_) => report.check_columns(RETENTION),
@@ -186,6 +188,7 @@ fn show(report: &ReportFlags, document: &PlanDocument, if_empty: IfEmpty<'_>) ->
         Document::Moves(plan) => report.show(document, STEPS, plan.steps(), if_empty),
         Document::Deletions(plan) => report.show(document, DELETIONS, &plan.groups, if_empty),
         Document::Members(plan) => report.show(document, MEMBERS, &plan.members, if_empty),
+        Document::Partitions(plan) => report.show(document, partitions_view::COLUMNS, &plan.groups, if_empty),
         Document::Keepers(plan) => report.show(document, KEEPERS, &plan.keepers, if_empty),
         Document::Protection(plan) => report.show(document, PROTECTIONS, &plan.groups, if_empty),
         Document::Retention(plan) => report.show(document, RETENTION, [plan], if_empty),
@@ -239,7 +242,7 @@ pub(super) fn show_plan(
             show(report, document, if_empty)?;
             output::print(&(short_plan::totals(plan) + &forecasts(prepared)?))
         }
-        change @ (Document::Offsets(_) | Document::Moves(_)) => {
+        change @ (Document::Offsets(_) | Document::Moves(_) | Document::Partitions(_)) => {
             output::print(&text(report, prepared, change, Surface::for_stdout())?)
         }
         _ => show(report, document, if_empty),
@@ -269,6 +272,7 @@ pub(super) fn text(
             report::table(MEMBERS, &plan.members[..shown_count], surface)
                 + &short_plan::hidden_rows(plan.members.len() - shown_count)
         }
+        Document::Partitions(plan) => partitions_view::plan(plan, surface),
         // For these changes, the question of confirmation contains the whole plan.
         Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
     };
@@ -313,6 +317,9 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
                 Some(ms) => output::print(&format!("the pause has ended after {}\n", format_ms(ms))),
                 None => output::print(&format!("removed {}\n", counted(change.members.len(), "member"))),
             }
+        }
+        Document::Partitions(change) if report.is_for_people() => {
+            output::print(&partitions_view::result(change))
         }
         // These documents have no field for a failure, so they would look like a success.
         Document::Retention(_) | Document::Protection(_) if !is_done => Ok(()),

@@ -5,9 +5,11 @@ use milepost_client::{Cluster, topics};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
 use milepost_kafka_admin::shown_name;
+use milepost_ops::change::{InitOffsets, Options, Request};
 use milepost_ops::inspect::protection::unprotected_readers;
 
-use crate::cluster_flags::{ClusterFlags, Format};
+use crate::cluster_flags::{ClusterFlags, Format, RecordedFlags, SAFETY_HEADING, StoreFlags};
+use crate::commands::group::{ChangeFlags, InterruptionFlags, parse_reason};
 use crate::documents::topics::TopicAlter;
 use crate::failure::{Failure, say};
 use crate::{confirm, output};
@@ -23,6 +25,8 @@ pub(crate) struct Alter {
     /// New total number of partitions
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: i32,
+    #[command(flatten)]
+    offsets: InitOffsetsFlags,
     /// Do not ask for confirmation; required without a terminal
     #[arg(long, short)]
     yes: bool,
@@ -36,6 +40,40 @@ pub(crate) struct Alter {
     cluster: ClusterFlags,
 }
 
+#[derive(Debug, Args)]
+#[command(
+    mut_arg("wait_for_members", |flag| flag.requires("live")),
+    mut_arg("assume_dead", |flag| flag.requires("live")),
+    mut_arg("begin_at", |flag| flag.requires("live"))
+)]
+struct InitOffsetsFlags {
+    /// Start the topic's groups at the beginning of each new partition
+    ///
+    /// With --init-offsets, milepost commits the start of each new partition for the consumer groups that read
+    /// the topic, so that they skip no record there. If the command is killed or fails, run it again with the
+    /// same snapshot folder. It then rewinds the new partitions of the groups that it had not finished.
+    #[arg(long)]
+    init_offsets: bool,
+    /// Interrupt running groups for a few seconds to set their offsets
+    #[arg(long, requires = "init_offsets")]
+    live: bool,
+    /// Leave this group alone; can be repeated
+    #[arg(long, value_name = "GROUP", requires = "init_offsets")]
+    exclude_group: Vec<String>,
+    /// Refuse a plan, and fail a result, that warns of a possible loss
+    #[arg(long, requires = "init_offsets", help_heading = SAFETY_HEADING, hide_short_help = true)]
+    strict: bool,
+    /// Why you make the change; `milepost group operations` shows it
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason, requires = "init_offsets", help_heading = SAFETY_HEADING, hide_short_help = true)]
+    reason: Option<String>,
+    #[command(flatten)]
+    interruption: InterruptionFlags,
+    #[command(flatten)]
+    store: StoreFlags,
+    #[command(flatten)]
+    recorded: RecordedFlags,
+}
+
 /// How far the command came.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -44,6 +82,9 @@ enum Stage {
 }
 
 pub(super) fn run(alter: &Alter) -> Result<(), Failure> {
+    if alter.offsets.init_offsets {
+        return run_with_offsets(alter);
+    }
     let mut cluster = alter.cluster.connect()?;
     let metadata = cluster.metadata(Some(&[alter.name.as_str()]))?;
     let topic = Topic::from(metadata.existing_topic(&alter.name)?);
@@ -66,6 +107,29 @@ pub(super) fn run(alter: &Alter) -> Result<(), Failure> {
     report(alter, &plan, Stage::Written)
 }
 
+/// Runs the command as a change of offsets.
+fn run_with_offsets(alter: &Alter) -> Result<(), Failure> {
+    let flags = &alter.offsets;
+    let change = ChangeFlags {
+        yes: alter.yes,
+        dry_run: alter.dry_run,
+        strict: flags.strict,
+        reason: flags.reason.clone(),
+        no_snapshot: false,
+        store: flags.store.clone(),
+        recorded: flags.recorded.clone(),
+        report: alter.format.into(),
+        cluster: alter.cluster.clone(),
+    };
+    let request = Request::InitOffsets(InitOffsets {
+        topic: alter.name.clone(),
+        partitions: alter.partitions,
+        excluded: flags.exclude_group.clone(),
+    });
+    let live = flags.live.then(|| flags.interruption.live(&change));
+    change.run_with(&change.session()?, request, Options { live, ..Options::default() })
+}
+
 /// Warns of the effect on groups, and on records with keys.
 fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
     let (groups, problem) =
@@ -77,7 +141,8 @@ fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
             names.push(format!("and {} more", groups.len() - GROUPS_SHOWN));
         }
         say(&format!(
-            "with auto.offset.reset=latest, these groups skip what is written to a new partition before they notice it: {}",
+            "with auto.offset.reset=latest, these groups skip what is written to a new partition before they notice it: {}; \
+             adding the partitions with --init-offsets prevents that",
             names.join(", ")
         ));
     }

@@ -2,8 +2,8 @@
 //! [`Prepared::apply`] does the rest.
 //!
 //! `plan/` turns each kind of request into a change, and `prepared` runs the steps of that change. `groups`,
-//! `readers`, `replay`, `deletion`, `keepers`, `members`, `protection` and `retention` each implement those
-//! steps.
+//! `readers`, `replay`, `deletion`, `keepers`, `members`, `protection`, `retention` and `init_offsets` each
+//! implement those steps.
 
 mod collector;
 mod condition;
@@ -11,6 +11,7 @@ mod deletion;
 mod expiry;
 mod group_warnings;
 mod groups;
+mod init_offsets;
 mod kafka_view;
 mod keepers;
 mod kept;
@@ -39,7 +40,9 @@ pub use condition::IfAt;
 pub(crate) use kept::FOREVER_MS;
 pub use plan::plan;
 pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
-pub use request::{Begin, Import, Live, Mapping, MissingMembers, Options, Protect, Request, Reset};
+pub use request::{
+    Begin, Import, InitOffsets, Live, Mapping, MissingMembers, Options, Protect, Request, Reset,
+};
 pub use results::{partition_result, result_line};
 pub use steps::{Document, Notice, PlanDocument, Report};
 pub use unread::Unread;

@@ -158,9 +158,14 @@ impl Prepared {
         self.steps.subjects()
     }
 
+    /// Whether there is nothing to write.
+    pub fn is_noop(&self) -> bool {
+        self.steps.is_noop()
+    }
+
     /// Whether a person should be asked first.
     pub fn needs_approval(&self) -> bool {
-        !self.steps.is_harmless() && !self.subjects().is_empty()
+        !self.steps.is_harmless() && !self.is_noop()
     }
 
     /// Returns the reasons for which [`Prepared::apply`] refuses the plan.
@@ -168,7 +173,7 @@ impl Prepared {
         let mut refusals = self.steps.refusals();
         // A script starts the consumers after a plan that writes nothing too, and they need their offsets.
         let lacks_offset = self.warnings.iter().any(|warning| warning.code == Code::NoOffset);
-        if self.breaks_strict(&self.warnings) && (lacks_offset || !self.subjects().is_empty()) {
+        if self.breaks_strict(&self.warnings) && (lacks_offset || !self.is_noop()) {
             let message = "nothing was changed, because the plan warns of a possible loss";
             refusals.push(Remark::manual(
                 Code::Strict,
@@ -192,7 +197,7 @@ impl Prepared {
     /// Returns a note that there is nothing to write, if the reason is that the positions are already as
     /// requested.
     pub fn noop_note(&self) -> Option<&'static str> {
-        if !self.subjects().is_empty() {
+        if !self.is_noop() {
             return None;
         }
         match self.steps.document(&Report::default()) {
@@ -231,8 +236,7 @@ impl Prepared {
         self.session.fail(self.refusals().into_iter().map(Error::Refused).collect())?;
 
         let mut report = Report::default();
-        let state =
-            if self.subjects().is_empty() { State::Done } else { self.run(approval, &mut report, notify)? };
+        let state = if self.is_noop() { State::Done } else { self.run(approval, &mut report, notify)? };
         self.steps.conclude(state, &mut report);
 
         // A successful undo completes the earlier attempts at it, so the next undo does not take it up again.
@@ -241,7 +245,8 @@ impl Prepared {
                 for subject in &mut attempt.subjects {
                     subject.state = State::Done;
                 }
-                self.log_end(attempt, &mut report);
+                attempt.state = State::Done;
+                self.log_end(&attempt, &mut report);
             }
         }
 
@@ -270,7 +275,7 @@ impl Prepared {
         notify: &mut dyn FnMut(Notice),
     ) -> Result<State, Error> {
         self.steps.recheck(self.options.is_unattended)?;
-        if self.subjects().is_empty() {
+        if self.is_noop() {
             return self.report_target_passed(report);
         }
         if self.session.stop.is_set() {
@@ -287,7 +292,7 @@ impl Prepared {
             return Err(error);
         }
         // A running group may have read past its target before the pause stopped it.
-        if self.subjects().is_empty() {
+        if self.is_noop() {
             self.log_unchanged(operation, report);
             return self.report_target_passed(report);
         }
@@ -317,7 +322,7 @@ impl Prepared {
         }
         self.steps.pause(operation)?;
         // The pause has updated the plan, which may have nothing left to write.
-        if self.subjects().is_empty() {
+        if self.is_noop() {
             return Ok(());
         }
         if self.session.stop.is_set() {
@@ -366,11 +371,12 @@ impl Prepared {
         self.steps.write(notify);
 
         operation.subjects = self.subjects();
-        if combined_state(&operation.subjects) != State::Incomplete {
+        operation.state = self.steps.state();
+        if operation.state != State::Incomplete {
             report.finish = None;
         }
         if self.is_logged {
-            self.log_end(operation.clone(), report);
+            self.log_end(&operation, report);
         }
         if let Err(error) = self.steps.share(&operation)
             && !self.session.stop.is_set()
@@ -383,15 +389,15 @@ impl Prepared {
         // The watch may find that a consumer has overwritten the move. The log then needs a correction.
         self.steps.follow(&operation);
         let subjects = self.subjects();
-        let state = combined_state(&subjects);
+        let state = self.steps.state();
         if self.is_logged && subjects != operation.subjects {
-            self.log_end(Operation { subjects, ..operation }, report);
+            self.log_end(&Operation { state, subjects, ..operation }, report);
         }
         state
     }
 
-    /// Makes the log entry for this change. Its id has the kind, the name of the first group or reader, and
-    /// the time.
+    /// Makes the log entry for this change. Its id has the kind, the name of the topic or of the first group
+    /// or reader, and the time.
     fn new_operation(&self, Approval { user, origin, reason }: Approval) -> Result<Operation, Error> {
         let count = reason.as_ref().map_or(0, |reason| reason.chars().count());
         if count > REASON_CHARS_MAX {
@@ -402,13 +408,16 @@ impl Prepared {
 
         let now = self.session.clock.now();
         let subjects = self.subjects();
-        let first_address = subjects[0].address.as_deref().map(Address::parse).transpose()?;
-        let first_name = match &first_address {
-            Some(address) => address.name(),
-            None => &subjects[0].name,
+        let topic = self.steps.grown_topic();
+        let name = if let Some(topic) = &topic {
+            topic.name.clone()
+        } else if let Some(address) = &subjects[0].address {
+            Address::parse(address)?.name().to_owned()
+        } else {
+            subjects[0].name.clone()
         };
         Ok(Operation {
-            id: automatic_name(self.kind.name(), first_name, now),
+            id: automatic_name(self.kind.name(), &name, now),
             time_ms: now.0,
             user,
             origin: Some(origin),
@@ -418,6 +427,7 @@ impl Prepared {
             undoes: self.undoes.clone(),
             state: State::Started,
             subjects,
+            topic,
         })
     }
 
@@ -470,14 +480,14 @@ impl Prepared {
         for subject in &mut operation.subjects {
             subject.state = State::Unchanged;
         }
+        operation.state = State::Unchanged;
         operation.snapshot = None;
-        self.log_end(operation, report);
+        self.log_end(&operation, report);
     }
 
     /// Logs how an operation has ended, and deletes its targets unless a restore still needs them.
-    fn log_end(&self, mut operation: Operation, report: &mut Report) {
-        operation.state = combined_state(&operation.subjects);
-        if let Err(error) = self.session.store().and_then(|store| Ok(log::update(&store, &operation)?)) {
+    fn log_end(&self, operation: &Operation, report: &mut Report) {
+        if let Err(error) = self.session.store().and_then(|store| Ok(log::update(&store, operation)?)) {
             report.notes.push(format!("the log does not show that {} has ended: {error}", operation.id));
         }
 
@@ -493,10 +503,6 @@ impl Prepared {
             }
         }
     }
-}
-
-fn combined_state(subjects: &[Subject]) -> State {
-    State::combine(subjects.iter().map(|subject| subject.state))
 }
 
 fn cannot_save(error: impl std::fmt::Display) -> Error {

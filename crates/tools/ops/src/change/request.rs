@@ -132,6 +132,8 @@ pub enum Request {
     },
     /// As [`Request::Undelete`], with the checks of a renewal, for a caller that no person watches.
     RestoreExpired(String),
+    /// Add partitions to a topic, and start its groups at the beginning of each.
+    InitOffsets(InitOffsets),
 }
 
 impl Request {
@@ -139,6 +141,16 @@ impl Request {
     pub fn is_always_live(&self) -> bool {
         matches!(self, Self::Skip { .. } | Self::Replay { .. } | Self::Pause { .. })
     }
+}
+
+/// New partitions, with offsets for the groups that read their topic.
+pub struct InitOffsets {
+    /// The topic.
+    pub topic: String,
+    /// The new total number of partitions.
+    pub partitions: i32,
+    /// The groups to leave alone.
+    pub excluded: Vec<String>,
 }
 
 /// A change to the protection of a group.

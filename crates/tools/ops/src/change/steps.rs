@@ -13,12 +13,13 @@ use super::request::Live;
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::group_protect::GroupProtect;
 use crate::documents::group_retention::GroupRetention;
+use crate::documents::init_offsets::PartitionChange;
 use crate::documents::member_change::MemberChange;
 use crate::documents::offset_change::OffsetChange;
 use crate::documents::plan::{ClusterName, PlanFields};
 use crate::documents::positions::changes::{Moves, Released};
 use crate::forecast::PlanForecast;
-use crate::log::{Kind, Operation, State, Subject};
+use crate::log::{GrownTopic, Kind, Operation, State, Subject};
 use crate::{Error, Remark};
 
 /// A plan or its result, in the JSON form of its kind of request.
@@ -39,6 +40,8 @@ pub enum Document {
     Protection(GroupProtect),
     /// A pause, or a removal of members.
     Members(MemberChange),
+    /// New partitions, and the offsets of groups in them.
+    Partitions(PartitionChange),
 }
 
 /// All that a change prints as JSON.
@@ -133,6 +136,21 @@ pub(super) trait Steps: Send {
     /// Returns the groups or readers that the plan changes, each with its state. The list is empty if there
     /// is nothing to write.
     fn subjects(&self) -> Vec<Subject>;
+
+    /// Whether there is nothing to write.
+    fn is_noop(&self) -> bool {
+        self.subjects().is_empty()
+    }
+
+    /// Returns how far the write has come.
+    fn state(&self) -> State {
+        State::combine(self.subjects().iter().map(|subject| subject.state))
+    }
+
+    /// Returns the topic to which the plan adds partitions. Only such a plan can write without subjects.
+    fn grown_topic(&self) -> Option<GrownTopic> {
+        None
+    }
 
     /// Returns the clusters in which the plan changes something.
     fn clusters(&self) -> Vec<ClusterName>;

@@ -57,6 +57,7 @@ pub(super) fn operation(store: &Store, name: &str) -> Option<Result<Operation, S
         undoes: None,
         state: State::combine(subjects.iter().map(|subject| subject.state)),
         subjects,
+        topic: None,
     }))
 }
 

@@ -21,9 +21,12 @@ use crate::addresses::{self, is_address, is_kafka};
 use crate::{Error, Session};
 
 pub(crate) use commits::OwnCommits;
-pub use operation::{Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
+pub use operation::{GrownTopic, Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
+/// The extension for the kind `init-offsets`. Releases up to 0.1.5 may share the folder, and report an error for
+/// each `.operation` file of a kind that they do not know.
+const GROWTH_EXTENSION: &str = "growth";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
 /// The newest version of the files. Version 2 adds the deadlines and the known results of lanes.
@@ -67,7 +70,8 @@ impl Log {
             let Some(time) = automatic_time(id) else { return false };
             oldest_id_time.is_none_or(|oldest| time >= oldest)
         };
-        let ids = store.names_with(EXTENSION)?;
+        let mut ids = store.names_with(EXTENSION)?;
+        ids.extend(store.names_with(GROWTH_EXTENSION)?);
         let snapshots = store.names()?;
 
         let mut log = Self::default();
@@ -142,7 +146,8 @@ pub(crate) fn targets_name(id: &str) -> String {
 }
 
 fn path(store: &Store, id: &str) -> Result<PathBuf, StoreError> {
-    Ok(store.path(id)?.with_extension(EXTENSION))
+    let extension = if id.starts_with(Kind::InitOffsets.name()) { GROWTH_EXTENSION } else { EXTENSION };
+    Ok(store.path(id)?.with_extension(extension))
 }
 
 /// Whether an operation has this id.

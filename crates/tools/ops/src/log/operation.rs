@@ -30,6 +30,22 @@ pub struct Operation {
     pub state: State,
     /// The groups or readers that it was to change.
     pub subjects: Vec<Subject>,
+    /// Only for `init-offsets`: the topic that gets partitions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<GrownTopic>,
+}
+
+/// A topic to which an operation adds partitions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct GrownTopic {
+    /// Its name.
+    pub name: String,
+    /// Its id; null if the cluster has no topic ids.
+    pub id: Option<String>,
+    /// Number of partitions before the operation.
+    pub old_partitions: usize,
+    /// The planned number; the same if the operation only finishes an earlier one.
+    pub new_partitions: usize,
 }
 
 /// Where a change was confirmed.
@@ -76,6 +92,8 @@ pub enum Kind {
     Pause,
     /// `group remove-members`
     RemoveMembers,
+    /// `topic alter --init-offsets`
+    InitOffsets,
 }
 
 /// How far a change came.
@@ -169,6 +187,7 @@ impl Kind {
             Self::Replay => "replay",
             Self::Pause => "pause",
             Self::RemoveMembers => "remove-members",
+            Self::InitOffsets => "init-offsets",
         }
     }
 }

@@ -64,11 +64,11 @@ pub(super) use running::RunningGroup;
 use watch::Watches;
 
 /// The most running groups in one change. They all pause together, each with its own thread and connections.
-const GROUPS_MAX: usize = 32;
+pub(super) const GROUPS_MAX: usize = 32;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a pause outlasts a rewind. A commit in that time proves that a program keeps its own offsets;
 /// later it may have read.
-const REWIND_WATCH: Duration = Duration::from_millis(1_200);
+pub(super) const REWIND_WATCH: Duration = Duration::from_millis(1_200);
 /// How long the consumers get to take their partitions again.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the watch then waits for a commit that is due. Kafka Connect commits once a minute.

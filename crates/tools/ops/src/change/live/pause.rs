@@ -238,7 +238,7 @@ impl Pause {
         Ok(now)
     }
 
-    pub(super) fn committer(&self) -> Committer<'_> {
+    pub(in crate::change) fn committer(&self) -> Committer<'_> {
         Committer::Guest(&self.guest)
     }
 }

@@ -37,7 +37,7 @@ pub(in crate::change) struct RunningGroup {
     pub(super) topics: BTreeSet<String>,
     /// The partitions that the group reads without a usable offset, each with the end of its log. A removed
     /// consumer forgets its position there.
-    pub(super) exposed: BTreeMap<TopicPartition, Offset>,
+    pub(in crate::change) exposed: BTreeMap<TopicPartition, Offset>,
     /// The exposed partitions that are empty. The guest commits their start at once, because an empty log has
     /// only one position.
     pub(super) pinned: BTreeMap<TopicPartition, Offset>,
@@ -134,6 +134,12 @@ impl RunningGroup {
             counted(self.description.members.len(), "member")
         ));
         session.detail("they finish the records that they have polled, and a commit or poll may fail");
+        self.announce_starts(session, written);
+    }
+
+    /// Says where the group starts after the pause in the partitions without a usable offset.
+    pub(in crate::change) fn announce_starts(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
+        let group = shown_name(&self.group);
         if !self.pinned.is_empty() {
             session.note(&format!(
                 "{group}: milepost commits the start of {} without an offset, so that no new record there is skipped",

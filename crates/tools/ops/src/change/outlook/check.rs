@@ -8,7 +8,7 @@ use milepost_client::groups::{Committed, GroupKind};
 use milepost_doctor::{NEAR_PART, moment};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::{Move, Presence, Shift};
-use milepost_kafka_admin::{LogFacts, PartitionFacts, Position, counted, shown_name};
+use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, counted, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_ms;
 
@@ -398,12 +398,18 @@ fn check_expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], 
 }
 
 /// A stopped application has no assignor that would show Kafka Streams, but the metadata of its offsets does.
+pub(in crate::change) fn is_streams(group: &GroupFacts) -> bool {
+    group.known().is_some_and(|known| known.kind == GroupKind::Streams || known.assignor == "stream")
+        || group.partitions.iter().filter_map(|facts| facts.position.committed()).any(is_from_streams)
+}
+
+fn is_from_streams(committed: &Committed) -> bool {
+    matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
+}
+
 fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
     let plan = facts.plan?;
     let group = shown_name(&plan.group);
-    let is_from_streams = |committed: &Committed| {
-        matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
-    };
 
     let is_new_copy =
         plan.presence == Presence::Absent && matches!(facts.kind, Kind::Copy | Kind::Create | Kind::Import);
@@ -418,18 +424,8 @@ fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
         ));
     }
 
-    let is_streams = facts
-        .group
-        .known()
-        .is_some_and(|known| known.kind == GroupKind::Streams || known.assignor == "stream")
-        || facts
-            .group
-            .partitions
-            .iter()
-            .filter_map(|before| before.position.committed())
-            .any(is_from_streams);
     let passes_records = |planned: &Move| matches!(planned.shift(), Shift::Replays(1..) | Shift::Skips(1..));
-    if !is_streams || !plan.moves.iter().any(passes_records) {
+    if !is_streams(facts.group) || !plan.moves.iter().any(passes_records) {
         return None;
     }
     let message = format!(

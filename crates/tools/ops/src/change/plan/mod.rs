@@ -25,6 +25,7 @@ use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
 use milepost_model::words::format_duration;
 
 use super::collector::Collector;
+use super::init_offsets::TopicGrowth;
 use super::members::MembersChange;
 use super::protection::ProtectionChange;
 use super::replay::Replay;
@@ -45,7 +46,7 @@ pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Pr
 fn is_urgent(request: &Request) -> bool {
     match request {
         Request::Reset(reset) => reset.unchanged != Unchanged::Renewed,
-        Request::Skip { .. } | Request::Pause { .. } => true,
+        Request::Skip { .. } | Request::Pause { .. } | Request::InitOffsets(_) => true,
         _ => false,
     }
 }
@@ -169,6 +170,10 @@ fn plan_by_kind(session: &Session, request: Request, options: &Options) -> Resul
         Request::RemoveMembers { group, members } => {
             let change = MembersChange::plan_removal(session, &group, &members)?;
             Ok(Prepared::new(session, options, Kind::RemoveMembers, change))
+        }
+        Request::InitOffsets(request) => {
+            let change = TopicGrowth::plan(session, request, options.live)?;
+            Ok(Prepared::new(session, options, Kind::InitOffsets, change))
         }
         Request::Delete(selection) => delete::plan(session, &selection, options),
     }

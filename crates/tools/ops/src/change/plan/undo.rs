@@ -139,6 +139,7 @@ fn plan_for_group(
     let event = chosen.event;
     past.timelines = causes.timelines(history, &group, Some(event.id()));
     let cause = causes.operation_behind(event);
+    refuse_new_partitions(name, cause)?;
     if id.is_none() && event.record.is_none() {
         refuse_after_unfinished_change(session, &mut cluster, name, Some((event, &causes)))?;
     }
@@ -206,6 +207,17 @@ fn plan_for_group(
     prepared.skips_nothing = effects.skips.is_empty() && !may_end_replay;
     prepared.undoes = Some(undoes);
     Ok(prepared)
+}
+
+/// Refuses to take back `topic alter --init-offsets`. The partitions stay, so the group needs its offsets there.
+fn refuse_new_partitions(group: &str, cause: Option<&Operation>) -> Result<(), Error> {
+    let Some(topic) = cause.and_then(|operation| operation.topic.as_ref()) else { return Ok(()) };
+    let message = format!(
+        "{}: that change has started the group in new partitions of {}, and its undo could only skip records",
+        shown_name(group),
+        topic.name
+    );
+    Err(Error::Refused(Remark::manual(Code::Irreversible, message, "choose an earlier change with --event")))
 }
 
 /// Chooses the event. If there is none to choose, it offers those that may have been a reset.

@@ -44,7 +44,8 @@ pub(super) fn spare_first_offsets(
         // The plan itself reports a log that cannot be read.
         let Ok(log) = log else { continue };
         let is_this = |forgotten: &mut (TopicPartition, Committed)| forgotten.0 == partition;
-        if first_offsets[&partition] == log.start.offset {
+        // Offset 0 was the start of the log, even if retention has moved that since.
+        if [Offset(0), log.start.offset].contains(&first_offsets[&partition]) {
             kept.extend(plan.forgets.extract_if(.., is_this).map(|_| partition.to_string()));
             plan.left_out.retain(|left_out| left_out.partition != partition);
         } else if kind == Some(Kind::Skip)

@@ -1,0 +1,318 @@
+//! Adds partitions to a topic, and gives the groups that read it an offset at the start of each new one.
+//!
+//! Kafka refuses a commit for a partition that does not exist, so the step without an undo has to come before
+//! the commits:
+//!
+//! 1. **Log** the groups and their new partitions.
+//! 2. **Pause** the running classic groups. If that fails for one of them, nothing is added.
+//! 3. **Add** the partitions.
+//! 4. **Commit** for the paused groups, and release them. Then commit for the stopped groups.
+//! 5. **Rewind** the other running groups, a batch at a time. With KIP-848, the coordinator gives a new
+//!    partition to a consumer even during a pause, so only a pause that begins after step 3 holds. Classic
+//!    groups beyond the first batch come here too, so that no pause grows with the number of groups.
+//!
+//! A group is *confirmed* when the log says that its offsets were read back while no consumer had a partition.
+//! Say that the command is killed after step 3, and `billing` starts at 40 in a new partition and commits 90.
+//! That offset does not show whether it has read 0 to 39. So the next command rewinds every unconfirmed group:
+//! `billing` gets the 40 records that it has missed, and repeats 50.
+//!
+//! There is no snapshot, because a return to the earlier offsets could only skip records.
+
+mod start;
+mod survey;
+mod unconfirmed;
+mod writer;
+
+use std::collections::BTreeSet;
+
+use milepost_client::{Cluster, TopicPartition, topics};
+use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
+use milepost_kafka_admin::shown_name;
+use milepost_kafka_admin::snapshot::Header;
+use milepost_model::PartitionIndex;
+
+use super::live::{GROUPS_MAX, SavedEnds};
+use super::request::{InitOffsets, Live};
+use super::steps::{Capture, Document, Notice, Report, Steps};
+use crate::documents::init_offsets::{Method, PartitionChange};
+use crate::documents::plan::ClusterName;
+use crate::log::{self, GrownTopic, Log, Operation, State, Subject};
+use crate::recorded::acknowledge;
+use crate::{Code, Error, Remark, Remedy, Session};
+
+use start::GroupStart;
+use survey::{Scope, Survey};
+use writer::Writer;
+
+pub(super) struct TopicGrowth {
+    session: Session,
+    cluster: Cluster,
+    cluster_id: Option<String>,
+    topic_id: Option<String>,
+    counts: PartitionsPlan,
+    /// The total number of partitions that the user has asked for.
+    requested: i32,
+    scope: Scope,
+    survey: Survey,
+    /// The logged operation and its pauses, between the steps `pause` and `write`.
+    begun: Option<(Operation, Writer)>,
+    /// The result of adding the partitions; `None` if that was not tried.
+    addition: Option<Result<(), Error>>,
+}
+
+impl TopicGrowth {
+    pub(super) fn plan(session: &Session, request: InitOffsets, live: Option<Live>) -> Result<Self, Error> {
+        let InitOffsets { topic: name, partitions: requested, excluded } = request;
+        let mut cluster = session.connect()?;
+        let metadata = cluster.metadata(Some(&[name.as_str()]))?;
+        let topic = metadata.existing_topic(&name)?;
+        let topic_id = topic.id.map(|id| id.to_string());
+        let cluster_id = metadata.cluster_id.clone();
+        let existing: BTreeSet<TopicPartition> = metadata.partitions_of(&name)?.into_iter().collect();
+
+        let log = Log::read(session, None)?;
+        log.note_unreadable(session);
+        let mut unconfirmed = unconfirmed::find(&log, cluster_id.as_deref(), &name, topic_id.as_deref());
+        for partitions in unconfirmed.values_mut() {
+            partitions.retain(|partition| existing.contains(partition));
+        }
+        unconfirmed.retain(|_, partitions| !partitions.is_empty());
+
+        let mut new_count = usize::try_from(requested).unwrap_or(0);
+        // The same command must finish its operation even if somebody has added more partitions since.
+        if unconfirmed.values().flatten().any(|partition| partition.partition.0 + 1 == requested) {
+            new_count = existing.len();
+        }
+        let counts = add_partitions::plan(Topic::from(topic), new_count)?;
+        if counts.added() > 0 {
+            topics::check_partitions(&mut cluster, &name, requested)?;
+        }
+
+        let added = (0..requested)
+            .skip(counts.old)
+            .map(|index| TopicPartition::new(name.as_str(), PartitionIndex(index)))
+            .collect();
+        let scope = Scope { topic: name, added, unconfirmed, excluded, live };
+        let survey = Survey::take(session, &mut cluster, &scope)?;
+        let growth = Self {
+            session: session.clone(),
+            cluster,
+            cluster_id,
+            topic_id,
+            counts,
+            requested,
+            scope,
+            survey,
+            begun: None,
+            addition: None,
+        };
+        growth.announce();
+        Ok(growth)
+    }
+
+    /// Says what the consumers will notice.
+    fn announce(&self) {
+        if self.counts.added() > 0 {
+            self.session.note("the plan cannot list groups that you may not describe");
+            let message = format!(
+                "about {}% of the keys move to another partition, so their records may be read out of order",
+                self.counts.moved_keys_percent()
+            );
+            self.session.warn(Remark::manual(Code::OutOfOrder, message, "check that this is safe"));
+        }
+        if let Some(names) = self.survey.names(|start| !start.rewound.is_empty()) {
+            self.session.note(&format!(
+                "an earlier command did not finish for {names}; what they have read in its new partitions repeats"
+            ));
+        }
+        if let Some(names) = self.survey.names(|start| start.method != Method::Commit) {
+            self.session
+                .note(&format!("milepost interrupts {names}; uncommitted work repeats in all partitions"));
+        }
+    }
+
+    /// Returns the indexes of the groups that still wait for this method.
+    fn waiting_for(&self, method: Method) -> Vec<usize> {
+        let starts = self.survey.starts.iter().enumerate();
+        starts
+            .filter(|(_, start)| start.method == method && start.result.is_none())
+            .map(|(index, _)| index)
+            .collect()
+    }
+
+    /// Gives all groups their offsets, once the partitions exist.
+    fn commit_all(&mut self, operation: &mut Operation, writer: &mut Writer) {
+        writer.commit_paused(&mut self.cluster, &mut self.survey.starts);
+        self.log_progress(operation);
+        for index in self.waiting_for(Method::Commit) {
+            let may_defer = true;
+            writer.commit_stopped(&mut self.cluster, &mut self.survey.starts[index], may_defer);
+        }
+
+        for batch in self.waiting_for(Method::LiveMove).chunks(GROUPS_MAX) {
+            self.log_progress(operation);
+            writer.pause(&mut self.cluster, &mut self.survey.starts, batch);
+            writer.commit_paused(&mut self.cluster, &mut self.survey.starts);
+            // These groups of the batch have stopped since the plan.
+            for index in self.waiting_for(Method::Commit) {
+                let may_defer = false;
+                writer.commit_stopped(&mut self.cluster, &mut self.survey.starts[index], may_defer);
+            }
+        }
+    }
+
+    /// Logs the groups that are confirmed so far, so that a repeat after a kill leaves them alone.
+    fn log_progress(&self, operation: &mut Operation) {
+        operation.subjects = self.subjects();
+        if let Err(error) = self.session.store().and_then(|store| Ok(log::update(&store, operation)?)) {
+            self.session.note(&format!("cannot log the progress of {}: {error}", operation.id));
+        }
+    }
+}
+
+impl Steps for TopicGrowth {
+    fn document(&self, _: &Report) -> Document {
+        Document::Partitions(PartitionChange {
+            name: self.scope.topic.clone(),
+            old_partitions: self.counts.old,
+            new_partitions: self.counts.new,
+            moved_keys_percent: self.counts.moved_keys_percent(),
+            written: matches!(self.addition, Some(Ok(()))),
+            groups: self.survey.starts.iter().map(GroupStart::document).collect(),
+            left_out: self.survey.left_out.clone(),
+        })
+    }
+
+    fn subjects(&self) -> Vec<Subject> {
+        self.survey.starts.iter().map(|start| start.subject(self.cluster_id.as_deref())).collect()
+    }
+
+    fn is_noop(&self) -> bool {
+        self.counts.added() == 0 && self.survey.starts.is_empty()
+    }
+
+    fn state(&self) -> State {
+        let has_partitions = !matches!(self.addition, Some(Err(_)));
+        if has_partitions && self.survey.starts.iter().all(GroupStart::is_confirmed) {
+            State::Done
+        } else {
+            State::Incomplete
+        }
+    }
+
+    fn grown_topic(&self) -> Option<GrownTopic> {
+        Some(GrownTopic {
+            name: self.scope.topic.clone(),
+            id: self.topic_id.clone(),
+            old_partitions: self.counts.old,
+            new_partitions: self.counts.new,
+        })
+    }
+
+    fn clusters(&self) -> Vec<ClusterName> {
+        vec![ClusterName::for_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
+    }
+
+    fn refusals(&self) -> Vec<Remark> {
+        let mut refusals = self.survey.refusals.clone();
+        if self.scope.live.is_none()
+            && let Some(names) = self.survey.names(|start| start.method != Method::Commit)
+        {
+            let message = format!("nothing was changed, because consumers run in {names} [NON_EMPTY_GROUP]");
+            refusals.push(Remark::new(Code::Running, message, Remedy::Live));
+        }
+        refusals
+    }
+
+    fn recheck(&mut self, _: bool) -> Result<(), Error> {
+        let outdated = |name: &str, verb: &str| {
+            let name = shown_name(name);
+            Err(Error::Failed(format!(
+                "nothing was changed: {name} has {verb} since the plan; run the command again"
+            )))
+        };
+        let metadata = self.cluster.metadata(Some(&[self.scope.topic.as_str()]))?;
+        let topic = metadata.existing_topic(&self.scope.topic)?;
+        if topic.partitions.len() != self.counts.old || topic.id.map(|id| id.to_string()) != self.topic_id {
+            return outdated(&topic.name, "changed");
+        }
+
+        let groups = self.scope.groups(&self.session, &mut self.cluster)?;
+        for group in &groups {
+            let is_new = self.scope.is_reader(group) && !self.survey.has(&group.group);
+            let has_members = group.known().is_some_and(|known| !known.members.is_empty());
+            let is_planned = self.survey.starts.iter().any(|start| start.name() == group.group);
+            if is_new || (is_planned && has_members && self.scope.live.is_none()) {
+                return outdated(&group.group, "started");
+            }
+        }
+        // A commit would bring back a group that was deleted since the plan.
+        self.survey.starts.retain(|start| groups.iter().any(|group| group.group == start.name()));
+        Ok(())
+    }
+
+    /// Even without running groups, only the logged operation lets a repeat finish the change.
+    fn interrupts(&self) -> bool {
+        true
+    }
+
+    fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
+        let ends = SavedEnds::new(&self.session, &mut self.cluster, operation)?;
+        let mut writer = Writer::new(&self.session, self.scope.live, ends);
+        let batch = self.waiting_for(Method::Pause);
+        writer.pause(&mut self.cluster, &mut self.survey.starts, &batch);
+        self.begun = Some((operation.clone(), writer));
+        self.session.fail(self.survey.starts.iter().filter_map(GroupStart::error).collect::<Vec<_>>())
+    }
+
+    fn capture(&mut self, _: Header) -> Result<Option<Capture>, Error> {
+        Ok(None)
+    }
+
+    fn write(&mut self, _: &mut dyn FnMut(Notice)) {
+        let (mut operation, mut writer) = self.begun.take().expect("the pause comes before the write");
+        operation.time_ms = self.session.clock.now().0;
+        if self.counts.added() > 0 {
+            let added = topics::add_partitions(&mut self.cluster, &self.scope.topic, self.requested);
+            self.addition = Some(added.map_err(Error::from));
+        }
+
+        if let Some(Err(error)) = &self.addition {
+            // The partitions may appear despite the error, so all groups stay unconfirmed.
+            for start in &mut self.survey.starts {
+                start.result = Some(Err(error.clone()));
+            }
+        } else {
+            self.commit_all(&mut operation, &mut writer);
+        }
+        writer.end();
+    }
+
+    fn share(&mut self, operation: &Operation) -> Result<(), Error> {
+        let confirmed = self.survey.starts.iter().filter(|start| start.is_confirmed());
+        let plans: Vec<_> = confirmed.map(|start| &start.plan).collect();
+        acknowledge::acknowledge_own_moves(&self.session, &mut self.cluster, &plans, operation)
+    }
+
+    fn conclude(&mut self, _: State, report: &mut Report) {
+        if let Some(names) = self.survey.names(|start| !start.is_confirmed()) {
+            report
+                .notes
+                .push(format!("{names} may skip records; to finish the change, run the same command again"));
+        }
+        match &self.addition {
+            Some(Err(error)) => report.errors.push(error.clone()),
+            _ => report.errors.extend(self.survey.starts.iter().filter_map(GroupStart::error)),
+        }
+    }
+}
+
+impl Drop for TopicGrowth {
+    /// Releases the groups of a change that has ended before its write.
+    fn drop(&mut self) {
+        if let Some((_, writer)) = self.begun.take() {
+            writer.end();
+            self.session.note("no partition was added, but running consumers may have been interrupted");
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Finds the groups that read a topic, and decides whether and how each one gets its offsets.
+
+use std::collections::BTreeSet;
+
+use milepost_client::groups::{self, GroupKind};
+use milepost_client::guest::{self, Protocol};
+use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::{GroupFacts, Reason, few, gather, shown_name};
+
+use super::start::{GroupStart, with_name};
+use super::unconfirmed::Unconfirmed;
+use crate::change::live::{GROUPS_MAX, RunningGroup};
+use crate::change::request::Live;
+use crate::change::stopped::StoppedGroups;
+use crate::change::{expiry, outlook, outside};
+use crate::documents::init_offsets::{LeftOutGroup, Method};
+use crate::select::Selection;
+use crate::{Code, Error, Remark, Session, quote};
+
+const STREAMS: &str = "a Kafka Streams application, whose state depends on the number of partitions";
+
+/// What the command is to do.
+pub(super) struct Scope {
+    pub(super) topic: String,
+    pub(super) added: BTreeSet<TopicPartition>,
+    /// Only partitions that exist.
+    pub(super) unconfirmed: Unconfirmed,
+    pub(super) excluded: Vec<String>,
+    pub(super) live: Option<Live>,
+}
+
+impl Scope {
+    /// Collects the groups that may need offsets. It fails if a broker does not list its groups.
+    pub(super) fn groups(&self, session: &Session, cluster: &mut Cluster) -> Result<Vec<GroupFacts>, Error> {
+        let mut names: Vec<String> = self.unconfirmed.keys().cloned().collect();
+        if !self.added.is_empty() {
+            let (listed, errors) = Selection::default().names_or_all(cluster)?;
+            session.fail(errors)?;
+            names = listed;
+        }
+
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let mut found = Vec::new();
+        for chunk in names.chunks(GROUPS_AT_ONCE) {
+            let groups = collect::groups(cluster, chunk, Detail::Members)?;
+            found.extend(
+                groups.into_iter().filter(|group| {
+                    self.is_reader(group) || group.unknown.is_some() || hides_its_topics(group)
+                }),
+            );
+        }
+        Ok(found)
+    }
+
+    /// Whether a group has an offset, an assignment or a subscription in the topic, or had one when an
+    /// unfinished operation began.
+    pub(super) fn is_reader(&self, group: &GroupFacts) -> bool {
+        let is_unconfirmed = self.unconfirmed.contains_key(&group.group) && group.absence().is_none();
+        is_unconfirmed || group.topics().contains(self.topic.as_str())
+    }
+}
+
+/// A classic group shows no subscriptions while it rebalances. Without offsets, nothing else names its topics.
+fn hides_its_topics(group: &GroupFacts) -> bool {
+    let Some(known) = group.known() else { return group.partitions.is_empty() };
+    let has_classic_consumers = known.kind == GroupKind::Classic && known.protocol_type == "consumer";
+    has_classic_consumers && known.subscribed().is_none() && group.partitions.is_empty()
+}
+
+/// What becomes of each group.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub(super) starts: Vec<GroupStart>,
+    pub(super) left_out: Vec<LeftOutGroup>,
+    pub(super) refusals: Vec<Remark>,
+}
+
+impl Survey {
+    pub(super) fn take(session: &Session, cluster: &mut Cluster, scope: &Scope) -> Result<Self, Error> {
+        let groups = scope.groups(session, cluster)?;
+        let holds = groups::holds(cluster)?;
+        for name in &scope.excluded {
+            if !scope.added.is_empty() && !groups.iter().any(|group| group.group == *name) {
+                session.note(&format!("{} is excluded, but does not read {}", shown_name(name), scope.topic));
+            }
+        }
+
+        let mut survey = Self::default();
+        let mut planned_groups = Vec::new();
+        for group in groups {
+            let name = group.group.as_str();
+            if scope.excluded.contains(&group.group) {
+                survey.leave_out(name, "excluded");
+            } else if holds.get(name).is_some_and(|hold| hold.topics.contains_key(scope.topic.as_str())) {
+                survey.leave_out(name, "protected, so it starts at the first record anyway");
+            } else if let Some(reason) = reason_to_spare(scope, &group) {
+                survey.spare(session, name, reason);
+            } else {
+                match survey.plan_group(session, cluster, scope, &group) {
+                    Ok(Some(start)) => {
+                        survey.starts.push(start);
+                        planned_groups.push(group);
+                    }
+                    Ok(None) => survey.spare(session, name, STREAMS),
+                    Err(Error::Failed(why)) => survey.refuse(name, &why),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        survey.check_stopped(session, cluster, &planned_groups)?;
+        Ok(survey)
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.starts.iter().any(|start| start.name() == name)
+            || self.left_out.iter().any(|left| left.group == name)
+    }
+
+    /// Lists a few of the groups that meet a condition, or returns `None` if none does.
+    pub(super) fn names(&self, is_wanted: impl Fn(&GroupStart) -> bool) -> Option<String> {
+        let names: Vec<&str> =
+            self.starts.iter().filter(|start| is_wanted(start)).map(GroupStart::name).collect();
+        if names.is_empty() { None } else { Some(few(names)) }
+    }
+
+    fn leave_out(&mut self, name: &str, reason: &str) {
+        self.left_out.push(LeftOutGroup { group: name.to_owned(), reason: reason.to_owned() });
+    }
+
+    /// Leaves out a group that milepost must not change, with a warning.
+    fn spare(&mut self, session: &Session, name: &str, reason: &str) {
+        self.leave_out(name, reason);
+        let message = format!("{} gets no offsets, and may skip records", shown_name(name));
+        session.warn(Remark::manual(Code::NoOffset, message, "check where it starts in a new partition"));
+    }
+
+    /// Refuses the whole change for a group that needs offsets and cannot get them, because nothing removes
+    /// the partitions again.
+    fn refuse(&mut self, name: &str, why: &str) {
+        self.leave_out(name, "cannot be changed");
+        let remedy = format!("to go on without this group, add{}", quote::flag("--exclude-group", name));
+        self.refusals.push(Remark::manual(Code::NoOffset, with_name(name, why), remedy));
+    }
+
+    /// Plans the offsets of a group, and checks the permissions. Returns `None` for a Kafka Streams
+    /// application that only its coordinator has revealed.
+    fn plan_group(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        scope: &Scope,
+        group: &GroupFacts,
+    ) -> Result<Option<GroupStart>, Error> {
+        let rewound = scope.unconfirmed.get(&group.group).cloned().unwrap_or_default();
+        let mut start = GroupStart::new(group, rewound, &scope.added);
+        start.update(cluster, &gather::committed(group))?;
+
+        let written = start.plan.all_partitions();
+        let begin = scope.live.and_then(|live| live.begin);
+        let Some(running) = RunningGroup::find(cluster, group, &written, begin)? else {
+            check_permissions(session, cluster, &group.group, &scope.topic)?;
+            return Ok(Some(start));
+        };
+
+        let paused_count = self.starts.iter().filter(|other| other.method == Method::Pause).count();
+        start.method = match running.protocol {
+            None => return Ok(None),
+            Some(Protocol::Classic(_)) if start.rewound.is_empty() && paused_count < GROUPS_MAX => {
+                Method::Pause
+            }
+            Some(_) => Method::LiveMove,
+        };
+        running.announce_starts(session, &written);
+        Ok(Some(start))
+    }
+
+    /// Gives the new offsets of stopped groups the offset retention that their other offsets have, and warns of
+    /// consumers that use `assign()`. `groups` has the group of each start.
+    fn check_stopped(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+    ) -> Result<(), Error> {
+        let names: Vec<&str> = self.starts.iter().map(GroupStart::name).collect();
+        let stopped = StoppedGroups::read(session, cluster, &names)?;
+
+        // The remarks of these two steps are about moves. This change brings no expiry nearer.
+        let (silent, _) = session.with_notes();
+        let committing = outside::warn(&silent, &stopped);
+        let mut plans: Vec<_> = self.starts.iter().map(|start| start.plan.clone()).collect();
+        expiry::settle(&silent, cluster, &stopped, &mut plans, groups, expiry::Choice::Automatic)?;
+
+        for (start, plan) in self.starts.iter_mut().zip(plans) {
+            start.plan = plan;
+            let runs = match committing.get(start.name()) {
+                Some(Outside::Committing(_)) => "seems to run",
+                Some(Outside::Unknown) => "may run",
+                _ => continue,
+            };
+            let message = format!(
+                "{}: a consumer without membership {runs}, and ignores the offset if it finds a new partition first",
+                shown_name(start.name())
+            );
+            session.warn(Remark::manual(Code::NoOffset, message, "stop it for this change"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns why milepost must not commit for a group.
+fn reason_to_spare(scope: &Scope, group: &GroupFacts) -> Option<&'static str> {
+    if group.is_share() {
+        Some("a share group, which has no committed offsets")
+    } else if outlook::is_streams(group) {
+        Some(STREAMS)
+    } else if group.elsewhere().is_some() {
+        Some("keeps its position outside Kafka")
+    } else if group.unknown.is_none() && !scope.is_reader(group) {
+        Some("has no offsets, and does not show its topics just now")
+    } else {
+        None
+    }
+}
+
+/// Checks that the user may commit for a stopped group.
+fn check_permissions(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    topic: &str,
+) -> Result<(), Error> {
+    match guest::check_rights(cluster, group, &[topic]) {
+        Err(error) if Reason::from(&error).code() == Some("UNSUPPORTED_VERSION") => {
+            session.note("cannot check the permission to commit, because that needs Kafka 2.4");
+            Ok(())
+        }
+        Err(error) if Reason::from(&error).code() == Some("GROUP_AUTHORIZATION_FAILED") => {
+            Err(Error::Failed("a commit needs Read on the group [GROUP_AUTHORIZATION_FAILED]".to_owned()))
+        }
+        checked => Ok(checked?),
+    }
+}
