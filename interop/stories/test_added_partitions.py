@@ -74,7 +74,8 @@ class Topic:
     def poll(self, member, check):
         while not self.ended.is_set():
             try:
-                check.processed(int(value) for _, _, value in member.poll(500, seconds=0.3))
+                # If the client program gathers several polls, an error of the last one makes it drop their records.
+                check.processed(int(value) for _, _, value in member.poll(1, seconds=0.3))
             except Refused as error:
                 print(error)
 

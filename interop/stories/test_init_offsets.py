@@ -73,7 +73,8 @@ def test_a_repeat_rewinds_only_the_failed_group_even_after_further_growth(scene)
     scene.fail_for_a()
     scene.read_to(9)
     scene.ask(wire_admin.delete_records, "t", 1, 2)
-    scene.ask(wire_admin.create_partitions, "t", 3)
+    assert "use --partitions 2" in scene.alter("--yes", count=3).err
+    assert (scene.count(), scene.offsets()) == (3, [9, 9])
 
     assert "replays up to 7 " in scene.alter("--yes").ok()
     assert "could only skip records" in scene.cli.run("group", "undo", "a", "--yes").err
@@ -119,9 +120,9 @@ def test_nothing_is_added_without_the_operation_log(scene, tmp_path):
 
 def test_a_group_that_appears_after_the_plan_stops_the_change(scene):
     screen = scene.cli.screen("topic", "alter", "t", "-p", "2", "--init-offsets")
-    screen.until("cannot be removed")
+    screen.until("Type yes")
     scene.ask(commit, "c", {("t", 0): 0})
-    screen.type("y\n")
+    screen.type("yes\r")
     screen.until("c has started since the plan")
     assert scene.count() == 1
 
@@ -139,13 +140,13 @@ def test_a_static_member_that_comes_or_goes_after_the_plan_misses_nothing(group,
         refused = group.cli.run(*command, "--yes")
         assert refused.code == 1 and "add --live" in refused.err, refused
     screen = group.cli.screen(*command, "--live")
-    screen.until("cannot be removed")
+    screen.until("Type yes")
     if change == "stops":
         group.stop()
         group.run("remove-members", "--all", "--yes").ok()
     else:
         start("static")
-    screen.type("y\n")
+    screen.type("yes\r")
     screen.until("offsets verified for 1 group")
 
     group.ends.append(0)

@@ -49,9 +49,10 @@ pub(crate) struct Alter {
 struct InitOffsetsFlags {
     /// Start the topic's groups at the beginning of each new partition
     ///
-    /// With --init-offsets, milepost commits the start of each new partition for the consumer groups that read
-    /// the topic, so that they skip no record there. If the command is killed or fails, run it again with the
-    /// same snapshot folder. It then rewinds the new partitions of the groups that it had not finished.
+    /// With --init-offsets, milepost commits the start of each new partition for the consumer groups that
+    /// read the topic, so that they skip no record there. If the command is killed or fails, run it again
+    /// with the same snapshot folder. It then rewinds the new partitions of the groups that it had not
+    /// finished.
     #[arg(long)]
     init_offsets: bool,
     /// Interrupt running groups for a few seconds to set their offsets

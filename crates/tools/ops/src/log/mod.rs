@@ -24,8 +24,8 @@ pub(crate) use commits::OwnCommits;
 pub use operation::{GrownTopic, Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
-/// The extension for the kind `init-offsets`. Releases up to 0.1.5 may share the folder, and report an error for
-/// each `.operation` file of a kind that they do not know.
+/// The extension for the kind `init-offsets`. Releases up to 0.1.5 may share the folder, and report an error
+/// for each `.operation` file of a kind that they do not know.
 const GROWTH_EXTENSION: &str = "growth";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";

@@ -11,10 +11,10 @@
 //!    partition to a consumer even during a pause, so only a pause that begins after step 3 holds. Classic
 //!    groups beyond the first batch come here too, so that no pause grows with the number of groups.
 //!
-//! A group is *confirmed* when the log says that its offsets were read back while no consumer had a partition.
-//! Say that the command is killed after step 3, and `billing` starts at 40 in a new partition and commits 90.
-//! That offset does not show whether it has read 0 to 39. So the next command rewinds every unconfirmed group:
-//! `billing` gets the 40 records that it has missed, and repeats 50.
+//! A group is *confirmed* when the log says that its offsets were read back while no consumer had a
+//! partition. Say that the command is killed after step 3, and `billing` starts at 40 in a new partition and
+//! commits 90. That offset does not show whether it has read 0 to 39. So the same command rewinds every
+//! unconfirmed group: `billing` gets the 40 records that it has missed, and repeats 50.
 //!
 //! There is no snapshot, because a return to the earlier offsets could only skip records.
 
@@ -76,13 +76,11 @@ impl TopicGrowth {
         for partitions in unconfirmed.values_mut() {
             partitions.retain(|partition| existing.contains(partition));
         }
-        unconfirmed.retain(|_, partitions| !partitions.is_empty());
+        unconfirmed::keep_requested(session, &mut unconfirmed, requested);
 
-        let mut new_count = usize::try_from(requested).unwrap_or(0);
         // The same command must finish its operation even if somebody has added more partitions since.
-        if unconfirmed.values().flatten().any(|partition| partition.partition.0 + 1 == requested) {
-            new_count = existing.len();
-        }
+        let new_count =
+            if unconfirmed.is_empty() { usize::try_from(requested).unwrap_or(0) } else { existing.len() };
         let counts = add_partitions::plan(Topic::from(topic), new_count)?;
         if counts.added() > 0 {
             topics::check_partitions(&mut cluster, &name, requested)?;

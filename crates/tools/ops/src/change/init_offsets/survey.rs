@@ -62,7 +62,8 @@ impl Scope {
     }
 }
 
-/// A classic group shows no subscriptions while it rebalances. Without offsets, nothing else names its topics.
+/// A classic group shows no subscriptions while it rebalances. Without offsets, nothing else names its
+/// topics.
 fn hides_its_topics(group: &GroupFacts) -> bool {
     let Some(known) = group.known() else { return group.partitions.is_empty() };
     let has_classic_consumers = known.kind == GroupKind::Classic && known.protocol_type == "consumer";
@@ -176,8 +177,8 @@ impl Survey {
         Ok(Some(start))
     }
 
-    /// Gives the new offsets of stopped groups the offset retention that their other offsets have, and warns of
-    /// consumers that use `assign()`. `groups` has the group of each start.
+    /// Gives the new offsets of stopped groups the offset retention that their other offsets have, and warns
+    /// of consumers that use `assign()`. `groups` has the group of each start.
     fn check_stopped(
         &mut self,
         session: &Session,

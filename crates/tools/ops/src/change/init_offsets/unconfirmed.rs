@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
+use milepost_kafka_admin::few;
 use milepost_systems::kafka::logs::partition_of;
 
+use crate::Session;
 use crate::log::{Log, State, events};
 
 /// By group: the partitions in which an operation was to commit the start, and none has confirmed that.
@@ -30,6 +32,26 @@ pub(super) fn find(log: &Log, cluster_id: Option<&str>, topic: &str, topic_id: O
             }
         }
     }
-    unconfirmed.retain(|_, partitions| !partitions.is_empty());
     unconfirmed
+}
+
+/// Keeps the groups whose unfinished command has asked for this number of partitions, and only names the
+/// others. Somebody who adds more partitions months later does not expect a rewind.
+pub(super) fn keep_requested(session: &Session, unconfirmed: &mut Unconfirmed, requested: i32) {
+    let mut others_by_count: BTreeMap<i32, Vec<String>> = BTreeMap::new();
+    for (group, partitions) in std::mem::take(unconfirmed) {
+        let Some(last) = partitions.last() else { continue };
+        let count = last.partition.0 + 1;
+        if count == requested {
+            unconfirmed.insert(group, partitions);
+        } else {
+            others_by_count.entry(count).or_default().push(group);
+        }
+    }
+    for (count, groups) in others_by_count {
+        session.note(&format!(
+            "an earlier command did not finish for {}; to rewind its partitions, use --partitions {count}",
+            few(groups.iter().map(String::as_str))
+        ));
+    }
 }

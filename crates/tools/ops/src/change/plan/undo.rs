@@ -209,7 +209,8 @@ fn plan_for_group(
     Ok(prepared)
 }
 
-/// Refuses to take back `topic alter --init-offsets`. The partitions stay, so the group needs its offsets there.
+/// Refuses to take back `topic alter --init-offsets`. The partitions stay, so the group needs its offsets
+/// there.
 fn refuse_new_partitions(group: &str, cause: Option<&Operation>) -> Result<(), Error> {
     let Some(topic) = cause.and_then(|operation| operation.topic.as_ref()) else { return Ok(()) };
     let message = format!(
