@@ -14,7 +14,7 @@ use super::unconfirmed::Unconfirmed;
 use crate::change::live::{GROUPS_MAX, RunningGroup};
 use crate::change::request::Live;
 use crate::change::stopped::StoppedGroups;
-use crate::change::{expiry, outlook, outside};
+use crate::change::{expiry, outside};
 use crate::documents::init_offsets::{LeftOutGroup, Method};
 use crate::select::Selection;
 use crate::{Code, Error, Remark, Session, quote};
@@ -215,7 +215,7 @@ impl Survey {
 fn reason_to_spare(scope: &Scope, group: &GroupFacts) -> Option<&'static str> {
     if group.is_share() {
         Some("a share group, which has no committed offsets")
-    } else if outlook::is_streams(group) {
+    } else if group.is_streams() {
         Some(STREAMS)
     } else if group.elsewhere().is_some() {
         Some("keeps its position outside Kafka")

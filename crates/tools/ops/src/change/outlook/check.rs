@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{Committed, GroupKind};
+use milepost_client::groups::Committed;
 use milepost_doctor::{NEAR_PART, moment};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::{Move, Presence, Shift};
-use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, counted, shown_name};
+use milepost_kafka_admin::{LogFacts, PartitionFacts, Position, counted, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_ms;
 
@@ -397,12 +397,6 @@ fn check_expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], 
     }
 }
 
-/// A stopped application has no assignor that would show Kafka Streams, but the metadata of its offsets does.
-pub(in crate::change) fn is_streams(group: &GroupFacts) -> bool {
-    group.known().is_some_and(|known| known.kind == GroupKind::Streams || known.assignor == "stream")
-        || group.partitions.iter().filter_map(|facts| facts.position.committed()).any(is_from_streams)
-}
-
 fn is_from_streams(committed: &Committed) -> bool {
     matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
 }
@@ -425,7 +419,7 @@ fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
     }
 
     let passes_records = |planned: &Move| matches!(planned.shift(), Shift::Replays(1..) | Shift::Skips(1..));
-    if !is_streams(facts.group) || !plan.moves.iter().any(passes_records) {
+    if !facts.group.is_streams() || !plan.moves.iter().any(passes_records) {
         return None;
     }
     let message = format!(
