@@ -15,6 +15,10 @@ const METADATA_AGE_MS: i64 = 5 * MINUTE;
 
 async fn prepare(case: &mut Case) {
     case.catch_up().await;
+    // All partitions will get records, and a restart would skip those of an idle one without a commit.
+    case.avoid_outages(3 * MINUTE).await;
+    case.topic().write_to_all_partitions();
+    case.topic().write_burst(1);
     case.wait_for_commits().await;
     case.avoid_outages(12 * MINUTE).await;
     if case.rng.u8(..3) == 0 {
