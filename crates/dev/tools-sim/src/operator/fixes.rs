@@ -30,7 +30,7 @@ impl Fix {
         Self { must_stay: true, ..self }
     }
 
-    /// Returns `None` for advice in words. The rewind of new partitions is a choice, which only a story makes.
+    /// Returns `None` for advice in words. The rewind of new partitions is a choice that only a story makes.
     pub(crate) fn parse(source: &str, advice: &str) -> Option<Self> {
         let is_command = advice.starts_with("milepost ") && source != alerts::NEW_PARTITIONS;
         is_command.then(|| Self {

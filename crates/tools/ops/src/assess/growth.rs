@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::lane::LaneState;
 use super::observation::{LaneObservation, Observation, Waiting};
+use super::wait::LateStart;
 use super::{DAY_MS, MINUTE_MS, SECOND_MS};
 
 /// A command that adds partitions gets this time to commit their first offsets.
@@ -102,9 +103,10 @@ impl Growth {
         self.added.remove(&partition.0);
     }
 
-    /// Whether the offsets of this partition before `end` are reported as those of a new partition.
-    pub(super) fn covers(&self, index: i32, end: u64) -> bool {
-        self.added.get(&index).is_some_and(|added| end <= added.end)
+    /// Whether the finding about new partitions has the offsets of a late start, and is at least as severe.
+    pub(super) fn covers(&self, index: i32, start: &LateStart) -> bool {
+        let Some(added) = self.added.get(&index) else { return false };
+        start.offsets.end <= added.end && (added.has_waited || !start.had_finding)
     }
 
     /// Returns a word for each new partition, which changes when a look has shown what no later one can.

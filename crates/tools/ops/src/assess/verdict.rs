@@ -72,9 +72,7 @@ pub(super) fn judge(
             let Some(state) = source.lanes.get_mut(&lane.index()) else { continue };
             judge.check_position(lane, state, is_abandoned);
             // The finding about the topic's new partitions has these offsets, and may be acknowledged.
-            state
-                .late_start
-                .take_if(|start| !start.had_finding && source.growth.covers(lane.index(), start.offsets.end));
+            state.late_start.take_if(|start| source.growth.covers(lane.index(), start));
             if let Some(start) = &state.late_start {
                 judge.assessment.findings.extend(wording::uncertain_start(observation, lane, start));
             }

@@ -1,4 +1,4 @@
-//! Compares the new partitions that the polls have seen with the groups' timelines, and reports the open ones.
+//! Compares the new partitions that polls have seen with the groups' timelines, and reports the open ones.
 
 use std::collections::BTreeMap;
 
