@@ -387,7 +387,7 @@ impl Behaviour {
         present.sort_unstable();
         self.sources.retain(|name, source| {
             source.lanes.retain(|index, _| present.binary_search(&(name.as_str(), *index)).is_ok());
-            if !source.lanes.is_empty() {
+            if present.binary_search_by_key(&name.as_str(), |(topic, _)| topic).is_ok() {
                 return true;
             }
             // A deleted topic may be created again, and its reader then has the same rhythm.
