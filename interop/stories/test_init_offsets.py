@@ -1,6 +1,7 @@
 """The special cases of `topic alter --init-offsets`. `test_added_partitions.py` has the usual one."""
 
 import contextlib
+import itertools
 import json
 
 import pytest
@@ -99,6 +100,19 @@ def test_streams_is_named_and_left_alone(scene):
     assert scene.count() == 1
     assert "a gets no offsets" in scene.alter("--yes").err
     assert scene.offsets() == [None, 0]
+
+
+def test_a_consumer_without_membership_gets_the_offset_and_a_warning(scene):
+    scene.server.produce(1000)
+    offsets = itertools.count(1)
+
+    def is_suspected():
+        scene.ask(commit, "a", {("t", 0): next(offsets)})
+        return "a: a consumer without membership" in scene.alter("--dry-run").err
+
+    wait_until(is_suspected, pause_seconds=1)
+    scene.alter("--yes").ok()
+    assert scene.offsets() == [0, 0]
 
 
 def test_a_group_that_cannot_be_paused_must_be_excluded(scene):
