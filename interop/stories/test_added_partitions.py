@@ -69,13 +69,15 @@ class Topic:
             settings["group_protocol"] = "consumer"
         member = self.clients.start(program, self.server, group=f"{self.name}-{group}", **settings)
         member.subscribe(self.name)
-        self.loops.append(self.pool.submit(self.poll, member, self.checks[group]))
+        # A client program that gathers several polls drops their records if the last one fails. That of KafkaJS instead
+        # fetches again all that it was not asked for.
+        records = 5000 if program == "kafkajs" else 1
+        self.loops.append(self.pool.submit(self.poll, member, records, self.checks[group]))
 
-    def poll(self, member, check):
+    def poll(self, member, records, check):
         while not self.ended.is_set():
             try:
-                # If the client program gathers several polls, an error of the last one makes it drop their records.
-                check.processed(int(value) for _, _, value in member.poll(1, seconds=0.3))
+                check.processed(int(value) for _, _, value in member.poll(records, seconds=0.3))
             except Refused as error:
                 print(error)
 
@@ -175,6 +177,7 @@ def finish(topic, command):
     return wait_until(attempt, pause_seconds=1).json()
 
 
+@pytest.mark.timeout(900 * RUNS)
 def test_no_group_misses_a_record_even_if_the_command_is_killed(topic):
     for stage in RUNS * [None, "logged", "paused", "added", "committed", "rewound"]:
         new = topic.count()
