@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{Bounds, Found};
 use milepost_history::{
-    Confirmation, Event, EventKind, Hint, History, Members, Move, Place, Position, Query, Reader, RecordId,
-    Step,
+    Confirmation, Damage, Event, EventKind, Hint, History, Members, Move, Place, Position, Query, Reader,
+    RecordId, Step, Tier,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -183,6 +183,18 @@ fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
 }
 
 #[test]
+fn a_rewind_to_a_removed_offset_is_a_repair_only_after_a_skip() {
+    for (resumed, chosen) in [(5, EventKind::Reset), (30, EventKind::Deletion)] {
+        let history = history([
+            event(1, EventKind::Deletion, Some(20), None),
+            event(9, EventKind::Start, None, Some(resumed)),
+            moved(99, 37, 20),
+        ]);
+        assert_eq!(choose(&history, None).unwrap().event.kind, chosen);
+    }
+}
+
+#[test]
 fn a_removed_offset_is_restored_only_where_there_is_none() {
     let history = history([
         event(1, EventKind::Expiry, Some(5), None),
@@ -209,6 +221,24 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
         message.len() == 1 && message[0].ends_with("further on, by at most 40 records in total"),
         "{message:?}"
     );
+}
+
+#[test]
+fn a_partition_that_was_first_read_later_goes_back_to_where_the_group_began() {
+    let at_fifth_second = |first: Event, now: Option<i64>| {
+        let history = history([Event { group: "other".into(), ..moved(1, 0, 1) }, first]);
+        let (earlier, _) = past::positions(&history, Density::Sampled, (&group(now), Timestamp(5000)), &[]);
+        earlier.positions[&partition(&place())].as_ref().map(|committed| committed.offset.0)
+    };
+    let mut start = event(9, EventKind::Start, None, Some(50));
+    assert_eq!(at_fifth_second(start.clone(), Some(50)), Some(0));
+    assert_eq!(at_fifth_second(start.clone(), None), Some(0));
+    start.moves[0].began = Some(Offset(30));
+    assert_eq!(at_fifth_second(start, Some(90)), Some(30));
+
+    let by_tool = event(9, EventKind::Reset, None, Some(50));
+    assert_eq!(at_fifth_second(by_tool.clone(), Some(90)), Some(0));
+    assert_eq!(at_fifth_second(by_tool, Some(50)), None);
 }
 
 #[test]
@@ -452,12 +482,87 @@ fn a_reset_that_the_consumer_did_not_take_is_the_event_to_undo_whatever_the_end_
     assert_eq!(undone(&history, 105, (0, 205)).0.moves[0].new.offset, Offset(10));
 }
 
+/// Merges polls with the events of `__consumer_offsets`, which may lack those until the second `gap_end`.
+fn merged(polls: &[Event], logged: &[Event], gap_end: Option<i64>) -> History {
+    let [mut reader, mut log] = [polls, logged].map(|events| {
+        let mut reader = Reader::new(Query::default());
+        for event in events {
+            reader.take_event(event.clone());
+        }
+        reader
+    });
+    if let Some(second) = gap_end {
+        log.take_damage(Damage { tier: Tier::Events, until: Timestamp(second * 1000) });
+    }
+    reader.replace_polls(log);
+    reader.finish()
+}
+
 #[test]
 fn events_that_both_polls_and_the_offsets_topic_show_count_once() {
-    let mut reader = Reader::new(Query::default());
-    for event in [polled(1, 11, 10, 100), polled(11, 21, 100, 10), moved(10, 10, 100), moved(20, 100, 10)] {
-        reader.take_event(event);
+    let polls = [polled(1, 11, 10, 100), polled(11, 21, 100, 10)];
+    let logged = [moved(10, 10, 100), moved(20, 100, 10)];
+    assert_eq!(undone(&merged(&polls, &logged, None), 10, (0, 200)).1.skipped_again, 90);
+    for (gap_end, expected) in [(None, [10, 20]), (Some(10), [11, 20]), (Some(20), [11, 21])] {
+        let history = merged(&polls, &logged, gap_end);
+        assert_eq!(Vec::from_iter(history.events.iter().map(|event| event.time.0 / 1000)), expected);
     }
-    reader.drop_polled_copies();
-    assert_eq!(undone(&reader.finish(), 10, (0, 200)).1.skipped_again, 90);
+}
+
+#[test]
+fn the_offsets_topic_clears_a_polled_run_but_not_the_commit_after_a_loss() {
+    let polls = [
+        polled(2, 10, 5, 10),
+        Event { record: None, ..event(20, EventKind::Overtaken, Some(10), Some(50)) },
+        Event { kind: EventKind::Start, ..polled(10, 30, 10, 100) },
+    ];
+    for gap_end in [None, Some(1)] {
+        let history = merged(&polls, &[event(1, EventKind::Start, None, Some(5))], gap_end);
+        let ends = history.skips(Timestamp(0)).into_iter().map(|skip| skip.offsets.end.0);
+        assert_eq!(Vec::from_iter(ends), [50, 100]);
+    }
+}
+
+#[test]
+fn a_polled_jump_stays_unless_the_offsets_topic_explains_it() {
+    let polls = [Event { kind: EventKind::Jump, members: Members::Active, ..polled(10, 20, 10, 9000) }];
+    for (logged, stays) in [(moved(1, 0, 5), true), (moved(15, 10, 9000), false)] {
+        assert_eq!(merged(&polls, &[logged], None).events.iter().any(Event::is_polled), stays);
+    }
+}
+
+fn own(second: i64, before: i64, after: i64) -> Event {
+    Event::from_operation("g", Timestamp(second * 1000), moved(0, before, after).moves)
+}
+
+#[test]
+fn the_undo_of_a_rewind_over_short_runs_or_a_restart_only_counts_their_records() {
+    let runs = vec![polled(1, 10, 10, 50), polled(10, 20, 50, 100)];
+    let mut restart = Event { kind: EventKind::Start, members: Members::Active, ..polled(1, 10, 10, 100) };
+    restart.moves[0].began = Some(Offset(100));
+    let undone_before = [runs.clone(), vec![own(30, 100, 20), own(40, 20, 100)]].concat();
+    for mut events in [runs, vec![restart], undone_before] {
+        events.push(own(50, 100, 20));
+        let (_, effects) = undone(&history(events), 20, (0, 200));
+        assert!(effects.skips.is_empty(), "{effects:?}");
+        assert_eq!(
+            effects.summary[1],
+            "g: the undo passes 80 records that the history does not show as read"
+        );
+    }
+}
+
+#[test]
+fn a_skip_among_the_runs_of_a_job_keeps_its_warning() {
+    let events = [polled(1, 10, 10, 30), polled(10, 20, 30, 50), own(30, 50, 100), own(40, 100, 20)];
+    assert_eq!(
+        undone(&history(events), 20, (0, 200)).1.skips,
+        ["t:0: the undo skips up to 50 records that the group may never have read (offsets 50 to 99)"]
+    );
+}
+
+#[test]
+fn an_undo_counts_the_records_from_before_the_history_as_unproven() {
+    let (_, effects) = undone(&history([own(1, 100, 0)]), 30, (0, 200));
+    assert_eq!(effects.summary[1], "g: the undo passes 70 records that the history does not show as read");
 }

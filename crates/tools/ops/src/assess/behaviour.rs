@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Signal;
 use super::backlog::{self, Backlog, Sample};
 use super::flow::Flow;
-use super::lane::{LaneState, Movement, Turn, standstill_limit_ms};
+use super::lane::{BEHIND_MIN_MS, LaneState, Movement, Turn, standstill_limit_ms};
 use super::observation::{Holder, LaneObservation, Observation, Presence, System, Waiting, short_id};
 use super::peaks::Peaks;
 use super::rewind::Rewinds;
@@ -158,7 +158,7 @@ struct Change {
     /// The distance that all lanes together have advanced.
     passed: i64,
     turns: Vec<Turn>,
-    /// The number of lanes that have stood before a record.
+    /// The number of lanes that have stood before a record for longer than between two commits.
     standing_lanes: usize,
 }
 
@@ -268,7 +268,7 @@ impl Behaviour {
     }
 
     /// Whether records wait in any lane for longer than they usually do.
-    pub(super) fn is_behind(&self, now_ms: i64) -> bool {
+    fn is_behind(&self, now_ms: i64) -> bool {
         let is_behind = |source: &TopicBehaviour| {
             source.lanes.values().any(|lane| lane.is_behind(&source.rhythm, now_ms))
         };
@@ -284,7 +284,7 @@ impl Behaviour {
         for lanes in observation.lanes.chunk_by(|lane, next| lane.source == next.source) {
             self.note_positions(lanes, &mut change);
         }
-        change.standing_lanes = self.waits().count();
+        change.standing_lanes = self.waits().filter(|wait| wait.waited_ms >= BEHIND_MIN_MS).count();
         let has_advanced = change.advance_gap_ms.is_some();
         if has_advanced {
             self.advanced_ms = Some(change.now_ms);
@@ -412,7 +412,11 @@ impl Behaviour {
             let Some(position) = lane.position else { continue };
             let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
             first_commit::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
-            let Movement::Advanced(step) = state.move_to(position) else { continue };
+            let movement = state.move_to(position);
+            if let (Movement::WentBack, Some(flow)) = (movement, &mut source.flow) {
+                flow.note_move_back();
+            }
+            let Movement::Advanced(step) = movement else { continue };
 
             let advance = advance.get_or_insert_default();
             let previous_ms = state.advanced_ms;

@@ -105,6 +105,7 @@ pub(super) fn note_skips(
     checkup.note_skips(cluster, &verified)?;
 
     let mut partial_events = jumps_beside_reading(&verified);
+    partial_events.extend(returns_beside_reading(&verified));
     // After a deletion on purpose, the other partitions may be in the middle of their replay.
     if verified.iter().any(|skip| skip.event.kind.is_removal()) {
         let causes = Causes::read(&scope.session.with_notes().0, cluster, &found.history)?;
@@ -126,6 +127,22 @@ fn jumps_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
     }
     topics_without_skip.retain(|_, topics| !topics.is_empty());
     topics_without_skip.into_keys().collect()
+}
+
+/// Returns the ids of the commits that leave a loss to retention, and also advance a partition without a
+/// skip. A consumer with `assign()` commits like that, so a fix must leave that partition alone.
+fn returns_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
+    let losses = skips.iter().filter(|skip| skip.is_deleted);
+    let overtaken: BTreeSet<_> = losses.map(|loss| (&loss.event.group, loss.place)).collect();
+    let resets = skips.iter().filter(|skip| skip.event.kind == EventKind::Reset);
+    let skipped: BTreeSet<_> = resets.clone().map(|skip| (skip.event.id(), skip.place)).collect();
+
+    let returns = resets.filter(|skip| overtaken.contains(&(&skip.event.group, skip.place)));
+    let mut events: BTreeMap<_, _> = returns.map(|skip| (skip.event.id(), skip.event)).collect();
+    events.retain(|id, event| {
+        event.moves.iter().any(|moved| moved.is_forward() && !skipped.contains(&(*id, &moved.place)))
+    });
+    events.keys().map(ToString::to_string).collect()
 }
 
 /// Whether a reset has gone beyond the end of the log. No consumer can have read that far.
@@ -172,6 +189,23 @@ fn note_negative_commits(found: &Found, checkup: &mut Checkup) {
     }
 }
 
+/// Adds the groups in which the undo of a removal would pass unread records.
+fn note_useful_replays(found: &Found, checkup: &mut Checkup) {
+    if checkup.facts.removed.is_empty() {
+        return;
+    }
+    for timeline in found.history.all_timelines() {
+        let Some(removal) = timeline.steps.iter().rfind(|step| step.event.kind.is_removal()) else {
+            continue;
+        };
+        let Some(removed) = removal.from else { continue };
+        if !removal.enters_new_log() && !timeline.ranges().unread(&(timeline.position()..removed)).is_empty()
+        {
+            checkup.facts.useful_replays.insert(removal.event.group.to_string());
+        }
+    }
+}
+
 /// Adds the offsets that groups have lost, also for groups that no longer exist, and the moves that a renewal
 /// has overwritten.
 pub(super) fn note_lost_offsets(
@@ -191,6 +225,7 @@ pub(super) fn note_lost_offsets(
 
     let removed = removed::find(scope.session, cluster, &found.history, is_wanted)?;
     checkup.facts.removed = removed.by_group;
+    note_useful_replays(found, checkup);
     note_negative_commits(found, checkup);
     for (what, reason) in removed.unseen {
         checkup.miss(&what, reason);
