@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::alarm::Signal;
 use super::backlog::{self, Backlog, Sample};
 use super::flow::Flow;
+use super::growth::Growth;
 use super::lane::{BEHIND_MIN_MS, LaneState, Movement, Turn, standstill_limit_ms};
 use super::observation::{
     GroupState, Holder, LaneObservation, Observation, Presence, System, Waiting, short_id,
@@ -88,6 +89,8 @@ pub(super) struct TopicBehaviour {
     pub(super) peaks: Peaks,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) flow: Option<Box<Flow>>,
+    #[serde(default)]
+    pub(super) growth: Growth,
     pub(super) lanes: BTreeMap<i32, LaneState>,
 }
 
@@ -386,14 +389,23 @@ impl Behaviour {
         present.sort_unstable();
         self.sources.retain(|name, source| {
             source.lanes.retain(|index, _| present.binary_search(&(name.as_str(), *index)).is_ok());
-            if !source.lanes.is_empty() {
+            if present.binary_search_by_key(&name.as_str(), |(topic, _)| topic).is_ok() {
                 return true;
             }
             // A deleted topic may be created again, and its reader then has the same rhythm.
             source.backlog = None;
             source.flow = None;
-            source.rhythm.has_advanced()
-                && source.assigned_ms.is_some_and(|assigned_ms| observation.time_ms - assigned_ms < HOUR_MS)
+            let keeps_rhythm = source.rhythm.has_advanced()
+                && source.assigned_ms.is_some_and(|assigned_ms| observation.time_ms - assigned_ms < HOUR_MS);
+            let growth = std::mem::take(&mut source.growth);
+            if !keeps_rhythm {
+                *source = TopicBehaviour::default();
+            }
+            // A new partition causes a rebalance, during which Kafka names only the topics with commits.
+            if observation.group.is_rebalancing {
+                source.growth = growth;
+            }
+            keeps_rhythm || observation.group.is_rebalancing
         });
     }
 

@@ -10,6 +10,7 @@ use super::*;
 mod ceiling;
 mod delay;
 mod explanations;
+mod growth;
 mod habits;
 mod service;
 mod without_commit;

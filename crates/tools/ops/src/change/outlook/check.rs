@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{Committed, GroupKind};
+use milepost_client::groups::Committed;
 use milepost_doctor::{NEAR_PART, moment};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::{Move, Presence, Shift};
@@ -397,13 +397,13 @@ fn check_expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], 
     }
 }
 
-/// A stopped application has no assignor that would show Kafka Streams, but the metadata of its offsets does.
+fn is_from_streams(committed: &Committed) -> bool {
+    matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
+}
+
 fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
     let plan = facts.plan?;
     let group = shown_name(&plan.group);
-    let is_from_streams = |committed: &Committed| {
-        matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
-    };
 
     let is_new_copy =
         plan.presence == Presence::Absent && matches!(facts.kind, Kind::Copy | Kind::Create | Kind::Import);
@@ -418,18 +418,8 @@ fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
         ));
     }
 
-    let is_streams = facts
-        .group
-        .known()
-        .is_some_and(|known| known.kind == GroupKind::Streams || known.assignor == "stream")
-        || facts
-            .group
-            .partitions
-            .iter()
-            .filter_map(|before| before.position.committed())
-            .any(is_from_streams);
     let passes_records = |planned: &Move| matches!(planned.shift(), Shift::Replays(1..) | Shift::Skips(1..));
-    if !is_streams || !plan.moves.iter().any(passes_records) {
+    if !facts.group.is_streams() || !plan.moves.iter().any(passes_records) {
         return None;
     }
     let message = format!(
