@@ -1,6 +1,6 @@
 """A producer writes into new partitions at once, while groups with `auto.offset.reset=latest` read the topic.
 
-`GROW_RUNS` repeats the additions, and `-s` prints what each group has missed and repeated.
+`GROW_RUNS=10` makes ten plain additions and ten killed ones. `-s` prints what each group has missed and repeated.
 """
 
 import json
@@ -21,6 +21,8 @@ from harness.record_check import RecordCheck
 from harness.tools import Shell
 
 RUNS = int(os.environ.get("GROW_RUNS", "1"))
+KILLS = ["logged", "paused", "added", "committed", "rewound"]
+STAGES = RUNS * [None] + (RUNS * KILLS)[: max(RUNS, len(KILLS))]
 # A killed command pauses a group until its session ends.
 SETTINGS = QUICK_SERVER | {"group.consumer.session.timeout.ms": "10000", "group.consumer.min.session.timeout.ms": "10000"}
 CLASSIC = ["java-classic", "kafkajs-classic", "librdkafka-classic"]
@@ -177,11 +179,14 @@ def finish(topic, command):
     return wait_until(attempt, pause_seconds=1).json()
 
 
-@pytest.mark.timeout(900 * RUNS)
+@pytest.mark.timeout(150 * len(STAGES))
 def test_no_group_misses_a_record_even_if_the_command_is_killed(topic):
-    for stage in RUNS * [None, "logged", "paused", "added", "committed", "rewound"]:
+    for stage in STAGES:
         new = topic.count()
         command = ["topic", "alter", topic.name, "-p", str(new + 1), "--init-offsets", "--live", "--yes", "--format", "json"]
+        if new > 1:
+            # Only the first addition takes the time for the default watch.
+            command += ["--watch", "1s"]
         if stage:
             kill_at(topic, stage, command)
             killed = time.monotonic()

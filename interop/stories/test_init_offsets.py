@@ -3,6 +3,9 @@
 import contextlib
 import itertools
 import json
+import pathlib
+import re
+import shlex
 
 import pytest
 from confluent_kafka import Consumer
@@ -15,6 +18,13 @@ from harness.tested import ControlledServer
 from stories.test_live import group, quick  # noqa: F401
 
 STREAMS_METADATA = "Af//////////"
+
+
+def edit_operation(cli, pattern, replacement):
+    [path] = pathlib.Path(cli.folder.name).glob("milepost/snapshots/*.growth")
+    text, count = re.subn(pattern, replacement, path.read_text())
+    assert count
+    path.write_text(text)
 
 
 class Scene:
@@ -47,6 +57,25 @@ class Scene:
         ran = self.alter("--yes")
         assert ran.code == 1 and "FAILED for 1 group" in ran.out and "run the same command again" in ran.err, ran
         assert self.offsets() == [None, 0]
+
+    def join(self, name, topic="t"):
+        """Gives the group a member that never comes back after its removal. Returns its id."""
+        subscription = wire.i16(0) + wire.array([wire.text(topic)]) + wire.i32(-1)
+        return self.ask(wire.joined_member, name, 300_000, ("consumer", "range", subscription), b"")[0]
+
+    def start_slowly(self):
+        """Returns a command that has added the partition, and waits for its first commit."""
+        self.server.fault("delay-commits", group="a", ms=3000)
+        running = self.cli.start("topic", "alter", "t", "-p", "2", "--init-offsets", "--yes")
+        wait_until(lambda: self.count() == 2, pause_seconds=0.02)
+        return running
+
+    def follow_fixes(self, ran):
+        for fix in re.findall(r"milepost (group reset [^`\n]*)", ran.err):
+            self.cli.run(*shlex.split(fix), "--yes").ok()
+
+    def age_operation(self, hours):
+        edit_operation(self.cli, r'("time_ms": ?)(\d+)', lambda found: found[1] + str(int(found[2]) - hours * 3_600_000))
 
     def read_to(self, offset):
         self.server.produce(offset, 1)
@@ -81,6 +110,133 @@ def test_a_repeat_rewinds_only_the_failed_group_even_after_further_growth(scene)
     assert "could only skip records" in scene.cli.run("group", "undo", "a", "--yes").err
     assert scene.offsets() == [2, 9]
     assert scene.alter("--yes", count=3).ok() == "t already has 3 partitions\n"
+
+
+def test_each_failed_addition_is_finished_by_its_own_command(scene):
+    scene.fail_for_a()
+    scene.server.produce(3, 1)
+    assert scene.alter("--yes", "--strict", count=3).code == 1 and scene.count() == 2
+    scene.server.fault("refuse-commits", group="a", error="GROUP_AUTHORIZATION_FAILED")
+    assert scene.alter("--yes", count=3).code == 1
+    for count in (2, 3):
+        [started] = scene.alter("--yes", "--format", "json", count=count).json()["groups"]
+        assert [moved["partition"] for moved in started["partitions"]] == [count - 1]
+
+
+def test_a_retry_without_the_log_moves_nothing_and_warns(scene, tmp_path):
+    scene.server.fault("refuse-commits", group="a", error="GROUP_AUTHORIZATION_FAILED")
+    assert scene.alter("--yes", "--snapshots", str(tmp_path), count=3).code == 1
+    retry = scene.alter("--yes", "--strict", count=3)
+    assert retry.code == 1 and "no unfinished operation" in retry.err and "a has no offset" in retry.err, retry
+    assert scene.offsets() == [None, 0]
+    scene.follow_fixes(retry)
+    assert scene.offsets() == [0, 0]
+    scene.alter("--yes", "--strict", count=3).ok()
+
+
+@pytest.mark.parametrize("repair", ["here", "elsewhere", "acknowledged"])
+def test_a_repeat_moves_nothing_after_a_repair(scene, tmp_path, repair):
+    scene.fail_for_a()
+    scene.server.produce(9, 1)
+    settings = {"bootstrap.servers": scene.server.bootstrap, "group.id": "a", "auto.offset.reset": "latest"}
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["t"])
+
+        def gets_a_new_record():
+            scene.server.produce(1, 1)
+            return consumer.poll(0.5) is not None
+
+        wait_until(gets_a_new_record)
+    reset = ["group", "reset", "a", "earliest", "--topic", "t:1", "--yes"]
+    if repair == "here":
+        scene.cli.run(*reset).ok()
+    elif repair == "elsewhere":
+        scene.age_operation(hours=1)
+        assert scene.alter("--dry-run", "--format", "json").json()["groups"]
+        scene.cli.run(*reset, "--snapshots", str(tmp_path)).ok()
+    else:
+        scene.cli.run("group", "acknowledge", "a", "--topic", "t:1", "--reason", "not needed").ok()
+    scene.read_to(500)
+    scene.alter("--yes", "--strict").ok()
+    assert scene.offsets() == [500, 500]
+
+
+def test_after_a_day_a_repeat_only_names_the_reset(scene):
+    scene.fail_for_a()
+    scene.read_to(9)
+    scene.age_operation(hours=25)
+    assert scene.alter("--yes", "--strict").code == 1
+    repeat = scene.alter("--yes")
+    assert repeat.code == 0 and scene.offsets() == [9, 9], repeat
+    scene.follow_fixes(repeat)
+    assert scene.offsets() == [0, 9]
+    scene.alter("--yes", "--strict").ok()
+
+
+def test_a_live_move_with_a_missing_member_stays_unfinished(scene):
+    scene.fail_for_a()
+    scene.join("a")
+    moved = scene.alter("--yes", "--live", "--watch", "0s")
+    assert moved.code == 1 and "may still overwrite" in moved.err, moved
+    scene.read_to(9)
+    scene.alter("--yes").ok()
+    assert scene.offsets() == [0, 9]
+
+
+def test_an_overwritten_live_move_stays_unfinished(group):  # noqa: F811
+    group.run("create", "earliest", "--topic", group.name, "--yes").ok()
+    command = ["topic", "alter", group.name, "-p", "2", "--init-offsets", "--live", "--yes"]
+    group.cli.run(*command).ok()
+    edit_operation(group.cli, '"done"', '"started"')
+    group.ends.append(0)
+    group.consume(keeps_offsets=True)
+    group.judge()
+    moved = group.cli.run(*command)
+    assert moved.code == 1 and "FAILED for 1 group" in moved.out, moved
+    group.stop()
+    group.cli.run(*command).ok()
+    assert group.offsets() == [1, 0]
+
+
+def test_ctrl_c_after_the_addition_lets_the_commits_finish(scene):
+    scene.start_slowly().stop()
+    assert scene.offsets() == [0, 0]
+
+
+def test_a_group_that_appears_during_the_change_gets_a_warning(scene):
+    running = scene.start_slowly()
+    scene.ask(commit, "c", {("t", 0): 0})
+    scene.follow_fixes(running.rest())
+    assert scene.ask(wire.committed, "c", "t", 1) == 0
+
+
+def test_a_failed_lookup_interrupts_no_other_group(scene):
+    scene.join("a")
+    member = scene.join("b")
+    before = scene.ask(wire.describe_group, "a")
+    screen = scene.cli.screen("topic", "alter", "t", "-p", "2", "--init-offsets", "--live")
+    screen.until("Type yes")
+    scene.cli.run("group", "remove-members", "b", member, "--yes").ok()
+    scene.ask(wire.joined_member, "b", 300_000, ("consumer", "own-assignor", b""))
+    screen.type("yes\r")
+    screen.until("does not interrupt")
+    assert (scene.count(), scene.ask(wire.describe_group, "a")) == (1, before)
+
+
+def test_groups_that_will_not_read_the_new_partition_are_left_out(scene):
+    scene.alter("--yes").ok()
+    scene.server.produce(5, 1)
+    scene.join("a", topic="other")
+    scene.ask(commit, "only-0", {("t", 0): 0})
+    done = scene.alter("--yes", "--format", "json", count=3).json()
+    assert [left["group"] for left in done["left_out"]] == ["a", "only-0"]
+    assert [scene.ask(wire.committed, name, "t", 2) for name in ("a", "b", "only-0")] == [None, 0, None]
+
+
+def test_the_plan_warns_that_a_group_without_commits_may_replay(scene):
+    scene.join("cache")
+    planned = scene.alter("--dry-run", "--live")
+    assert "replays the new partitions" in planned.err and "--exclude-group cache" in planned.err, planned
 
 
 def test_a_repeat_moves_nothing_in_a_recreated_topic(scene):
@@ -153,7 +309,7 @@ def test_a_static_member_that_comes_or_goes_after_the_plan_misses_nothing(group,
         start("static")
         refused = group.cli.run(*command, "--yes")
         assert refused.code == 1 and "add --live" in refused.err, refused
-    screen = group.cli.screen(*command, "--live")
+    screen = group.cli.screen(*command, "--live", "--watch", "1s")
     screen.until("Type yes")
     if change == "stops":
         group.stop()
@@ -161,7 +317,7 @@ def test_a_static_member_that_comes_or_goes_after_the_plan_misses_nothing(group,
     else:
         start("static")
     screen.type("yes\r")
-    screen.until("offsets verified for 1 group")
+    screen.until("offsets verified for 1 group" if change == "stops" else "live move written for 1 group")
 
     group.ends.append(0)
     group.write(3)
@@ -188,7 +344,8 @@ def test_more_running_groups_than_one_pause_takes_with_patterns_and_without_comm
             consumer.subscribe(["^t.*"])
         wait_until(lambda: poll() and all(consumer.assignment() for consumer in consumers))
 
-        running = scene.cli.start("topic", "alter", "t", "-p", "2", "--init-offsets", "--live", "--yes", "--format", "json")
+        flags = ["--init-offsets", "--live", "--watch", "1s", "--yes", "--format", "json"]
+        running = scene.cli.start("topic", "alter", "t", "-p", "2", *flags)
         wait_until(lambda: poll() and scene.count() == 2)
         scene.server.produce(1, 1)
         wait_until(lambda: poll() and running.process.poll() is not None)

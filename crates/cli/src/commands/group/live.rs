@@ -120,7 +120,7 @@ pub(super) fn always_live(live: Arg) -> Arg {
     live.hide(true)
 }
 
-pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
     let ms = parse_span_ms(text).and_then(|ms| u64::try_from(ms).ok());
     ms.map(Duration::from_millis).ok_or("expected a duration, such as 30s or 10m")
 }

@@ -42,7 +42,7 @@ use super::config;
 use crate::failure::Failure;
 
 pub(super) use change::{ChangeFlags, parse_reason};
-pub(super) use live::InterruptionFlags;
+pub(super) use live::{InterruptionFlags, duration};
 pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::FilterFlags;
 

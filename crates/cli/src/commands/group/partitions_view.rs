@@ -56,13 +56,21 @@ pub(super) fn result(change: &PartitionChange) -> String {
         parts.push(format!("{} now has {partitions} (before: {})", change.name, change.old_partitions));
     }
 
-    let (verified, failed): (Vec<_>, Vec<_>) =
+    let (written, failed): (Vec<_>, Vec<_>) =
         change.groups.iter().partition(|group| group.result == Some(Written::Ok));
-    parts.push(format!("offsets verified for {}", counted(verified.len(), "group")));
+    // After a short rewind, no commit proves that the consumers have gone back.
+    let (rewound, verified): (Vec<&StartedGroup>, Vec<_>) =
+        written.iter().copied().partition(|group| group.method == Method::LiveMove);
+    if !verified.is_empty() || rewound.is_empty() {
+        parts.push(format!("offsets verified for {}", counted(verified.len(), "group")));
+    }
+    if !rewound.is_empty() {
+        parts.push(format!("live move written for {}", counted(rewound.len(), "group")));
+    }
     if !failed.is_empty() {
         parts.push(format!("FAILED for {}", counted(failed.len(), "group")));
     }
-    let replayed = verified.iter().map(|group| group.replayed).fold(0, i64::saturating_add);
+    let replayed = written.iter().map(|group| group.replayed).fold(0, i64::saturating_add);
     if replayed > 0 {
         parts.push(format!("replays up to {}", counted(replayed, "committed record")));
     }

@@ -1,15 +1,17 @@
 //! `milepost topic alter`.
 
+use std::time::Duration;
+
 use clap::Args;
 use milepost_client::{Cluster, topics};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
 use milepost_kafka_admin::shown_name;
-use milepost_ops::change::{InitOffsets, Options, Request};
+use milepost_ops::change::{InitOffsets, Live, Options, Request};
 use milepost_ops::inspect::protection::unprotected_readers;
 
 use crate::cluster_flags::{ClusterFlags, Format, RecordedFlags, SAFETY_HEADING, StoreFlags};
-use crate::commands::group::{ChangeFlags, InterruptionFlags, parse_reason};
+use crate::commands::group::{ChangeFlags, InterruptionFlags, duration, parse_reason};
 use crate::documents::topics::TopicAlter;
 use crate::failure::{Failure, say};
 use crate::{confirm, output};
@@ -67,6 +69,9 @@ struct InitOffsetsFlags {
     /// Why you make the change; `milepost group operations` shows it
     #[arg(long, value_name = "TEXT", value_parser = parse_reason, requires = "init_offsets", help_heading = SAFETY_HEADING, hide_short_help = true)]
     reason: Option<String>,
+    /// The longest wait for a commit after a live move [default: 70s]
+    #[arg(long, value_name = "DURATION", value_parser = duration, requires = "live", help_heading = SAFETY_HEADING, hide_short_help = true)]
+    watch: Option<Duration>,
     #[command(flatten)]
     interruption: InterruptionFlags,
     #[command(flatten)]
@@ -127,7 +132,7 @@ fn run_with_offsets(alter: &Alter) -> Result<(), Failure> {
         partitions: alter.partitions,
         excluded: flags.exclude_group.clone(),
     });
-    let live = flags.live.then(|| flags.interruption.live(&change));
+    let live = flags.live.then(|| Live { watch: flags.watch, ..flags.interruption.live(&change) });
     change.run_with(&change.session()?, request, Options { live, ..Options::default() })
 }
 

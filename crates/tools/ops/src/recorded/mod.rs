@@ -17,6 +17,7 @@ mod recorder;
 pub mod removed;
 mod renewed;
 mod retired;
+pub(crate) mod rewinds;
 mod server;
 pub mod skipped;
 pub(crate) mod stops;

@@ -10,6 +10,7 @@
 //! 5. **Rewind** the other running groups, a batch at a time. With KIP-848, the coordinator gives a new
 //!    partition to a consumer even during a pause, so only a pause that begins after step 3 holds. Classic
 //!    groups beyond the first batch come here too, so that no pause grows with the number of groups.
+//! 6. **Follow** the commits of the rewound groups, as after any live move.
 //!
 //! A group is *confirmed* when the log says that its offsets were read back while no consumer had a
 //! partition. Say that the command is killed after step 3, and `billing` starts at 40 in a new partition and
@@ -18,20 +19,20 @@
 //!
 //! There is no snapshot, because a return to the earlier offsets could only skip records.
 
+mod batch;
 mod start;
 mod survey;
 mod unconfirmed;
-mod writer;
 
 use std::collections::BTreeSet;
 
 use milepost_client::{Cluster, TopicPartition, topics};
 use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
-use milepost_kafka_admin::shown_name;
 use milepost_kafka_admin::snapshot::Header;
+use milepost_kafka_admin::{GroupFacts, shown_name};
 use milepost_model::PartitionIndex;
 
-use super::live::{GROUPS_MAX, SavedEnds};
+use super::live::GROUPS_MAX;
 use super::request::{InitOffsets, Live};
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::init_offsets::{Method, PartitionChange};
@@ -40,9 +41,10 @@ use crate::log::{self, GrownTopic, Log, Operation, State, Subject};
 use crate::recorded::acknowledge;
 use crate::{Code, Error, Remark, Remedy, Session};
 
-use start::GroupStart;
+use batch::Batch;
+use start::{GroupStart, reset_to_start};
 use survey::{Scope, Survey};
-use writer::Writer;
+use unconfirmed::Logged;
 
 pub(super) struct TopicGrowth {
     session: Session,
@@ -55,7 +57,11 @@ pub(super) struct TopicGrowth {
     scope: Scope,
     survey: Survey,
     /// The logged operation and its pauses, between the steps `pause` and `write`.
-    begun: Option<(Operation, Writer)>,
+    begun: Option<(Operation, Batch)>,
+    /// The live moves between the steps `write` and `follow`.
+    rewinds: Vec<Batch>,
+    /// Why the watch of the live moves has ended early.
+    watch_error: Option<Error>,
     /// The result of adding the partitions; `None` if that was not tried.
     addition: Option<Result<(), Error>>,
 }
@@ -72,11 +78,9 @@ impl TopicGrowth {
 
         let log = Log::read(session, None)?;
         log.note_unreadable(session);
-        let mut unconfirmed = unconfirmed::find(&log, cluster_id.as_deref(), &name, topic_id.as_deref());
-        for partitions in unconfirmed.values_mut() {
-            partitions.retain(|partition| existing.contains(partition));
-        }
-        unconfirmed::keep_requested(session, &mut unconfirmed, requested);
+        let mut logged = Logged::find(&log, cluster_id.as_deref(), &name, topic_id.as_deref());
+        logged.forget_settled(session, &mut cluster, &existing, &excluded)?;
+        let unconfirmed = logged.choose(session, requested);
 
         // The same command must finish its operation even if somebody has added more partitions since.
         let new_count =
@@ -90,7 +94,15 @@ impl TopicGrowth {
             .skip(counts.old)
             .map(|index| TopicPartition::new(name.as_str(), PartitionIndex(index)))
             .collect();
-        let scope = Scope { topic: name, added, unconfirmed, excluded, live };
+        let scope = Scope {
+            topic: name,
+            added,
+            unconfirmed,
+            unfinished_groups: logged.unfinished_groups(),
+            is_added_by_others: counts.added() == 0 && !logged.counts.contains(&requested),
+            excluded,
+            live,
+        };
         let survey = Survey::take(session, &mut cluster, &scope)?;
         let growth = Self {
             session: session.clone(),
@@ -102,6 +114,8 @@ impl TopicGrowth {
             scope,
             survey,
             begun: None,
+            rewinds: Vec::new(),
+            watch_error: None,
             addition: None,
         };
         growth.announce();
@@ -110,6 +124,11 @@ impl TopicGrowth {
 
     /// Says what the consumers will notice.
     fn announce(&self) {
+        if self.scope.is_added_by_others {
+            self.session.note(
+                "this snapshot folder has no unfinished operation, so milepost moves nothing; it cannot tell whether a group has skipped records already",
+            );
+        }
         if self.counts.added() > 0 {
             self.session.note("the plan cannot list groups that you may not describe");
             let message = format!(
@@ -138,25 +157,60 @@ impl TopicGrowth {
             .collect()
     }
 
-    /// Gives all groups their offsets, once the partitions exist.
-    fn commit_all(&mut self, operation: &mut Operation, writer: &mut Writer) {
-        writer.commit_paused(&mut self.cluster, &mut self.survey.starts);
-        self.log_progress(operation);
+    fn commit_stopped(&mut self, may_defer: bool) {
         for index in self.waiting_for(Method::Commit) {
-            let may_defer = true;
-            writer.commit_stopped(&mut self.cluster, &mut self.survey.starts[index], may_defer);
+            self.survey.starts[index].commit_stopped(&mut self.cluster, may_defer);
         }
+    }
 
-        for batch in self.waiting_for(Method::LiveMove).chunks(GROUPS_MAX) {
+    fn fail_all(&mut self, indexes: impl IntoIterator<Item = usize>, error: &Error) {
+        for index in indexes {
+            self.survey.starts[index].fail(error.clone());
+        }
+    }
+
+    /// Rewinds the running groups that were not paused during the addition.
+    fn rewind_running(&mut self, operation: &mut Operation) {
+        let live = self.scope.live.unwrap_or_default();
+        for (number, indexes) in self.waiting_for(Method::LiveMove).chunks(GROUPS_MAX).enumerate() {
             self.log_progress(operation);
-            writer.pause(&mut self.cluster, &mut self.survey.starts, batch);
-            writer.commit_paused(&mut self.cluster, &mut self.survey.starts);
-            // These groups of the batch have stopped since the plan.
-            for index in self.waiting_for(Method::Commit) {
-                let may_defer = false;
-                writer.commit_stopped(&mut self.cluster, &mut self.survey.starts[index], may_defer);
+            let found = batch::find_running(&mut self.cluster, &mut self.survey.starts, indexes, live);
+            let may_defer = false;
+            self.commit_stopped(may_defer);
+
+            let running: Vec<usize> = found.keys().copied().collect();
+            // A pause names its saved ends after the operation, and must not replace those of another batch.
+            let part = Operation { id: format!("{}.{}", operation.id, number + 1), ..operation.clone() };
+            match Batch::pause(&self.session, &mut self.cluster, &self.survey.starts, found, live, &part) {
+                Ok(mut batch) => {
+                    batch.commit(&mut self.cluster, &mut self.survey.starts);
+                    self.rewinds.push(batch);
+                }
+                Err(error) => self.fail_all(running, &error),
             }
         }
+    }
+
+    /// Warns of the groups that have begun to read the topic since the last search, as during a long pause.
+    fn warn_of_new_readers(&mut self) {
+        let groups = match self.scope.groups(&self.session, &mut self.cluster) {
+            Ok(groups) => groups,
+            Err(error) => return self.session.note(&format!("cannot check for new groups: {error}")),
+        };
+        for group in groups.iter().filter(|group| self.is_new_reader(group)) {
+            let message = format!(
+                "{} has started during the change, and may skip records; to read them, run",
+                shown_name(&group.group)
+            );
+            let remedy = reset_to_start(&self.session, &group.group, &self.scope.added, "");
+            self.session.warn(Remark::new(Code::NoOffset, message, remedy));
+        }
+    }
+
+    fn is_new_reader(&self, group: &GroupFacts) -> bool {
+        self.scope.is_reader(group)
+            && !self.survey.has(&group.group)
+            && !self.scope.excluded.contains(&group.group)
     }
 
     /// Logs the groups that are confirmed so far, so that a repeat after a kill leaves them alone.
@@ -237,7 +291,7 @@ impl Steps for TopicGrowth {
 
         let groups = self.scope.groups(&self.session, &mut self.cluster)?;
         for group in &groups {
-            let is_new = self.scope.is_reader(group) && !self.survey.has(&group.group);
+            let is_new = self.is_new_reader(group);
             let has_members = group.known().is_some_and(|known| !known.members.is_empty());
             let is_planned = self.survey.starts.iter().any(|start| start.name() == group.group);
             if is_new || (is_planned && has_members && self.scope.live.is_none()) {
@@ -255,12 +309,16 @@ impl Steps for TopicGrowth {
     }
 
     fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
-        let ends = SavedEnds::new(&self.session, &mut self.cluster, operation)?;
-        let mut writer = Writer::new(&self.session, self.scope.live, ends);
-        let batch = self.waiting_for(Method::Pause);
-        writer.pause(&mut self.cluster, &mut self.survey.starts, &batch);
-        self.begun = Some((operation.clone(), writer));
-        self.session.fail(self.survey.starts.iter().filter_map(GroupStart::error).collect::<Vec<_>>())
+        let live = self.scope.live.unwrap_or_default();
+        let indexes = self.waiting_for(Method::Pause);
+        let found = batch::find_running(&mut self.cluster, &mut self.survey.starts, &indexes, live);
+        self.session.fail(self.survey.starts.iter().filter_map(GroupStart::error).collect::<Vec<_>>())?;
+
+        let paused =
+            Batch::pause(&self.session, &mut self.cluster, &self.survey.starts, found, live, operation)
+                .inspect_err(|_| self.session.note("no partition was added"))?;
+        self.begun = Some((operation.clone(), paused));
+        Ok(())
     }
 
     fn capture(&mut self, _: Header) -> Result<Option<Capture>, Error> {
@@ -268,22 +326,45 @@ impl Steps for TopicGrowth {
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
-        let (mut operation, mut writer) = self.begun.take().expect("the pause comes before the write");
+        let (mut operation, mut paused) = self.begun.take().expect("the pause comes before the write");
         operation.time_ms = self.session.clock.now().0;
+        // From the addition until the commits, a stop would leave the groups without offsets.
+        let stoppable = self.cluster.options().clone();
+        self.cluster.finish_within(stoppable.timeout);
         if self.counts.added() > 0 {
             let added = topics::add_partitions(&mut self.cluster, &self.scope.topic, self.requested);
             self.addition = Some(added.map_err(Error::from));
         }
 
-        if let Some(Err(error)) = &self.addition {
+        if let Some(Err(error)) = self.addition.clone() {
             // The partitions may appear despite the error, so all groups stay unconfirmed.
-            for start in &mut self.survey.starts {
-                start.result = Some(Err(error.clone()));
-            }
-        } else {
-            self.commit_all(&mut operation, &mut writer);
+            return self.fail_all(0..self.survey.starts.len(), &error);
         }
-        writer.end();
+        paused.commit(&mut self.cluster, &mut self.survey.starts);
+        paused.end();
+        self.log_progress(&mut operation);
+        let may_defer = self.scope.live.is_some();
+        self.commit_stopped(may_defer);
+
+        // A live move may wait minutes for a member, so the user can stop the command again.
+        let running = self.waiting_for(Method::LiveMove);
+        if !running.is_empty() {
+            match self.cluster.reconnect(stoppable) {
+                Ok(()) => self.rewind_running(&mut operation),
+                Err(error) => self.fail_all(running, &error.into()),
+            }
+        }
+    }
+
+    fn follow(&mut self, _: &Operation) {
+        if matches!(self.addition, Some(Ok(()))) {
+            self.warn_of_new_readers();
+        }
+        for batch in std::mem::take(&mut self.rewinds) {
+            if let Err(error) = batch.follow(&mut self.cluster, &mut self.survey.starts) {
+                self.watch_error.get_or_insert(error);
+            }
+        }
     }
 
     fn share(&mut self, operation: &Operation) -> Result<(), Error> {
@@ -302,15 +383,7 @@ impl Steps for TopicGrowth {
             Some(Err(error)) => report.errors.push(error.clone()),
             _ => report.errors.extend(self.survey.starts.iter().filter_map(GroupStart::error)),
         }
-    }
-}
-
-impl Drop for TopicGrowth {
-    /// Releases the groups of a change that has ended before its write.
-    fn drop(&mut self) {
-        if let Some((_, writer)) = self.begun.take() {
-            writer.end();
-            self.session.note("no partition was added, but running consumers may have been interrupted");
-        }
+        report.errors.extend(self.watch_error.take());
+        report.errors.dedup_by_key(|error| error.to_string());
     }
 }

@@ -1,17 +1,20 @@
-//! The part of one group in the change: its plan, and its result.
+//! The part of one group in the change: its plan, its commit, and its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
+use milepost_client::guest::Committer;
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Presence, Span};
-use milepost_kafka_admin::{GroupFacts, collect, shown_name};
+use milepost_kafka_admin::execute::{self, Outcome};
+use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Presence, Span, Unchanged};
+use milepost_kafka_admin::{GroupFacts, Reason, collect, shown_name};
 use milepost_model::Offset;
 
-use crate::Error;
+use crate::change::live::{POLL_INTERVAL, committed};
 use crate::documents::init_offsets::{Method, StartedGroup, StartedPartition};
 use crate::documents::offset_change::Written;
 use crate::log::{LaneChange, State, Subject};
+use crate::{Error, Remedy, Session, quote};
 
 /// A group that gets an offset at the start of each new partition.
 pub(super) struct GroupStart {
@@ -72,6 +75,59 @@ impl GroupStart {
         Ok(())
     }
 
+    /// Returns a plan that also writes the offsets that are there already, because only an accepted commit
+    /// shows that no member reads on from another position.
+    pub(super) fn renewing_plan(&self) -> OffsetPlan {
+        OffsetPlan { unchanged: Unchanged::Renewed, ..self.plan.clone() }
+    }
+
+    /// Commits the offsets, and reads them back.
+    pub(super) fn commit(
+        &mut self,
+        cluster: &mut Cluster,
+        committer: Committer<'_>,
+    ) -> Result<Vec<Outcome>, Error> {
+        let present = committed(cluster, self.name())?;
+        self.update(cluster, &present)?;
+        let plan = self.renewing_plan();
+
+        let begun = cluster.clock().instant();
+        loop {
+            let outcomes = execute::write(cluster, &plan, committer)?;
+            // The coordinator may learn of the partitions later than the broker that has shown them to us.
+            let is_too_early =
+                outcomes.iter().any(|outcome| outcome.result.as_ref().is_err_and(Reason::is_gone));
+            if !is_too_early || cluster.clock().since(begun) >= cluster.options().timeout {
+                return Ok(outcomes);
+            }
+            cluster.pause(POLL_INTERVAL)?;
+        }
+    }
+
+    /// Commits for a group without members. If it has started meanwhile and `may_defer` is set, it is left to
+    /// a live move instead.
+    pub(super) fn commit_stopped(&mut self, cluster: &mut Cluster, may_defer: bool) {
+        let committer = self.plan.retention_ms.map_or(Committer::Outside, Committer::Retaining);
+        let outcomes = match self.commit(cluster, committer) {
+            Ok(outcomes) => outcomes,
+            Err(error) => return self.fail(error),
+        };
+        match outcomes.into_iter().find_map(|outcome| outcome.result.err()) {
+            None => self.result = Some(Ok(())),
+            Some(reason) if may_defer && reason.code() == Some("UNKNOWN_MEMBER_ID") => {
+                self.method = Method::LiveMove;
+            }
+            Some(reason) => self.fail(reason.into()),
+        }
+    }
+
+    /// Leaves the group unconfirmed. Its first error stays.
+    pub(super) fn fail(&mut self, error: Error) {
+        if !matches!(self.result, Some(Err(_))) {
+            self.result = Some(Err(error));
+        }
+    }
+
     /// Returns the error of a failed group, with the group's name.
     pub(super) fn error(&self) -> Option<Error> {
         Some(match self.result.clone()?.err()? {
@@ -127,6 +183,21 @@ impl GroupStart {
 
 /// Puts the name of a group before a message, unless the message begins with it.
 pub(super) fn with_name(group: &str, message: &str) -> String {
-    let prefix = format!("{}: ", shown_name(group));
-    if message.starts_with(&prefix) { message.to_owned() } else { prefix + message }
+    let name = shown_name(group);
+    let has_name = message.strip_prefix(&*name).is_some_and(|rest| rest.starts_with([':', ' ']));
+    if has_name { message.to_owned() } else { format!("{name}: {message}") }
+}
+
+/// Returns the command that moves a group to the start of these partitions of one topic.
+pub(super) fn reset_to_start(
+    session: &Session,
+    group: &str,
+    partitions: &BTreeSet<TopicPartition>,
+    condition: &str,
+) -> Remedy {
+    let topic = partitions.first().map_or("", |first| &*first.topic);
+    let numbers: Vec<String> = partitions.iter().map(|partition| partition.partition.0.to_string()).collect();
+    let scope = quote::flag("--topic", &format!("{topic}:{}", numbers.join(",")));
+    let flags = format!("{scope}{condition} --live{}{}", session.snapshots_flag(), session.cluster_flags());
+    Remedy::Command(quote::command("group reset", [group, "earliest"], &flags))
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use milepost_client::groups::{self, GroupKind};
+use milepost_client::groups::{self, GroupDescription, GroupKind, Pending};
 use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::outside::Outside;
-use milepost_kafka_admin::{GroupFacts, Reason, few, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, counted, few, gather, shown_name};
 
-use super::start::{GroupStart, with_name};
+use super::start::{GroupStart, reset_to_start, with_name};
 use super::unconfirmed::Unconfirmed;
 use crate::change::live::{GROUPS_MAX, RunningGroup};
 use crate::change::request::Live;
@@ -27,6 +27,10 @@ pub(super) struct Scope {
     pub(super) added: BTreeSet<TopicPartition>,
     /// Only partitions that exist.
     pub(super) unconfirmed: Unconfirmed,
+    /// The groups of all unfinished operations, whether or not this command finishes them.
+    pub(super) unfinished_groups: BTreeSet<String>,
+    /// Whether the partitions exist already, and the operation log does not say who has added them.
+    pub(super) is_added_by_others: bool,
     pub(super) excluded: Vec<String>,
     pub(super) live: Option<Live>,
 }
@@ -35,7 +39,7 @@ impl Scope {
     /// Collects the groups that may need offsets. It fails if a broker does not list its groups.
     pub(super) fn groups(&self, session: &Session, cluster: &mut Cluster) -> Result<Vec<GroupFacts>, Error> {
         let mut names: Vec<String> = self.unconfirmed.keys().cloned().collect();
-        if !self.added.is_empty() {
+        if !self.added.is_empty() || self.is_added_by_others {
             let (listed, errors) = Selection::default().names_or_all(cluster)?;
             session.fail(errors)?;
             names = listed;
@@ -44,7 +48,11 @@ impl Scope {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut found = Vec::new();
         for chunk in names.chunks(GROUPS_AT_ONCE) {
-            let groups = collect::groups(cluster, chunk, Detail::Members)?;
+            let candidates = self.candidates(cluster, chunk)?;
+            if candidates.is_empty() {
+                continue;
+            }
+            let groups = collect::groups(cluster, &candidates, Detail::Members)?;
             found.extend(
                 groups.into_iter().filter(|group| {
                     self.is_reader(group) || group.unknown.is_some() || hides_its_topics(group)
@@ -54,12 +62,80 @@ impl Scope {
         Ok(found)
     }
 
+    /// Drops the groups that are known to use only other topics, so that their logs need no lookup.
+    fn candidates<'a>(&self, cluster: &mut Cluster, names: &[&'a str]) -> Result<Vec<&'a str>, Error> {
+        let described = groups::describe(cluster, names)?;
+        let committed = groups::committed(cluster, names, Pending::Passed)?;
+        let may_read = |name: &&str| {
+            let Some(Ok(description)) = described.get(*name) else { return true };
+            let Some(Ok(commits)) = committed.get(*name) else { return true };
+            self.unconfirmed.contains_key(*name)
+                || description.kind == GroupKind::Share
+                || self.may_subscribe(description)
+                || commits.keys().any(|partition| *partition.topic == *self.topic)
+        };
+        Ok(names.iter().copied().filter(may_read).collect())
+    }
+
+    fn may_subscribe(&self, description: &GroupDescription) -> bool {
+        let mut assigned = description.members.iter().flat_map(|member| &member.assigned);
+        assigned.any(|partition| *partition.topic == *self.topic)
+            || description.subscribed().is_none_or(|topics| topics.contains(&self.topic))
+    }
+
+    /// Whether a group runs without the topic. During a pause, some of its members may be away.
+    fn is_dropped_by(&self, group: &GroupFacts) -> bool {
+        let Some(known) = group.known() else { return false };
+        let is_running = !known.members.is_empty() && known.guest().is_none();
+        is_running && !self.may_subscribe(known) && !self.unconfirmed.contains_key(&group.group)
+    }
+
+    /// Whether a group never had members, and ignores a partition with records, as `assign()` allows. After
+    /// an unfinished operation, a missing offset says nothing about the consumer.
+    fn is_partly_read_by(&self, group: &GroupFacts) -> bool {
+        let never_had_members = group.known().is_some_and(|known| {
+            known.kind == GroupKind::Classic && known.protocol_type.is_empty() && known.members.is_empty()
+        });
+        never_had_members
+            && !self.unfinished_groups.contains(&group.group)
+            && self.partitions(group).any(|facts| facts.position == Position::Never && has_records(facts))
+    }
+
+    fn partitions<'a>(&self, group: &'a GroupFacts) -> impl Iterator<Item = &'a PartitionFacts> {
+        group.partitions.iter().filter(|facts| *facts.partition.topic == *self.topic)
+    }
+
+    /// Warns if a group lacks offsets, except in empty partitions that a member reads already.
+    fn warn_of_missing_offsets(&self, session: &Session, group: &GroupFacts) {
+        let missing: BTreeSet<TopicPartition> = self
+            .partitions(group)
+            .filter(|facts| {
+                facts.position == Position::Never && (facts.member.is_none() || has_records(facts))
+            })
+            .map(|facts| facts.partition.clone())
+            .collect();
+        if missing.is_empty() {
+            return;
+        }
+        let message = format!(
+            "{} has no offset in {}, and may skip records there; to read them, run",
+            shown_name(&group.group),
+            counted(missing.len(), "partition")
+        );
+        let remedy = reset_to_start(session, &group.group, &missing, " --if-at invalid");
+        session.warn(Remark::new(Code::NoOffset, message, remedy));
+    }
+
     /// Whether a group has an offset, an assignment or a subscription in the topic, or had one when an
     /// unfinished operation began.
     pub(super) fn is_reader(&self, group: &GroupFacts) -> bool {
         let is_unconfirmed = self.unconfirmed.contains_key(&group.group) && group.absence().is_none();
         is_unconfirmed || group.topics().contains(self.topic.as_str())
     }
+}
+
+fn has_records(facts: &PartitionFacts) -> bool {
+    facts.log.as_ref().is_ok_and(|log| log.start.offset < log.end.offset)
 }
 
 /// A classic group shows no subscriptions while it rebalances. Without offsets, nothing else names its
@@ -96,8 +172,16 @@ impl Survey {
                 survey.leave_out(name, "excluded");
             } else if holds.get(name).is_some_and(|hold| hold.topics.contains_key(scope.topic.as_str())) {
                 survey.leave_out(name, "protected, so it starts at the first record anyway");
+            } else if scope.is_dropped_by(&group) {
+                survey.leave_out(name, "runs without this topic");
+            } else if scope.is_added_by_others {
+                if reason_to_spare(scope, &group).is_none() {
+                    scope.warn_of_missing_offsets(session, &group);
+                }
             } else if let Some(reason) = reason_to_spare(scope, &group) {
                 survey.spare(session, name, reason);
+            } else if scope.is_partly_read_by(&group) {
+                survey.spare(session, name, "never had members, and reads only some partitions");
             } else {
                 match survey.plan_group(session, cluster, scope, &group) {
                     Ok(Some(start)) => {
@@ -174,6 +258,17 @@ impl Survey {
             Some(_) => Method::LiveMove,
         };
         running.announce_starts(session, &written);
+
+        // A new group looks like one that never commits, and must not lose records. So both get offsets.
+        if scope.partitions(group).all(|facts| facts.position.committed().is_none()) {
+            let message = format!(
+                "{} has not committed in {}; if it never does, each restart or rebalance replays the new partitions",
+                shown_name(&group.group),
+                scope.topic
+            );
+            let remedy = format!("in that case, add{}", quote::flag("--exclude-group", &group.group));
+            session.warn(Remark::manual(Code::RepeatsFinished, message, remedy));
+        }
         Ok(Some(start))
     }
 

@@ -68,7 +68,7 @@ pub(super) const GROUPS_MAX: usize = 32;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a pause outlasts a rewind. A commit in that time proves that a program keeps its own offsets;
 /// later it may have read.
-pub(super) const REWIND_WATCH: Duration = Duration::from_millis(1_200);
+const REWIND_WATCH: Duration = Duration::from_millis(1_200);
 /// How long the consumers get to take their partitions again.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the watch then waits for a commit that is due. Kafka Connect commits once a minute.
@@ -77,7 +77,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
 /// `auto.commit.interval.ms`.
 const QUIET_WATCH: Duration = Duration::from_secs(10);
 
-type Outcomes = BTreeMap<String, Vec<Outcome>>;
+pub(super) type Outcomes = BTreeMap<String, Vec<Outcome>>;
 
 /// A running group during its move.
 struct Group {
@@ -87,6 +87,12 @@ struct Group {
     /// Whether a removed member may still be working.
     lacks_member: bool,
     watches: Watches,
+}
+
+impl Group {
+    fn new(running: RunningGroup) -> Self {
+        Self { running, pause: None, lacks_member: false, watches: Watches::default() }
+    }
 }
 
 /// The running groups of one change.
@@ -110,6 +116,20 @@ impl LiveMoves {
         let mut moves = Self { session: session.clone(), live, groups: BTreeMap::new(), ends: None };
         moves.find_running(cluster, plans)?;
         Ok(moves)
+    }
+
+    /// Takes one running group for each plan, of which the caller has told the user.
+    pub(super) fn announced(
+        session: &Session,
+        live: Live,
+        running: impl Iterator<Item = RunningGroup>,
+    ) -> Self {
+        let groups = running.map(Group::new).enumerate().collect();
+        Self { session: session.clone(), live, groups, ends: None }
+    }
+
+    pub(super) fn lacks_member_of(&self, index: usize) -> bool {
+        self.groups.get(&index).is_some_and(|group| group.lacks_member)
     }
 
     pub(super) fn has_groups(&self) -> bool {
@@ -169,8 +189,7 @@ impl LiveMoves {
             if !is_announced {
                 running.announce(&self.session, &written);
             }
-            let group = Group { running, pause: None, lacks_member: false, watches: Watches::default() };
-            self.groups.insert(index, group);
+            self.groups.insert(index, Group::new(running));
             if self.groups.len() > GROUPS_MAX {
                 return Err(Error::Failed(format!(
                     "more than {GROUPS_MAX} of these groups have members; move fewer at once"
@@ -212,6 +231,23 @@ impl LiveMoves {
             // An empty map of verdicts marks the plan as a live move that has not been watched yet.
             let is_running = self.groups.contains_key(&index);
             plan.verdicts = is_running.then(BTreeMap::new);
+        }
+        Ok(())
+    }
+
+    /// Keeps the partitions that the plans write out of the saved ends.
+    pub(super) fn forget_written_ends(&mut self, plans: &[OffsetPlan]) {
+        for (index, group) in &mut self.groups {
+            for planned in plans[*index].written() {
+                group.running.exposed.remove(&planned.partition);
+            }
+        }
+    }
+
+    /// Checks that no consumer has got a partition in the group of the plan with this index.
+    pub(super) fn check_pause(&self, cluster: &mut Cluster, index: usize) -> Result<(), Error> {
+        if let Some(Group { pause: Some(pause), .. }) = self.groups.get(&index) {
+            pause.check(cluster)?;
         }
         Ok(())
     }
@@ -259,6 +295,24 @@ impl LiveMoves {
             drop(pause);
         }
         self.save_ends();
+    }
+
+    /// Fails the partitions that `resume` has seen overwritten, without waiting for `follow`.
+    pub(super) fn fail_overwritten_in_pause(&self, outcomes: &mut Outcomes) {
+        for Group { running, watches, .. } in self.groups.values() {
+            if let Some(group_outcomes) = outcomes.get_mut(&running.group) {
+                let is_complete = false;
+                watches.fail_overwritten(&running.group, group_outcomes, is_complete);
+            }
+        }
+    }
+
+    /// Takes the place of `follow` where no consumer can have had a position in the written partitions.
+    pub(super) fn end_unwatched(mut self) {
+        if let Some(ends) = self.ends.take() {
+            // The consumers have not taken their partitions yet, so a log that has not grown proves nothing.
+            ends.warn_of_arrivals(self.groups.values().map(|group| &group.running), None);
+        }
     }
 
     /// Watches the commits, and fails the partitions in which the move does not hold.
