@@ -35,7 +35,9 @@ def false_alerts(alerts: list[Alert]) -> list[Alert]:
     """The alerts about the cluster, about a healthy group, or about a group before its incident."""
     incidents = plan.INCIDENTS | plan.FURTHER_INCIDENTS
     # The trial writes to a new partition before its groups have it, which rightly gets a warning for the topic.
-    alerts = [alert for alert in alerts if (alert.group, alert.rule) != (None, "uncertain-start") or alert.minute < plan.INCIDENT_MINUTE]
+    about_topic = (alert for alert in alerts if (alert.group, alert.rule) == (None, "uncertain-start"))
+    permitted = next((alert for alert in about_topic if alert.minute >= plan.INCIDENT_MINUTE), None)
+    alerts = [alert for alert in alerts if alert is not permitted]
     return [alert for alert in alerts if alert.group not in incidents or alert.minute < incidents[alert.group].minute]
 
 
