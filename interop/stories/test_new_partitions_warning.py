@@ -79,7 +79,8 @@ class Topic:
 
         def has_read(connection, group, index):
             has_got = any(group.got[index * PER_PARTITION + offset] for offset in range(before[index], self.ends[index]))
-            return has_got and wire.committed(connection, group.name, self.name, index) > before[index]
+            # A member gets its first records before it has any commit.
+            return has_got and (wire.committed(connection, group.name, self.name, index) or 0) > before[index]
 
         def have_all_read():
             self.write(1)
@@ -112,8 +113,8 @@ def from_page(ui):
     return [one for one in json.loads(ui.request("GET /api/findings")[1])["findings"] if one["rule"] == RULE]
 
 
-def acknowledge(ui):
-    path = f"/acknowledge?rule={RULE}"
+def acknowledge(ui, query=""):
+    path = f"/acknowledge?rule={RULE}{query}"
     seen = re.search(r'name="seen" value="(\d+)"', ui.request(f"GET {path}")[1])[1]
     request = urllib.request.Request(ui.addresses["ui"] + path, f"seen={seen}&reason=known".encode(), {"Origin": ui.addresses["ui"]})
     urllib.request.urlopen(request, timeout=PATIENCE_SECONDS).close()
@@ -142,8 +143,10 @@ def test_one_warning_names_the_groups_and_its_fix_brings_every_record_back(kafka
     [alert] = receiver.alerts("/all", RULE)
     print(alert["cost"], alert["fix"], sep="\n")
     assert (alert["reader"], alert["severity"]) == (None, "warning")
-    assert alert["cost"].startswith(", ".join(sorted(names))) and "orders:2 (offsets 0 to 49)" in alert["cost"]
+    assert alert["cost"].startswith(", ".join(sorted(names))) and "orders:2 (offsets 0 to 49 so far)" in alert["cost"]
     assert "earliest has lost nothing" in alert["cost"]
+    [for_team] = receiver.alerts("/java", RULE)
+    assert "group reset java earliest" in for_team["fix"] and "librdkafka" not in str(for_team), for_team
     quiet.write_until_read([in_time])
 
     # A restart shows the new partitions to a classic group, which would otherwise take five minutes.
@@ -165,6 +168,9 @@ def test_one_warning_names_the_groups_and_its_fix_brings_every_record_back(kafka
     assert "new partition orders:1" in cli.run("group", "acknowledge", retired.name, "--reason=retired").ok()
     says = from_doctor(cli, "--ignore=*:java")[0]["says"]
     assert "kafkajs" in says and "java" not in says and retired.name not in says
+    acknowledge(ui, "&name=java")
+    wait_until(lambda: len(receiver.alerts("/java", RULE)) == 2, "the team's alert does not end")
+    assert {one["group"] for one in from_doctor(cli)} == {None, *names} - {"java", retired.name}
     acknowledge(ui)
     wait_until(lambda: [one["status"] for one in receiver.alerts("/all", RULE)] == ["begins", "acknowledged"])
 

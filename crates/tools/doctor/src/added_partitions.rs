@@ -35,6 +35,8 @@ pub struct AddedPartition {
     pub end: Offset,
     /// Whether a poll has found records, but no member. Otherwise the member may have come first.
     pub has_waited: bool,
+    /// Whether the group has taken a position. Until then, `end` grows with the log.
+    pub has_begun: bool,
 }
 
 /// An added partition, with the present facts about it.
@@ -44,6 +46,8 @@ pub struct PartitionAtRisk<'a> {
     pub added: &'a AddedPartition,
     group: &'a GroupFacts,
     partition: &'a PartitionFacts,
+    /// The end of the offsets that are still at risk.
+    end: Offset,
 }
 
 impl<'a> PartitionAtRisk<'a> {
@@ -57,7 +61,13 @@ impl<'a> PartitionAtRisk<'a> {
         if partition.log == Log::Gone || starts_at_first_record {
             return None;
         }
-        Some(Self { added, group, partition })
+        Some(Self { added, group, partition, end: added.end })
+    }
+
+    /// What remains after a rewind to the start of the log: the records that were deleted before it.
+    #[must_use]
+    pub fn after_late_rewind(self) -> Self {
+        Self { end: self.end.min(self.log_start()), ..self }
     }
 
     /// The start of the log, or 0 if it is unknown.
@@ -67,11 +77,11 @@ impl<'a> PartitionAtRisk<'a> {
     }
 
     fn has_records(&self) -> bool {
-        self.added.end > Offset::ZERO
+        self.end > Offset::ZERO
     }
 
     fn is_deleted(&self) -> bool {
-        self.has_records() && self.added.end <= self.log_start()
+        self.has_records() && self.end <= self.log_start()
     }
 }
 
@@ -116,20 +126,26 @@ fn notice(who: &str, risks: &[PartitionAtRisk<'_>]) -> Finding {
     let mut ends: BTreeMap<PartitionIndex, Offset> = BTreeMap::new();
     for risk in with_records() {
         let end = ends.entry(risk.added.partition).or_default();
-        *end = risk.added.end.max(*end);
+        *end = risk.end.max(*end);
     }
 
-    let ranges = ends.iter().map(|(index, end)| format!("{topic}:{index} (offsets 0 to {})", end.plus(-1)));
+    let so_far = if with_records().all(|risk| risk.added.has_begun) { "" } else { " so far" };
+    let ranges =
+        ends.iter().map(|(index, end)| format!("{topic}:{index} (offsets 0 to {}{so_far})", end.plus(-1)));
     let ranges = listed(ranges.collect(), "other partition");
     let evidence = if risks.iter().any(|risk| risk.added.has_waited) {
         "records arrived before a member was assigned"
     } else {
-        "polls cannot tell whether records arrived before a member was assigned"
+        "polls cannot tell whether records arrived before a member began to read"
+    };
+    let choice = if with_records().any(|risk| risk.log_start() > Offset::ZERO) {
+        "no rewind brings back the records that retention has deleted there"
+    } else {
+        "you can choose the rewind, which repeats what it has read there"
     };
     let message = format!(
         "{who} may miss the first records of new partitions: {ranges}; {evidence}; a group with \
-         auto.offset.reset=earliest has lost nothing; for any other you can choose the rewind, which repeats \
-         what it has read there"
+         auto.offset.reset=earliest has lost nothing; for any other {choice}"
     );
 
     let subject = Subject { topic: Some(topic.clone()), ..Subject::default() };
@@ -163,10 +179,12 @@ fn rewind(topic: &str, risks: &[PartitionAtRisk<'_>]) -> Fix {
     };
 
     let groups: BTreeSet<&str> = rewound().map(|added| added.group.as_str()).collect();
-    if groups.len() > REWOUND_GROUPS_MAX {
+    let partitions: BTreeSet<PartitionIndex> = rewound().map(|added| added.partition).collect();
+    // One command moves each of its groups in each of its partitions.
+    let moves_too_much = rewound().count() < groups.len() * partitions.len();
+    if moves_too_much || groups.len() > REWOUND_GROUPS_MAX {
         return Fix::ByHand("`milepost doctor --format csv` lists each group with its rewind".to_owned());
     }
-    let partitions: BTreeSet<PartitionIndex> = rewound().map(|added| added.partition).collect();
     let numbers: Vec<String> = partitions.iter().map(ToString::to_string).collect();
     moves::rewind_once(Vec::from_iter(groups), format!("{topic}:{}", numbers.join(",")), added_after).into()
 }
@@ -184,7 +202,7 @@ mod tests {
     use crate::testing::{NOW, partition};
 
     /// The logs have the offsets 2 to 9. The group `g1` is a Kafka Streams application.
-    fn found(groups: usize, end: i64, has_waited: bool) -> Vec<Finding> {
+    fn facts(groups: usize, end: i64, has_waited: bool) -> Vec<(AddedPartition, GroupFacts)> {
         let mut facts = Vec::new();
         for number in 0..groups {
             let group = format!("g{number}");
@@ -196,6 +214,7 @@ mod tests {
                 since: NOW,
                 end: Offset(end),
                 has_waited,
+                has_begun: true,
             };
             let partitions = vec![partition(0, 5), partition(1, 5)];
             facts.push((
@@ -203,9 +222,35 @@ mod tests {
                 GroupFacts { group, partitions, is_streams: number == 1, ..GroupFacts::default() },
             ));
         }
+        facts
+    }
+
+    fn found(groups: usize, end: i64, has_waited: bool) -> Vec<Finding> {
+        examine(&facts(groups, end, has_waited))
+    }
+
+    fn examine(facts: &[(AddedPartition, GroupFacts)]) -> Vec<Finding> {
         let risks: Vec<_> =
             facts.iter().filter_map(|(added, group)| PartitionAtRisk::new(added, group)).collect();
         examine_added_partitions(&risks, str::to_owned)
+    }
+
+    #[test]
+    fn groups_with_different_partitions_share_no_rewind() {
+        let mut facts = facts(3, 5, true);
+        facts[0].0.partition = PartitionIndex(0);
+        let findings = examine(&facts);
+        assert!(matches!(findings[0].fix, Fix::ByHand(_)));
+        assert_eq!(findings[1].fix, moves::rewind_once(vec!["g0"], "t:0".to_owned(), NOW).into());
+    }
+
+    #[test]
+    fn a_late_rewind_leaves_the_deleted_records() {
+        let (added, group) = &facts(1, 5, true)[0];
+        let risk = PartitionAtRisk::new(added, group).unwrap().after_late_rewind();
+        let warning = &examine_added_partitions(&[risk], str::to_owned)[0];
+        assert!(warning.message.contains("(offsets 0 to 1)") && warning.message.contains("has deleted"));
+        assert!(matches!(warning.fix, Fix::ByHand(_)));
     }
 
     #[test]

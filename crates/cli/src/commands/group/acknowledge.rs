@@ -49,6 +49,11 @@ pub(super) fn run(flags: &Acknowledge) -> Result<(), Failure> {
             "{}: there is no open skip, lost offset or gap to acknowledge",
             shown_name(&flags.group)
         ));
+        if flags.topics.iter().any(|topic| !topic.partitions.is_empty()) {
+            say(
+                "check the partition numbers; for new partitions, run this where the web UI or exporter runs",
+            );
+        }
     }
     for sentence in &ended {
         output::print(&format!("acknowledged: {}\n", visible(sentence)))?;

@@ -9,7 +9,8 @@
 //! ```
 //!
 //! Without the looks 2 and 3, nobody can tell whether the records or the member came first. If look 4 finds
-//! the partition empty, or the first commit is below 30, the group has missed nothing.
+//! the partition empty, or the first commit is below 30, the group has missed nothing. A busy member
+//! takes its position only after its batch, so in a group with lag the range stays open for a while.
 //!
 //! The finding is about all groups of the topic and needs their histories, so a check makes it.
 
@@ -20,12 +21,16 @@ use milepost_model::{Offset, PartitionIndex, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::lane::LaneState;
-use super::observation::{LaneObservation, Observation, Waiting};
+use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting};
 use super::wait::LateStart;
 use super::{DAY_MS, MINUTE_MS, SECOND_MS};
 
 /// A command that adds partitions gets this time to commit their first offsets.
 const GRACE_MS: i64 = 20 * SECOND_MS;
+/// After a longer time without looks, a new partition is probably old enough to need no grace.
+const UNWATCHED_MS: i64 = 10 * MINUTE_MS;
+/// The default of `max.poll.interval.ms`, within which a member takes its position in an assigned partition.
+const BATCH_MS_MAX: i64 = 5 * MINUTE_MS;
 /// How far the clock of a broker or of another machine may be behind.
 const CLOCK_SKEW_MS: i64 = MINUTE_MS;
 
@@ -42,6 +47,11 @@ pub(super) struct Growth {
 struct Added {
     /// The time of the last look without the partition.
     absent_ms: i64,
+    /// The time from which the partition may be reported.
+    #[serde(default)]
+    due_ms: i64,
+    /// The time of the first look with a member or a commit.
+    assigned_ms: Option<i64>,
     /// The time of the first look with records, or until then of the first look with the partition.
     since_ms: i64,
     /// The end of the offsets that are at risk.
@@ -50,7 +60,7 @@ struct Added {
     lowest_late_start: u64,
     /// Whether a look has shown records, but no member.
     has_waited: bool,
-    /// Whether a look has shown a member or a commit, so that later records are not at risk.
+    /// Whether the group has taken a position, so that later records are not at risk.
     has_begun: bool,
 }
 
@@ -75,8 +85,10 @@ impl Growth {
         if let Some((known, absent_ms)) = self.highest
             && now_ms - absent_ms < DAY_MS
         {
+            let due_ms = if now_ms - absent_ms < UNWATCHED_MS { now_ms + GRACE_MS } else { now_ms };
             for lane in lanes.iter().filter(|lane| lane.index() > known) {
-                self.added.insert(lane.index(), Added { absent_ms, since_ms: now_ms, ..Added::default() });
+                self.added
+                    .insert(lane.index(), Added { absent_ms, due_ms, since_ms: now_ms, ..Added::default() });
             }
             // The brokers learn of a new partition one after the other, so a look may lack it again.
             highest = highest.max(known);
@@ -84,11 +96,12 @@ impl Growth {
         self.highest = Some((highest, now_ms));
 
         self.added.retain(|_, added| now_ms - added.since_ms < DAY_MS);
+        let is_busy = !self.added.is_empty() && observation.lanes.iter().any(has_lag);
         for lane in lanes {
             let Some(added) = self.added.get_mut(&lane.index()) else { continue };
-            added.note(lane, observation);
+            added.note(lane, observation, is_busy);
             let is_first_commit = states.get(&lane.index()).is_none_or(|state| state.is_uncommitted);
-            if added.is_safe(lane, is_first_commit) {
+            if added.is_safe(lane, observation, is_first_commit) {
                 self.added.remove(&lane.index());
             }
         }
@@ -119,7 +132,7 @@ impl Growth {
     }
 
     pub(super) fn at_risk(&self, group: &str, topic: &str, now_ms: i64) -> Vec<AddedPartition> {
-        let is_due = |added: &Added| now_ms - added.absent_ms >= GRACE_MS && now_ms - added.since_ms < DAY_MS;
+        let is_due = |added: &Added| now_ms >= added.due_ms && now_ms - added.since_ms < DAY_MS;
         let due = self.added.iter().filter(|(_, added)| is_due(added));
         due.map(|(index, added)| AddedPartition {
             group: group.to_owned(),
@@ -129,13 +142,14 @@ impl Growth {
             since: Timestamp(added.since_ms),
             end: Offset(added.end.cast_signed()),
             has_waited: added.has_waited,
+            has_begun: added.has_begun,
         })
         .collect()
     }
 }
 
 impl Added {
-    fn note(&mut self, lane: &LaneObservation<'_>, observation: &Observation<'_>) {
+    fn note(&mut self, lane: &LaneObservation<'_>, observation: &Observation<'_>, is_busy: bool) {
         let Some(end) = lane.end else { return };
         if self.has_begun {
             return;
@@ -144,29 +158,45 @@ impl Added {
             self.since_ms = observation.time_ms;
         }
 
-        if lane.is_uncommitted && lane.owner().is_none() {
-            // A look reads the members before the end, so only the earlier end is sure to precede a member.
-            self.lowest_late_start = self.end;
+        if !lane.is_uncommitted || lane.owner().is_some() {
+            let assigned_ms = *self.assigned_ms.get_or_insert(observation.time_ms);
+            let may_be_in_batch =
+                lane.is_uncommitted && is_busy && observation.time_ms - assigned_ms < BATCH_MS_MAX;
+            // An open transaction hides records that a consumer with `read_uncommitted` may have passed.
+            self.has_begun = !may_be_in_batch && lane.waiting != Waiting::HeldBack;
+        } else if self.assigned_ms.is_none() {
+            // A rebalance may hide a member. A look reads the members before the end, so only the earlier end
+            // is sure to precede one.
+            if matches!(lane.holder, Holder::Nobody) || observation.presence == Presence::Gone {
+                self.lowest_late_start = self.end;
+            }
             // A command that pauses the group commits the start of a new partition itself.
             self.has_waited |= end > 0 && !observation.group.is_paused;
-        } else {
-            // An open transaction hides records that a consumer with `read_uncommitted` may have passed.
-            self.has_begun = lane.waiting != Waiting::HeldBack;
         }
         self.end = if lane.is_uncommitted { end } else { lane.number().unwrap_or(end).min(end) };
     }
 
     /// Whether the group is known to get all records of the partition.
-    fn is_safe(&self, lane: &LaneObservation<'_>, is_first_commit: bool) -> bool {
+    fn is_safe(
+        &self,
+        lane: &LaneObservation<'_>,
+        observation: &Observation<'_>,
+        is_first_commit: bool,
+    ) -> bool {
         if self.has_begun && self.end == 0 {
             return true;
         }
-        if lane.is_uncommitted {
+        // A consumer may still overwrite a rewind during the pause.
+        if lane.is_uncommitted || (observation.group.is_paused && !is_first_commit) {
             return false;
         }
         lane.number()
             .is_some_and(|offset| offset == 0 || (is_first_commit && offset < self.lowest_late_start))
     }
+}
+
+fn has_lag(lane: &LaneObservation<'_>) -> bool {
+    !lane.is_uncommitted && lane.number().zip(lane.end).is_some_and(|(offset, end)| offset < end)
 }
 
 /// Whether a log has become shorter, or all offsets are gone, as after the deletion of the topic.

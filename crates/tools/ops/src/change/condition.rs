@@ -96,6 +96,16 @@ pub(super) fn apply_once(
                 shown_name(group)
             ));
         }
+
+        let is_covered = found.is_followed() && found.history.gaps_of(group).all(|gap| gap.until < since);
+        let goes_back =
+            |planned: &Move| planned.old.as_ref().is_some_and(|old| old.offset > planned.new.offset);
+        if !is_covered && moves.iter().any(goes_back) {
+            notes.push(format!(
+                "{}: the offset history is incomplete, so --once-since may miss a rewind from another machine",
+                shown_name(group)
+            ));
+        }
     }
     session.note_few(&notes);
     Ok(())

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use milepost_client::Cluster;
 use milepost_doctor::over_time::UNCERTAIN_START;
 use milepost_doctor::{AddedPartition, Facts, Finding, PartitionAtRisk, Subject, examine_added_partitions};
-use milepost_history::{Delivery, History, Place, Timeline};
+use milepost_history::{Delivery, History, Place, Timeline, Timelines};
 use milepost_kafka_admin::shown_name;
+use milepost_model::Offset;
 
 use super::Scope;
 use crate::Error;
@@ -31,6 +32,7 @@ pub(super) fn judge(
     let Some(since) = added.iter().map(|added| added.added_after).min() else { return Ok(Judged::default()) };
     let rewinds = Rewinds::read(scope.session, cluster, since)?;
     let groups: BTreeMap<_, _> = facts.groups.iter().map(|group| (&group.group, group)).collect();
+    let mut timelines_by_group = timelines_by_group(history);
 
     let mut open = Vec::new();
     let mut settled = Vec::new();
@@ -41,20 +43,37 @@ pub(super) fn judge(
             continue;
         }
 
-        let timelines = history.timelines(name, &|_| None);
+        let timelines = timelines_by_group.remove(name.as_str()).unwrap_or_default();
         for added in in_group {
             let Some(risk) = PartitionAtRisk::new(added, group) else { continue };
             let place = Place::new(added.topic.as_str(), added.partition);
-            let rewind = rewinds.find(name, &timelines, &place, risk.log_start(), added.added_after);
             let is_known = timelines.get(&place).is_some_and(|timeline| knows_fetches(timeline, added));
-            if rewind == Rewind::Done || is_known || is_accepted(history, added) {
+            if is_known || is_accepted(history, added) {
                 settled.push(added.clone());
-            } else if rewind == Rewind::NotSeen {
-                open.push(risk);
+                continue;
+            }
+
+            let rewind_to = |target| rewinds.find(name, &timelines, &place, target, added.added_after);
+            match rewind_to(risk.log_start()) {
+                Rewind::NotSeen => open.push(risk),
+                Rewind::Done if rewind_to(Offset::ZERO) != Rewind::Done => {
+                    open.push(risk.after_late_rewind())
+                }
+                Rewind::Done if !rewinds.may_still_fail(name, &place) => settled.push(added.clone()),
+                Rewind::Done | Rewind::Underway => {}
             }
         }
     }
     Ok(Judged { findings: examine_added_partitions(&open, |name| shown_name(name).into_owned()), settled })
+}
+
+fn timelines_by_group(history: &History) -> BTreeMap<&str, Timelines<'_>> {
+    let mut by_group: BTreeMap<&str, Timelines<'_>> = BTreeMap::new();
+    for timeline in history.all_timelines() {
+        let Some(first) = timeline.steps.first().copied() else { continue };
+        by_group.entry(&first.event.group).or_default().insert(first.moved.place.clone(), timeline);
+    }
+    by_group
 }
 
 /// Whether our server has judged the first commit. The group has then got the records, or `skipped-records`.

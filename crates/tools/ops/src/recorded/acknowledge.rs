@@ -10,7 +10,9 @@ use std::ops::ControlFlow;
 use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
 use milepost_doctor::{AddedPartition, OverwrittenFacts, RemovedFacts};
-use milepost_history::{AcknowledgedRange, Acknowledgement, ChunkHeader, History, Place, Skip, Tier};
+use milepost_history::{
+    AcknowledgedRange, Acknowledgement, ChunkHeader, Evidence, History, Place, Skip, Tier,
+};
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::OffsetPlan;
@@ -30,6 +32,8 @@ struct Accepted {
     range: AcknowledgedRange,
     time: Timestamp,
     sentence: String,
+    /// Whether the group may well have read the records.
+    is_unverified: bool,
 }
 
 impl Accepted {
@@ -38,6 +42,7 @@ impl Accepted {
         Self {
             range: AcknowledgedRange { place: (*place).clone(), from: Some(offsets.start), to: offsets.end },
             time: skip.time,
+            is_unverified: skip.evidence == Evidence::Unverified,
             sentence: format!(
                 "offsets {} to {} of {place}, passed with {}",
                 offsets.start,
@@ -51,7 +56,7 @@ impl Accepted {
         let place = Place::new(added.topic.as_str(), added.partition);
         let sentence = format!("offsets 0 to {} of the new partition {place}", added.end.plus(-1));
         let range = AcknowledgedRange { place, from: Some(Offset::ZERO), to: added.end };
-        Self { range, time: added.since, sentence }
+        Self { range, time: added.since, sentence, is_unverified: true }
     }
 
     fn removed(removed: &RemovedFacts) -> Self {
@@ -66,13 +71,41 @@ impl Accepted {
 
     fn offset(place: Place, offset: Offset, time: Timestamp, fate: &str) -> Self {
         let sentence = format!("the offset {offset} of {place}, {fate}");
-        Self { range: AcknowledgedRange { place, from: Some(offset), to: offset }, time, sentence }
+        Self {
+            range: AcknowledgedRange { place, from: Some(offset), to: offset },
+            time,
+            sentence,
+            is_unverified: false,
+        }
     }
+}
+
+/// What an acknowledgement accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Accepts {
+    /// Both of the other kinds.
+    All,
+    /// Skips, lost offsets, overwritten moves and gaps.
+    Events,
+    /// The risk in new partitions.
+    NewPartitions,
 }
 
 /// Ends the findings about the skips, lost offsets, overwritten moves and gaps of a group, and moves nothing.
 /// Returns a sentence for each thing that was acknowledged.
 pub fn acknowledge(
+    session: &Session,
+    name: &str,
+    topics: &[TopicFilter],
+    user: &str,
+    reason: &str,
+) -> Result<Vec<String>, Error> {
+    acknowledge_only(Accepts::All, session, name, topics, user, reason)
+}
+
+/// Like [`acknowledge`], for a person who has seen only one kind of finding.
+pub fn acknowledge_only(
+    accepts: Accepts,
     session: &Session,
     name: &str,
     topics: &[TopicFilter],
@@ -108,21 +141,16 @@ pub fn acknowledge(
     let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
     accepted.extend(overwritten.iter().map(Accepted::overwritten));
 
-    for added in Memory::load_for_cluster(session)?.added_partitions(now.0) {
-        let is_listed = accepted.iter().any(|accepted| is_start_of(&accepted.range, &added));
-        if added.group == *group
-            && added.end > Offset::ZERO
-            && !is_listed
-            && !is_accepted(&found.history, &added)
-        {
-            accepted.push(Accepted::added(&added));
-        }
-    }
+    let mut added = Memory::load_for_cluster(session)?.added_partitions(now.0);
+    added.retain(|added| {
+        added.group == *group && added.end > Offset::ZERO && !is_accepted(&found.history, added)
+    });
+    let mut accepted = choose(accepts, accepted, &added);
 
     // A gap may hide a skip in any topic, so only an acknowledgement of all topics covers it.
     let mut gaps = Vec::new();
     if topics.is_empty() {
-        gaps.extend(found.open_gaps(group, now));
+        gaps.extend(found.open_gaps(group, now).filter(|_| accepts != Accepts::NewPartitions));
     } else {
         accepted.retain(|accepted| topics.iter().any(|topic| topic.takes(&partition(&accepted.range.place))));
     }
@@ -149,6 +177,10 @@ pub fn acknowledge(
         // The cluster's permissions do not guard a folder, so anybody who has logged in could acknowledge for
         // any group.
         Some(Location::Folder(_)) if session.identity.login.is_some() => {
+            // For new partitions, the web UI also has its own mark, which ends the team's alert.
+            if accepts == Accepts::NewPartitions {
+                return Ok(Vec::new());
+            }
             return Err(Error::Usage(
                 "a web UI with --login stores no acknowledgement in a folder; record into a topic, or use `milepost group acknowledge`"
                     .to_owned(),
@@ -171,6 +203,25 @@ pub fn acknowledge(
     let mut sentences: Vec<String> = accepted.into_iter().map(|accepted| accepted.sentence).collect();
     sentences.extend(gaps.into_iter().map(words::gap));
     Ok(sentences)
+}
+
+/// The first commit in a new partition may be among the events too, as a possible skip.
+fn choose(accepts: Accepts, mut events: Vec<Accepted>, added: &[AddedPartition]) -> Vec<Accepted> {
+    let is_in_added = |event: &Accepted| added.iter().any(|added| is_start_of(&event.range, added));
+    match accepts {
+        Accepts::All => {}
+        Accepts::NewPartitions => events.retain(|event| event.is_unverified && is_in_added(event)),
+        Accepts::Events => {
+            events.retain(|event| !event.is_unverified || !is_in_added(event));
+            return events;
+        }
+    }
+    for added in added {
+        if !events.iter().any(|event| is_start_of(&event.range, added)) {
+            events.push(Accepted::added(added));
+        }
+    }
+    events
 }
 
 /// Whether somebody has accepted that a group may miss the first records of a new partition.
@@ -271,4 +322,33 @@ fn has_history_of_cluster(
         Ok(ControlFlow::Continue(()))
     })?;
     Ok(has_chunk_of_cluster)
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_model::PartitionIndex;
+
+    use super::*;
+
+    #[test]
+    fn one_kind_of_acknowledgement_leaves_the_other_open() {
+        let time = Timestamp(0);
+        let added = [AddedPartition {
+            group: "billing".to_owned(),
+            topic: "orders".to_owned(),
+            partition: PartitionIndex(1),
+            added_after: time,
+            since: time,
+            end: Offset(9),
+            has_waited: true,
+            has_begun: true,
+        }];
+        for (accepts, expected) in
+            [(Accepts::All, &[5, 9][..]), (Accepts::Events, &[5]), (Accepts::NewPartitions, &[9])]
+        {
+            let lost = Accepted::offset(Place::new("refunds", PartitionIndex(0)), Offset(5), time, "lost");
+            let chosen = choose(accepts, vec![lost, Accepted::added(&added[0])], &added);
+            assert_eq!(chosen.iter().map(|accepted| accepted.range.to.0).collect::<Vec<_>>(), expected);
+        }
+    }
 }

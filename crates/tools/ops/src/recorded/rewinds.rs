@@ -51,6 +51,12 @@ impl Rewinds {
         Ok(Self { logged, now: session.clock.now() })
     }
 
+    /// Whether a command on this machine may still find that a consumer has overwritten its move.
+    pub(crate) fn may_still_fail(&self, group: &str, place: &Place) -> bool {
+        let mut logged = self.logged.get(&(group.to_owned(), place.clone())).into_iter().flatten();
+        logged.any(|moved| self.now < moved.time.plus_ms(UNDERWAY_MS_MAX))
+    }
+
     /// Whether the group with these timelines has gone to `target`, or before it, since this time.
     pub(crate) fn find(
         &self,

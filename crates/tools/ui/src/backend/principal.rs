@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Clock, Cluster, Login};
+use milepost_doctor::over_time::UNCERTAIN_START;
 use milepost_doctor::{LOST_OFFSETS, OVERWRITTEN_MOVE};
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::TopicFilter;
@@ -19,7 +20,7 @@ use milepost_ops::export::Polled;
 use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::SkipNews;
-use milepost_ops::recorded::acknowledge::acknowledge;
+use milepost_ops::recorded::acknowledge::{Accepts, acknowledge_only};
 use milepost_ops::watcher::{Settings, Watcher};
 use milepost_ops::{Identity, KeptConnection, Session};
 use milepost_positions::Address;
@@ -447,14 +448,22 @@ impl Backend for Principal {
 
         let is_kept_in_history = place.is_kafka()
             && findings.iter().any(|finding| RULES_ACKNOWLEDGED_IN_HISTORY.contains(&finding.rule));
+        let user = acknowledged.user.as_deref().unwrap_or("the page");
+        let accept = |accepts, subject: &Subject, topics: &[TopicFilter]| {
+            acknowledge_only(accepts, &subject.session, &subject.name, topics, user, &acknowledged.reason)
+        };
         if is_kept_in_history && let Some(subject) = &subject {
-            let user = acknowledged.user.as_deref().unwrap_or("the page");
-            return Ok(acknowledge(&subject.session, &subject.name, &[], user, &acknowledged.reason)?);
+            return Ok(accept(Accepts::Events, subject, &[])?);
         }
 
+        let grown: Vec<TopicFilter> = findings.iter().copied().filter_map(grown_topic).collect();
+        let sentences = match &subject {
+            Some(subject) if !grown.is_empty() => accept(Accepts::NewPartitions, subject, &grown)?,
+            _ => Vec::new(),
+        };
         let name = reader.map(|key| key.name.as_str());
         self.setup.marks.acknowledge(place, name, findings, acknowledged)?;
-        Ok(Vec::new())
+        Ok(sentences)
     }
 
     fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem> {
@@ -480,6 +489,12 @@ impl Backend for Principal {
     fn metrics(&self, source: usize) -> Option<Arc<Polled>> {
         lock(&self.places[source].metrics).clone()
     }
+}
+
+/// Returns the topic of a finding about new partitions. The other findings of its rule name one partition.
+fn grown_topic(finding: &Finding) -> Option<TopicFilter> {
+    let lane: TopicFilter = finding.lane.as_deref()?.parse().ok()?;
+    (finding.rule == UNCERTAIN_START.id && lane.partitions.is_empty()).then_some(lane)
 }
 
 /// Turns the name of a reader, which is a percent-encoded path, into its address. Returns `None` if that lies

@@ -60,6 +60,34 @@ pub(super) struct Alert {
     /// For an alert about new partitions: the groups at risk, whose teams hear of it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) groups: Vec<String>,
+    /// The notices of these groups.
+    #[serde(skip)]
+    notices: Vec<Alert>,
+}
+
+impl Alert {
+    /// Returns an alert about new partitions that names and rewinds only a team's own groups, if it has any.
+    pub(super) fn for_team(&self, is_own: impl Fn(Option<&str>) -> bool) -> Option<Self> {
+        let own: Vec<&Self> = self.notices.iter().filter(|notice| is_own(notice.reader.as_deref())).collect();
+        let mut alert = Self {
+            id: self.id,
+            reader: None,
+            severity: self.severity,
+            events: self.events.clone(),
+            topic: self.topic.clone(),
+            groups: own.iter().filter_map(|notice| notice.reader.clone()).collect(),
+            ..Self::clone(own.first()?)
+        };
+
+        let (first, others) = alert.groups.split_first()?;
+        let mut cost = format!("{first}: {}", alert.cost);
+        if !others.is_empty() {
+            cost = format!("{cost}; also at risk: {}", others.join(", "));
+            "the web UI has the rewind of each group".clone_into(&mut alert.fix);
+        }
+        alert.cost = words::shortened(&cost, TEXT_CHARS_MAX);
+        Some(alert)
+    }
 }
 
 /// Returns the alerts of a board that have at least this severity.
@@ -93,9 +121,14 @@ fn about_new_partitions(board: &Board, finding: &Finding) -> Alert {
         alert.events.insert(finding.identity.to_string());
     }
 
+    let is_part =
+        |notice: &&Finding| notice.rule == finding.rule && notice.lane == finding.lane && notice.is_open();
     for (reader, findings) in board.findings.all() {
-        if findings.iter().any(|notice| notice.rule == finding.rule && notice.lane == finding.lane) {
-            alert.groups.extend(reader.map(str::to_owned));
+        if let Some(group) = reader
+            && let Some(notice) = findings.iter().find(is_part)
+        {
+            alert.groups.push(group.to_owned());
+            alert.notices.push(from_findings(board, reader, &[notice]));
         }
     }
     alert
@@ -130,6 +163,7 @@ fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> 
         events: causing_events(board, reader, worst.rule),
         topic: None,
         groups: Vec::new(),
+        notices: Vec::new(),
     };
     if worst.rule == NEAR_LOSS.id {
         alert.lane.clone_from(&worst.lane);

@@ -394,11 +394,11 @@ impl Sender {
 
         let webhook = &self.route.webhook;
         let alerts_by_board = self.cache.alerts(boards);
-        let alerts =
-            alerts_by_board.iter().flat_map(|alerts| alerts.iter()).filter(|alert| webhook.takes(alert));
+        let alerts = alerts_by_board.iter().flat_map(|alerts| alerts.iter());
+        let alerts: Vec<_> = alerts.filter_map(|alert| webhook.select(alert)).collect();
         let is_severe_enough = |alert: &Alert| alert.severity >= webhook.severity;
         self.route.tracker.observe(
-            alerts,
+            alerts.iter(),
             is_severe_enough,
             &EndDetector::new(boards),
             self.collector.clock.now().0,

@@ -1,5 +1,6 @@
 //! One receiver of notifications: its filters, its secret URL, and the request to it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Uri;
@@ -108,6 +109,17 @@ impl Webhook {
         self.clusters.matches(&alert.cluster)
             && self.rules.takes(Some(&alert.rule))
             && (is_for_all_teams || names_own_group || self.groups.takes(alert.reader.as_deref()))
+    }
+
+    /// Returns the alert as this webhook may see it, if it passes the filters.
+    pub(super) fn select(&self, alert: &Arc<Alert>) -> Option<Arc<Alert>> {
+        if !self.takes(alert) {
+            return None;
+        }
+        if alert.topic.is_none() || self.groups.takes(None) {
+            return Some(Arc::clone(alert));
+        }
+        alert.for_team(|group| self.groups.takes(group)).map(Arc::new)
     }
 
     /// Posts a message once, and waits for the answer.

@@ -9,6 +9,14 @@ const OLD: Partition = (500, Some(500), true);
 
 /// Takes a look after a minute and a restart. Returns the ends at risk, and whether records have waited.
 fn look(behaviour: &mut Behaviour, partitions: &[Partition]) -> Vec<(i64, bool)> {
+    look_with(behaviour, partitions, |_| {})
+}
+
+fn look_with(
+    behaviour: &mut Behaviour,
+    partitions: &[Partition],
+    adjust: fn(&mut Observation<'_>),
+) -> Vec<(i64, bool)> {
     let member = Holder::Member { id: "m-1", client_id: "", host: "" };
     let lanes = (0..).zip(partitions).map(|(index, (end, committed, is_assigned))| LaneObservation {
         position: committed.map(|offset| LanePosition { number: Some(offset), text: None }),
@@ -19,7 +27,7 @@ fn look(behaviour: &mut Behaviour, partitions: &[Partition]) -> Vec<(i64, bool)>
         ..LaneObservation::unread("orders", Some(PartitionIndex(index)))
     });
     let time_ms = behaviour.observed_ms().unwrap_or(DAY_MS) + MINUTE_MS;
-    let observation = Observation {
+    let mut observation = Observation {
         reader: "billing",
         system: System::Kafka,
         time_ms,
@@ -30,11 +38,12 @@ fn look(behaviour: &mut Behaviour, partitions: &[Partition]) -> Vec<(i64, bool)>
         group: GroupState { is_rebalancing: partitions.is_empty(), ..GroupState::default() },
         own_moves: &[],
     };
+    adjust(&mut observation);
 
     *behaviour = serde_json::from_str(&serde_json::to_string(behaviour).unwrap()).unwrap();
     assert_eq!(assess(&observation, behaviour, None).findings, []);
     behaviour
-        .added_partitions("billing", time_ms)
+        .added_partitions("billing", time_ms + MINUTE_MS / 2)
         .iter()
         .map(|added| (added.end.0, added.has_waited))
         .collect()
@@ -93,4 +102,32 @@ fn a_state_that_was_saved_without_the_size_of_the_topic_shows_no_growth() {
     let mut behaviour = serde_json::from_value(saved).unwrap();
     assert_eq!(look(&mut behaviour, &[OLD, (9, None, false)]), []);
     assert_eq!(look(&mut behaviour, &[OLD, (9, None, false), (5, None, false)]), [(5, true)]);
+}
+
+#[test]
+fn a_member_with_lag_may_take_its_position_long_after_the_assignment() {
+    let busy = |committed| (600, Some(committed), true);
+    let assigned = [busy(510), (0, None, true)];
+    assert_eq!(after(&[&[OLD], &assigned, &[busy(520), (50, Some(50), true)]]), [(50, false)]);
+    assert_eq!(after(&[&[OLD], &assigned, &[busy(600), (0, None, true)]]), []);
+}
+
+#[test]
+fn neither_a_rebalance_nor_an_overwritten_rewind_shows_that_a_group_is_safe() {
+    let mut behaviour = Behaviour::default();
+    look(&mut behaviour, &[OLD]);
+    for end in [60, 90] {
+        look_with(&mut behaviour, &[OLD, (end, None, false)], |seen| seen.lanes[1].holder = Holder::Unnamed);
+    }
+    assert_eq!(look(&mut behaviour, &[OLD, (90, Some(50), true)]), [(50, true)]);
+    look_with(&mut behaviour, &[OLD, (90, Some(0), false)], |seen| seen.group.is_paused = true);
+    assert_eq!(look(&mut behaviour, &[OLD, (90, Some(90), true)]), [(50, true)]);
+}
+
+#[test]
+fn the_grace_begins_with_the_first_look_at_the_partition() {
+    let mut behaviour = Behaviour::default();
+    look(&mut behaviour, &[OLD]);
+    assert_eq!(look(&mut behaviour, &[OLD, (9, None, false)]), [(9, true)]);
+    assert_eq!(behaviour.added_partitions("billing", behaviour.observed_ms().unwrap()), []);
 }
