@@ -58,9 +58,9 @@ class Scene:
         assert ran.code == 1 and "FAILED for 1 group" in ran.out and "run the same command again" in ran.err, ran
         assert self.offsets() == [None, 0]
 
-    def join(self, name, topic="t"):
+    def join(self, name):
         """Gives the group a member that never comes back after its removal. Returns its id."""
-        subscription = wire.i16(0) + wire.array([wire.text(topic)]) + wire.i32(-1)
+        subscription = wire.i16(0) + wire.array([wire.text("t")]) + wire.i32(-1)
         return self.ask(wire.joined_member, name, 300_000, ("consumer", "range", subscription), b"")[0]
 
     def start_slowly(self):
@@ -106,7 +106,9 @@ def test_a_repeat_rewinds_only_the_failed_group_even_after_further_growth(scene)
     assert "use --partitions 2" in scene.alter("--yes", count=3).err
     assert (scene.count(), scene.offsets()) == (3, [9, 9])
 
-    assert "replays up to 7 " in scene.alter("--yes").ok()
+    assert "did not finish for a" in scene.alter("--yes", "--exclude-group", "a", count=3).err
+    repeat = scene.alter("--yes")
+    assert "replays up to 7 " in repeat.ok() and "deleted already, and a may have skipped" in repeat.err, repeat
     assert "could only skip records" in scene.cli.run("group", "undo", "a", "--yes").err
     assert scene.offsets() == [2, 9]
     assert scene.alter("--yes", count=3).ok() == "t already has 3 partitions\n"
@@ -226,11 +228,23 @@ def test_a_failed_lookup_interrupts_no_other_group(scene):
 def test_groups_that_will_not_read_the_new_partition_are_left_out(scene):
     scene.alter("--yes").ok()
     scene.server.produce(5, 1)
-    scene.join("a", topic="other")
     scene.ask(commit, "only-0", {("t", 0): 0})
     done = scene.alter("--yes", "--format", "json", count=3).json()
-    assert [left["group"] for left in done["left_out"]] == ["a", "only-0"]
-    assert [scene.ask(wire.committed, name, "t", 2) for name in ("a", "b", "only-0")] == [None, 0, None]
+    assert [left["group"] for left in done["left_out"]] == ["only-0"]
+    assert [scene.ask(wire.committed, name, "t", 2) for name in ("a", "b", "only-0")] == [0, 0, None]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_a_group_gets_offsets_while_only_its_consumer_of_another_topic_runs(scene, protocol):
+    scene.cli.run("topic", "create", "other").ok()
+    settings = {"bootstrap.servers": scene.server.bootstrap, "group.id": "a", "group.protocol": protocol}
+    with contextlib.closing(Consumer(settings)) as consumer:
+        consumer.subscribe(["other"])
+        wait_until(lambda: consumer.poll(0.1) is None and consumer.assignment())
+        running = scene.cli.start("topic", "alter", "t", "-p", "2", "--init-offsets", "--live", "--watch", "1s", "--yes")
+        wait_until(lambda: consumer.poll(0.1) is None and running.process.poll() is not None)
+        running.rest().ok()
+    assert scene.offsets() == [0, 0]
 
 
 def test_the_plan_warns_that_a_group_without_commits_may_replay(scene):

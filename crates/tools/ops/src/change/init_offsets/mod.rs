@@ -142,6 +142,12 @@ impl TopicGrowth {
                 "an earlier command did not finish for {names}; what they have read in its new partitions repeats"
             ));
         }
+        if let Some(names) = self.survey.names(GroupStart::has_deleted_records) {
+            let message = format!(
+                "the first records of the new partitions are deleted already, and {names} may have skipped them"
+            );
+            self.session.warn(Remark::manual(Code::Retention, message, "get them from their source"));
+        }
         if let Some(names) = self.survey.names(|start| start.method != Method::Commit) {
             self.session
                 .note(&format!("milepost interrupts {names}; uncommitted work repeats in all partitions"));

@@ -55,6 +55,11 @@ impl GroupStart {
         matches!(self.result, Some(Ok(())))
     }
 
+    /// Whether a rewound partition no longer begins at 0, as every new partition does.
+    pub(super) fn has_deleted_records(&self) -> bool {
+        self.plan.moves.iter().any(|planned| planned.new.offset > Offset::ZERO)
+    }
+
     /// Gives the plan the group's present offsets. It also looks up the log start offsets of the rewound
     /// partitions, which retention may have raised.
     pub(super) fn update(

@@ -83,13 +83,6 @@ impl Scope {
             || description.subscribed().is_none_or(|topics| topics.contains(&self.topic))
     }
 
-    /// Whether a group runs without the topic. During a pause, some of its members may be away.
-    fn is_dropped_by(&self, group: &GroupFacts) -> bool {
-        let Some(known) = group.known() else { return false };
-        let is_running = !known.members.is_empty() && known.guest().is_none();
-        is_running && !self.may_subscribe(known) && !self.unconfirmed.contains_key(&group.group)
-    }
-
     /// Whether a group never had members, and ignores a partition with records, as `assign()` allows. After
     /// an unfinished operation, a missing offset says nothing about the consumer.
     fn is_partly_read_by(&self, group: &GroupFacts) -> bool {
@@ -172,8 +165,6 @@ impl Survey {
                 survey.leave_out(name, "excluded");
             } else if holds.get(name).is_some_and(|hold| hold.topics.contains_key(scope.topic.as_str())) {
                 survey.leave_out(name, "protected, so it starts at the first record anyway");
-            } else if scope.is_dropped_by(&group) {
-                survey.leave_out(name, "runs without this topic");
             } else if scope.is_added_by_others {
                 if reason_to_spare(scope, &group).is_none() {
                     scope.warn_of_missing_offsets(session, &group);

@@ -87,8 +87,16 @@ impl Logged {
     ) -> Result<(), Error> {
         self.unfinished.retain(|group, partitions| {
             partitions.retain(|partition, _| existing.contains(partition));
-            !partitions.is_empty() && !excluded.contains(group)
+            !partitions.is_empty()
         });
+        for group in excluded {
+            if self.unfinished.remove(group).is_some() {
+                session.note(&format!(
+                    "an earlier command did not finish for {}, which may skip records; to finish it, do not exclude that group",
+                    shown_name(group)
+                ));
+            }
+        }
         let times = self.unfinished.values().flat_map(BTreeMap::values).map(|attempts| attempts.first);
         let Some(since) = times.min() else { return Ok(()) };
 
