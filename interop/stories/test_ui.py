@@ -254,7 +254,7 @@ def test_the_list_is_live_honest_and_works_by_keyboard(page: Page, own: Cli, own
     page.goto(serve(own))
     expect(page.locator("h1")).to_contain_text("Consumer groups")
     expect(line(page, "done").locator(".lag")).to_have_text("0")
-    expect(line(page, "new").locator(".lag")).to_have_text("never committed")
+    expect(line(page, "new").locator(".lag")).to_have_text("no offset")
     commit(own_server, "billing", "orders", 3)
     expect(line(page, "billing").locator(".lag")).to_have_text("7")
     page.get_by_role("link", name="Lag", exact=True).click()

@@ -225,6 +225,76 @@ def test_going_back_to_before_the_first_commit_of_a_partition_loses_nothing(page
         assert read_until(server, "unread", "latest") == ["read", "unread"]
 
 
+@pytest.mark.parametrize("offer", ["its position", "records since"])
+def test_a_repair_from_the_chart_covers_the_partitions_without_a_commit(page, cli, server, offer):
+    cli.run("topic", "create", "orders", "--partitions", "40").ok()
+    cli.run("produce", "orders", "--partition", "0", stdin="early\n").ok()
+    read_until(server, "early", "earliest")
+    second = int(time.time()) + 1
+    wait_until(lambda: time.time() > second + 1)
+    cli.run("produce", "orders", "--partition", "39", stdin="unread\n").ok()
+
+    url = serve(cli, "--allow-changes")
+    page.goto(f"{url}/reader?name=billing&from={second}000&until={second + 20}000")
+    link_back_to(page, "Home")
+    page.get_by_role("link", name=offer).click()
+    expect(page.locator(".command code")).to_contain_text("--topic orders")
+    assert page.get_by_label("Positions").bounding_box()["height"] < 400
+    apply(page)
+
+    # A second repair keeps the offsets that the first one has added.
+    page.goto(f"{url}/plan?name=billing&to=position@{second}000")
+    expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*0"))
+    assert "deletes" not in page.locator(".steps").inner_text()
+    assert read_until(server, "unread", "latest") == ["unread"]
+
+
+def test_a_stopped_group_whose_topic_was_recreated_is_not_green_and_can_be_repaired(page, cli, server):
+    fill(server, "orders", 10)
+    read_until(server, "record 9", "earliest")
+    before_ms = int(time.time() * 1000)
+    cli.run("topic", "delete", "orders", "--yes").ok()
+    fill(server, "orders", 2)
+
+    url = serve(cli, "--allow-changes")
+    page.goto(f"{url}/reader?name=billing")
+    expect(page.locator("#summary")).to_contain_text("no committed offset")
+    expect(page.locator("h1 .mark")).to_have_attribute("aria-label", "unknown")
+    expect(page.locator(".figures")).to_contain_text(re.compile(r"Trouble\s*unknown"))
+    expect(page.locator("[name=lane] option")).to_have_text(["everywhere", "orders"])
+    page.goto(f"{url}/plan?name=billing&to=@{before_ms}")
+    apply(page)
+    assert read_until(server, "record 1", "latest") == ["record 0", "record 1"]
+
+
+def test_a_fast_producer_clock_does_not_shorten_the_lag_in_time(page, cli, server):
+    fill(server, "orders", 10, billing=10)
+    url = serve(cli)
+    page.goto(f"{url}/reader?name=billing")
+    expect(page.locator("#summary")).to_contain_text("The lag is 0")
+    written = time.time()
+    with server.connect() as connection:
+        wire.produce(connection, "orders", 0, batches.batch([b"order"] * 50, timestamp=int(written + 3600) * 1000))
+    expect(page.locator("#summary")).to_contain_text(re.compile(r"has waited ≥ [34]\ds"), timeout=60_000)
+    page.goto(f"{url}/reader?name=billing&lag=time&from={int(written)}000&until={int(written) + 30}000")
+    expect(page.locator("#plot")).to_contain_text("Lag in time")
+    assert drawn(page, "lag", written + 28) == pytest.approx(28, abs=6)
+
+
+def test_one_skip_in_many_partitions_is_one_finding_in_the_sentence(page, cli, server):
+    cli.run("topic", "create", "orders", "--partitions", "3").ok()
+    cli.run("produce", "orders", "--partition", "0", stdin="early\n").ok()
+    cli.run("group", "create", "billing", "earliest", "--topic", "orders", "--yes").ok()
+    read_until(server, "early", "earliest")
+    with server.connect() as connection:
+        for partition in range(3):
+            wire.produce(connection, "orders", partition, batches.batch([b"order"] * 9, timestamp=int(time.time() * 1000)))
+        wire.commit(connection, "billing", {("orders", partition): (9, "") for partition in range(3)}, epoch=0)
+    page.goto(serve(cli) + "/reader?name=billing")
+    expect(page.locator("#summary")).to_contain_text("Skipped records")
+    expect(page.locator("#summary a")).to_have_text("What to do")
+
+
 def test_going_back_replays_nothing_from_before_the_offset_at_which_the_group_began(cli, server):
     fill(server, "orders", 10, other=5)
     settings = {"bootstrap.servers": server.bootstrap, "group.id": "billing", "enable.partition.eof": True}

@@ -25,6 +25,8 @@ use crate::shared::Seen;
 pub(crate) const PAGE_LINES: usize = 100;
 /// A smaller lag says little, however long its records have waited.
 const SMALL_LAG: u64 = 100;
+/// A wait up to this long is within every baseline.
+const SHORT_WAIT_MS: i64 = 60_000;
 /// The parts of the list that a person can choose.
 const SHOWS: [Show; 4] = [Show::Losing, Show::AtRisk, Show::Behind, Show::Unknown];
 
@@ -195,10 +197,32 @@ impl<'a> Line<'a> {
     /// Whether the reader was far behind when the polls began, and they cannot tell yet if that is usual.
     pub(crate) fn has_unjudged_lag(&self) -> bool {
         let may_be_old = match self.row.time_lag_ms.get() {
-            Some(time_lag_ms) => time_lag_ms > 60_000,
+            Some(time_lag_ms) => time_lag_ms > SHORT_WAIT_MS,
             None => self.row.lag.amount().is_some_and(|lag| lag >= SMALL_LAG),
         };
         self.is_early && may_be_old && !self.is_unusual()
+    }
+
+    /// Whether the reader has no position at all, although records may wait for it.
+    pub(crate) fn lacks_offsets(&self) -> bool {
+        if self.row.lag != Lag::NeverCommitted {
+            return false;
+        }
+        // Kafka does not tell the topics of a group that has neither offsets nor members.
+        if self.row.lanes.is_empty() {
+            return self.row.members.as_ref().is_none_or(Vec::is_empty);
+        }
+        self.row.lanes.iter().any(|lane| lane.end.as_ref().is_none_or(|end| end.number != Some(0)))
+    }
+
+    /// Whether only last records have waited for long. Some consumers commit the offset of the record that
+    /// they have read instead of the next one, so nobody can tell whether these records are unread.
+    pub(crate) fn may_be_off_by_one(&self) -> bool {
+        let is_near_end = |lane: &Lane| lane.lag.amount().is_none_or(|lag| lag <= 1);
+        matches!(self.row.lag, Lag::Behind { unit: "records", .. })
+            && self.row.time_lag_ms.get().is_some_and(|time_lag_ms| time_lag_ms > SHORT_WAIT_MS)
+            && !self.is_unusual()
+            && self.row.lanes.iter().all(is_near_end)
     }
 
     /// Whether the line belongs to this part of the list.
@@ -213,6 +237,8 @@ impl<'a> Line<'a> {
                     || self.has_unguarded_lane()
                     || self.findings.is_none()
                     || self.has_unjudged_lag()
+                    || self.lacks_offsets()
+                    || self.may_be_off_by_one()
             }
         }
     }

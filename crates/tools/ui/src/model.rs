@@ -365,6 +365,8 @@ pub struct Story {
     pub alerts: Vec<Alert>,
     /// From when on the history has positions to which the reader can go back.
     pub recorded_since_ms: Option<i64>,
+    /// The topics in which the history has offsets of a Kafka group.
+    pub recorded_topics: Vec<String>,
     /// What the history or the check lacks.
     pub notes: Vec<String>,
     /// Whether `doctor` could not check everything.

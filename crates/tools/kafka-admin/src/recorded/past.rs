@@ -9,7 +9,7 @@ use milepost_history::{EventKind, History, PastPosition, Place, Position};
 use milepost_model::{Offset, Timestamp};
 
 use super::{Earlier, is_selected, partition, place};
-use crate::facts::GroupFacts;
+use crate::facts::{GroupFacts, Logs};
 use crate::gather;
 use crate::reason::Reason;
 use crate::time::write_time;
@@ -35,12 +35,14 @@ pub struct Exactness {
 }
 
 /// Returns the positions that a group had at a time in the selected partitions, and says how exact they are.
+/// A partition of `named_logs` without a position goes to its log start, if the group was reading its topic.
 #[must_use]
 pub fn positions(
     history: &History,
     density: Density,
     (group, time): (&GroupFacts, Timestamp),
     topics: &[TopicFilter],
+    named_logs: &Logs,
 ) -> (Earlier, Exactness) {
     let committed = gather::committed(group);
     let mut past_positions = history.positions_at(&group.group, time);
@@ -85,10 +87,7 @@ pub fn positions(
                     earlier.set(&place, Some(&Position::at(*log_start)));
                     doubts.begun_unseen.push(partition.to_string());
                 }
-                None => {
-                    earlier.set(&place, None);
-                    doubts.without_offset.push(partition.to_string());
-                }
+                None => earlier.set(&place, None),
             },
             PastPosition::At { position, seen, at_most, may_miss_rewind } => {
                 earlier.set(&place, Some(&position));
@@ -110,10 +109,38 @@ pub fn positions(
         earlier.leave_out_if_deleted(&deletions, &place, time.plus_ms(1));
     }
 
+    doubts.begun_unseen.extend(start_unread_partitions(&mut earlier, named_logs));
+    let without_offset = earlier.positions.iter().filter(|(_, position)| position.is_none());
+    doubts.without_offset = without_offset.map(|(partition, _)| partition.to_string()).collect();
+
     let subject = format!("{} at {}", shown_name(&group.group), write_time(time));
     let exactness =
         if earlier.positions.is_empty() { Exactness::default() } else { doubts.in_words(&subject) };
     (earlier, exactness)
+}
+
+/// Sets the log start offset in each partition that lacks a position while its topic has others, and returns
+/// the names of those partitions. Without an offset, a consumer would by default skip to the end.
+fn start_unread_partitions(earlier: &mut Earlier, logs: &Logs) -> Vec<String> {
+    let with_offset = earlier.positions.iter().filter(|(_, position)| position.is_some());
+    let read_topics: BTreeSet<_> = with_offset.map(|(partition, _)| partition.topic.clone()).collect();
+
+    let mut names = Vec::new();
+    for (partition, log) in logs {
+        let has_position = earlier.positions.get(partition).is_some_and(Option::is_some);
+        if has_position || earlier.left_out.contains_key(partition) || !read_topics.contains(&partition.topic)
+        {
+            continue;
+        }
+        match log {
+            Ok(log) => {
+                earlier.set(&place(partition), Some(&Position::at(log.start.offset)));
+                names.push(partition.to_string());
+            }
+            Err(why) => earlier.leave_out(partition.clone(), why.clone()),
+        }
+    }
+    names
 }
 
 /// Where a group began to read a partition in which it had no offset.

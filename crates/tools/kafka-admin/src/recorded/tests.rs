@@ -202,8 +202,13 @@ fn a_removed_offset_is_restored_only_where_there_is_none() {
 #[test]
 fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
     let history = history([moved(1, 0, 10), moved(9, 50, 90)]);
-    let (earlier, past::Exactness { notes: message, .. }) =
-        past::positions(&history, Density::Sampled, (&group(Some(90)), Timestamp(5000)), &[]);
+    let (earlier, past::Exactness { notes: message, .. }) = past::positions(
+        &history,
+        Density::Sampled,
+        (&group(Some(90)), Timestamp(5000)),
+        &[],
+        &BTreeMap::new(),
+    );
     assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(10));
     assert!(
         message.len() == 1 && message[0].ends_with("further on, by at most 40 records in total"),
@@ -215,7 +220,13 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
 fn a_partition_that_was_first_read_later_goes_back_to_where_the_group_began() {
     let at_fifth_second = |first: Event, now: Option<i64>| {
         let history = history([Event { group: "other".into(), ..moved(1, 0, 1) }, first]);
-        let (earlier, _) = past::positions(&history, Density::Sampled, (&group(now), Timestamp(5000)), &[]);
+        let (earlier, _) = past::positions(
+            &history,
+            Density::Sampled,
+            (&group(now), Timestamp(5000)),
+            &[],
+            &BTreeMap::new(),
+        );
         earlier.positions[&partition(&place())].as_ref().map(|committed| committed.offset.0)
     };
     let mut start = event(9, EventKind::Start, None, Some(50));
@@ -234,7 +245,13 @@ fn a_cut_history_vouches_neither_for_a_position_nor_for_its_absence() {
     let at_fifth_second = |first: Event| {
         let mut history = history([first]);
         history.is_cut = true;
-        past::positions(&history, Density::EveryCommit, (&group(Some(10)), Timestamp(5000)), &[])
+        past::positions(
+            &history,
+            Density::EveryCommit,
+            (&group(Some(10)), Timestamp(5000)),
+            &[],
+            &BTreeMap::new(),
+        )
     };
     let (_, exactness) = at_fifth_second(moved(1, 0, 10));
     assert!(exactness.notes.is_empty(), "{:?}", exactness.notes);

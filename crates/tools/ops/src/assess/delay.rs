@@ -1,7 +1,8 @@
 //! Whether a reader is outside its baseline, which it is long before it gets a finding.
 
+use super::HOUR_MS;
 use super::behaviour::{Behaviour, TopicBehaviour};
-use super::lane::{BEHIND_MIN_MS, UNKNOWN_STANDSTILL_MS, behind_after_ms};
+use super::lane::{BEHIND_MIN_MS, Pace, UNKNOWN_STANDSTILL_MS, behind_after_ms};
 use super::observation::{Holder, LaneObservation, Observation, Presence, Waiting};
 
 /// Why a reader is outside its baseline. If several reasons hold, the last one in this list is named.
@@ -63,5 +64,24 @@ fn is_late(lane: &LaneObservation<'_>, source: &TopicBehaviour, behaviour: &Beha
     {
         allowed_ms = allowed_ms.min(backlog.limit_ms / 2);
     }
+    // With many lanes, the rhythm learns a new delay within seconds. That is too soon to call it usual.
+    let is_delay_new = source.rhythm.undelayed_ms.is_some_and(|time_ms| now_ms - time_ms < HOUR_MS);
+    if is_delay_new && state.pace != Pace::Slow {
+        allowed_ms = BEHIND_MIN_MS;
+    }
     state.time_lag_ms(lane, now_ms) > allowed_ms
+}
+
+impl Behaviour {
+    /// Returns the longest wait of a record, which is at least as long as the looks have seen it wait.
+    pub(crate) fn longest_wait_ms(&self, observation: &Observation<'_>) -> Option<i64> {
+        let wait_ms = |lane: &LaneObservation<'_>| {
+            let state = self.lane(lane.source, lane.index())?;
+            if state.wait.is_none() || lane.is_uncommitted {
+                return None;
+            }
+            Some(state.time_lag_ms(lane, observation.time_ms))
+        };
+        observation.lanes.iter().filter_map(wait_ms).max()
+    }
 }

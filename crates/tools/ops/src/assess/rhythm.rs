@@ -49,6 +49,9 @@ pub(super) struct Rhythm {
     occasional_ms: Recent,
     /// The latest times from the arrival of a record until the commit that passes it.
     latencies_ms: VecDeque<i64>,
+    /// When the delay was last known to be only seconds. No finding depends on this, so it is not saved.
+    #[serde(skip)]
+    pub(super) undelayed_ms: Option<i64>,
     /// How far one lane advances between two looks.
     lane_steps: Steps,
     /// How far all lanes together advance between two looks.
@@ -108,6 +111,9 @@ impl Rhythm {
 
         if let Some(latency_ms) = advance.latency_ms {
             push_within(&mut self.latencies_ms, latency_ms, LATENCIES_KEPT);
+            if self.latencies_ms.len() == LATENCIES_KEPT && self.delay_ms() <= PROMPT_MS {
+                self.undelayed_ms = Some(now_ms);
+            }
         }
         // The reader has held records back for a batch, which outweighs its earlier rests at the end of the
         // log.

@@ -18,6 +18,8 @@ use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point,
 const METADATA_CHARS_MAX: usize = 200;
 /// The most ranges of finished records that a lane keeps.
 const DONE_RANGES_MAX: usize = 100;
+/// Clocks and polls may differ by this much before timestamps count as wrong.
+const CLOCK_SLACK_MS: i64 = 5_000;
 
 /// Returns the status of a group. `hold` protects it from retention, and `watched` has its rates, including
 /// this poll.
@@ -100,6 +102,7 @@ pub(super) fn status(
         lag,
         time_lag_ms,
         is_time_lag_bound: totals.untimed + totals.unknown + totals.unbegun > 0,
+        seen_wait_ms: None,
         headline: None,
         lags: Vec::new(),
         consumed_per_second: Measured::known_or(figures.consumption, lag.why_no_rate()),
@@ -112,6 +115,15 @@ pub(super) fn status(
         members: facts.known().map(|description| description.members.iter().map(member).collect()),
         lanes,
     }
+}
+
+/// Returns [`ReaderStatus::seen_wait_ms`]. `waited_ms` is the longest wait that the assessment knows of.
+pub(super) fn seen_wait_ms(facts: &GroupFacts, status: &ReaderStatus, waited_ms: Option<i64>) -> Option<i64> {
+    let time_lag_ms = status.time_lag_ms.get()?;
+    let waited_ms = waited_ms?.max(time_lag_ms);
+    let mut timestamps = facts.partitions.iter().filter_map(|partition| partition.next_record?.timestamp);
+    let has_future_record = timestamps.any(|time| time.0 > status.read_ms + CLOCK_SLACK_MS);
+    (has_future_record || waited_ms - time_lag_ms > CLOCK_SLACK_MS).then_some(waited_ms)
 }
 
 /// Returns the lag of a whole group. It is only a bound if the lag of a partition is missing, or is a bound

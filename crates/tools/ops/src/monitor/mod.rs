@@ -370,6 +370,9 @@ impl Monitor {
                 let observation =
                     observations::observe_group(facts, &self.retentions, &self.producers, hold, now);
                 status.delay = self.memory.assess(&facts.group, &observation).delay;
+                let behaviour = self.memory.behaviour(&facts.group);
+                let waited_ms = behaviour.and_then(|behaviour| behaviour.longest_wait_ms(&observation));
+                status.seen_wait_ms = groups::seen_wait_ms(facts, &status, waited_ms);
             }
             watched.near_loss_ms = status.near_loss_ms();
             if self.detail == StatusDetail::WithLags {

@@ -26,6 +26,9 @@ pub struct ReaderStatus {
     pub time_lag_ms: Measured<i64>,
     /// Whether `time_lag_ms` is only a lower bound, because the age of some next record is not known.
     pub is_time_lag_bound: bool,
+    /// The wait that polls have seen, if `time_lag_ms` is too short because a producer's clock is ahead.
+    #[serde(skip)]
+    pub seen_wait_ms: Option<i64>,
     /// What the assessment says in a few words, for a live view.
     #[serde(skip)]
     pub headline: Option<watch::Headline>,
@@ -72,6 +75,7 @@ impl ReaderStatus {
             lag: Lag::Unknown(why),
             time_lag_ms: Measured::Unknown(why),
             is_time_lag_bound: false,
+            seen_wait_ms: None,
             headline: None,
             lags: Vec::new(),
             consumed_per_second: Measured::Unknown(why),

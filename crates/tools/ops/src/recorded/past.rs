@@ -1,7 +1,7 @@
 //! What several commands take from the history: the events of a group, its position at a time, and when it
 //! went.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
 use milepost_history::{Event, EventKind, History, Move};
@@ -146,8 +146,16 @@ impl Past {
         topics: &[TopicFilter],
     ) -> Result<Result<Earlier, Reason>, Error> {
         let group = gather::group(cluster, self.target.group.as_deref().unwrap_or(moved))?;
+        // As with other targets, only `--topic` moves the partitions in which the group has never committed.
+        let mut named_logs = BTreeMap::new();
+        if self.target.group.is_none() && !topics.is_empty() {
+            match gather::scope(cluster, topics)? {
+                Ok(named) => named_logs = gather::reset(cluster, &group, named)?.logs,
+                Err(why) => return Ok(Err(why)),
+            }
+        }
         let (mut earlier, exactness) =
-            past::positions(&self.history, self.density, (&group, self.target.time), topics);
+            past::positions(&self.history, self.density, (&group, self.target.time), topics, &named_logs);
         if earlier.partitions().next().is_none() {
             let in_topics = if topics.is_empty() { "" } else { " in these topics" };
             let group = shown_name(&group.group);

@@ -14,6 +14,7 @@ use milepost_ops::{Error, Remark, Session, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
+use super::topics;
 use crate::change_request::Begin;
 use crate::{Apply, Change, ChangeRequest, Problem, Reach};
 
@@ -31,12 +32,13 @@ pub(super) fn plan(
     reach: Reach,
     may_apply: bool,
 ) -> Result<(Change, Option<Apply>), Problem> {
+    let lanes = topics::named_by(&subject, asked, reach)?;
     // A change has the client id of the commands, by which the server knows that a person has confirmed it.
     subject.session.identity.client_id = None;
-    let request = ops_request(&subject, asked, reach)?;
-    let options = ops_options(&subject, asked)?;
+    let request = ops_request(&subject, asked, &lanes, reach)?;
+    let options = ops_options(&subject, asked, &lanes)?;
 
-    let mut change = Change { command: equivalent_command(&subject, asked), ..Change::default() };
+    let mut change = Change { command: equivalent_command(&subject, asked, &lanes), ..Change::default() };
     let prepared = prepare(&subject.session, request, &options, may_apply, &mut change);
     change.notes = take_notes(&subject, &change);
     change.error = prepared.as_ref().err().map(Error::to_string);
@@ -141,7 +143,12 @@ fn apply(
 
 /// Translates what the person asks for into a request of `ops`. It must be exactly one of a skip, a target,
 /// an event and a snapshot. In the errors, "the address" is the URL that the person has opened.
-fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result<Request, Problem> {
+fn ops_request(
+    subject: &Subject,
+    asked: &ChangeRequest,
+    lanes: &[String],
+    reach: Reach,
+) -> Result<Request, Problem> {
     let name = subject.name.clone();
     if let Some(offset) = &asked.skip {
         if asked.target.is_some() || asked.event.is_some() || asked.snapshot.is_some() {
@@ -156,7 +163,7 @@ fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result
             Ok(Request::Reset(Reset {
                 selection: Selection::named(&name),
                 target,
-                all_topics: asked.lane.is_none(),
+                all_topics: lanes.is_empty(),
                 metadata: Metadata::Cleared,
                 unchanged: Unchanged::Skipped,
             }))
@@ -178,7 +185,7 @@ fn ops_request(subject: &Subject, asked: &ChangeRequest, reach: Reach) -> Result
 }
 
 /// Translates the flags and the lane that the person asks for into options of `ops`.
-fn ops_options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Problem> {
+fn ops_options(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Result<Options, Problem> {
     let mut options = Options {
         only_back: asked.only_back,
         consent: Consent { irreversible: asked.force, recreate: asked.force },
@@ -202,7 +209,7 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Prob
         options.live = Some(change::Live { watch: Some(WATCH), begin, ..change::Live::default() });
     }
 
-    if let Some(lane) = &asked.lane {
+    for lane in lanes {
         if subject.is_group() {
             options.topics.push(lane.parse().map_err(Problem::new)?);
         } else {
@@ -213,7 +220,7 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest) -> Result<Options, Prob
 }
 
 /// Returns the command that makes the same change, or `None` if no shell can pass its operands.
-fn equivalent_command(subject: &Subject, asked: &ChangeRequest) -> Option<String> {
+fn equivalent_command(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Option<String> {
     let name = subject.name.as_str();
     let (command, operands) = if let Some(target) = &asked.target {
         ("group reset", vec![name, target])
@@ -225,7 +232,7 @@ fn equivalent_command(subject: &Subject, asked: &ChangeRequest) -> Option<String
         ("group undo", vec![name])
     };
 
-    let flags = command_flags(subject, asked);
+    let flags = command_flags(subject, asked, lanes);
     if !operands.iter().copied().all(quote::can_be_passed) {
         return None;
     }
@@ -233,7 +240,7 @@ fn equivalent_command(subject: &Subject, asked: &ChangeRequest) -> Option<String
 }
 
 /// Returns the flags of [`equivalent_command`], each with a space before it.
-fn command_flags(subject: &Subject, asked: &ChangeRequest) -> String {
+fn command_flags(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> String {
     let session = &subject.session;
     let is_reset = asked.target.is_some();
 
@@ -248,10 +255,11 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest) -> String {
         flags += &quote::flag("--event", event);
     }
 
-    if let Some(lane) = &asked.lane {
+    for lane in lanes {
         let flag = if subject.is_group() { "--topic" } else { "--lane" };
         flags += &quote::flag(flag, lane);
-    } else if subject.is_group() && is_reset {
+    }
+    if lanes.is_empty() && subject.is_group() && is_reset {
         flags += " --all-topics";
     }
 

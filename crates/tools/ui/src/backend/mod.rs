@@ -11,6 +11,7 @@ mod polling;
 mod principal;
 mod setup;
 mod stored_marks;
+mod topics;
 mod trails;
 
 pub use access::MECHANISMS;

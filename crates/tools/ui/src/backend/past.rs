@@ -85,7 +85,7 @@ pub(super) fn group_story(
     let has_gaps = !checks.unseen.is_empty();
     let mut notes: BTreeSet<String> = found.notes.iter().cloned().collect();
     notes.extend(subject.notes.take());
-    notes.extend(checks.unseen);
+    notes.extend(checks.unseen.iter().map(|gap| format!("not checked: {gap}")));
     let is_unrecorded = found.sources.is_empty() || found.sources == [HistoryOrigin::OffsetsLog];
     if is_unrecorded {
         notes.insert(
@@ -94,7 +94,9 @@ pub(super) fn group_story(
         );
     }
 
+    let topics: BTreeSet<&str> = found.history.points_of(name).map(|(place, _)| &*place.topic).collect();
     Ok(Story {
+        recorded_topics: topics.into_iter().map(str::to_owned).collect(),
         check: checks.readers.remove(name).unwrap_or_default(),
         rebalances: rebalances(&found.history, name, period, now),
         notes: notes.into_iter().collect(),

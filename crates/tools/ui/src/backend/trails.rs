@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use milepost_ops::monitor::READERS_MAX;
+use milepost_ops::monitor::{Measured, READERS_MAX};
 
 use crate::charts::{PolledLane, Polls};
 use crate::model::{Finding, Lag, Point, ReaderStatus, Severity, Statuses};
@@ -20,6 +20,8 @@ const CHARTED_LANES_MAX: usize = 2_000;
 const READER_COST_LANES: usize = 4;
 /// The polls of this many readers that were opened last are kept in any case.
 const OPENED_MAX: usize = 8;
+/// The polls of a deleted reader are kept for this long, because its consumers may recreate it.
+const GONE_KEPT_MS: i64 = 3_600_000;
 /// A wait counts as unusual only when polls have seen it last for a minute.
 const JUDGING_MS: i64 = 70_000;
 /// Even a large cluster is polled more often while somebody watches.
@@ -47,7 +49,8 @@ pub(super) struct Trails {
 }
 
 impl Trails {
-    /// Adds a poll to the trails, and gives each row of the poll its recent lags.
+    /// Adds a poll to the trails, and gives each row of the poll its recent lags. A wait that the polls
+    /// have seen replaces a time lag from wrong timestamps.
     ///
     /// If the poll is incomplete, a known reader that it lacks may still exist. Such a reader gets a row
     /// which says that it is unknown.
@@ -62,6 +65,10 @@ impl Trails {
 
         let mut missing = std::mem::take(&mut self.trails);
         for row in &mut poll.rows {
+            if let Some(waited_ms) = row.seen_wait_ms {
+                row.time_lag_ms = Measured::Is(waited_ms);
+                row.is_time_lag_bound = true;
+            }
             let mut trail = missing.remove(&row.name).unwrap_or_default();
             trail.add(row);
             row.lags = trail.lags.iter().map(|lag| lag.get()).collect();
@@ -95,6 +102,16 @@ impl Trails {
             let mut polls = earlier.remove(&row.name).unwrap_or_default();
             add_poll(&mut polls, row, poll.findings.get(&row.name).map_or(&[], Vec::as_slice));
             self.charted.insert(row.name.clone(), polls);
+        }
+
+        for (name, mut polls) in earlier {
+            let is_recent =
+                polls.last_ms().is_some_and(|last_ms| self.watched_ms.end - last_ms < GONE_KEPT_MS);
+            if is_recent && let Some(left) = room.checked_sub(polls.lane_names().len() + READER_COST_LANES) {
+                room = left;
+                polls.note_failure();
+                self.charted.insert(name, polls);
+            }
         }
     }
 
@@ -175,6 +192,16 @@ mod tests {
             problems: problems.iter().map(ToString::to_string).collect(),
             ..Statuses::default()
         }
+    }
+
+    #[test]
+    fn a_deleted_group_keeps_its_polls_for_a_while() {
+        let mut trails = Trails::default();
+        trails.note(&mut poll(&["a", "b"], 1000, &[]));
+        trails.note(&mut poll(&["a"], 3000, &[]));
+        assert_eq!(trails.open("b").last_ms(), Some(1000));
+        trails.note(&mut poll(&["a"], 1000 + GONE_KEPT_MS, &[]));
+        assert_eq!(trails.open("b").last_ms(), None);
     }
 
     #[test]

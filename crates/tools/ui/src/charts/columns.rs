@@ -14,6 +14,10 @@ const STEPS_SECONDS: [i64; 15] = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 
 const WINDOWS_MS: [i64; 3] = [10_000, 30_000, 60_000];
 /// The most rows of a heat map.
 const ROWS_MAX: usize = 12;
+/// Up to this many rows go to the longest standstills, because a quiet lane can be stuck with a small lag.
+const STANDING_ROWS_MAX: usize = 4;
+/// A shorter standstill may be only the time between two commits.
+const STANDSTILL_MIN_MS: i64 = 30_000;
 
 /// The time that charts cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,7 +71,7 @@ pub struct HeatRow {
     pub(crate) values: Values,
 }
 
-/// The lanes or the members with the largest lags, in the order of their names.
+/// The lanes or the members with the largest lags and the longest standstills, in the order of their names.
 #[derive(Clone, Debug, Default)]
 pub struct HeatMap {
     pub(crate) rows: Vec<HeatRow>,
@@ -251,6 +255,14 @@ impl Columns {
             if ends[index].is_none() || unknown_ends().any(|span| span.end > self.window_starts_ms[index]) {
                 written_per_second[index] = None;
             }
+            if let Some(span) = lane.unknown_reads.iter().rfind(|span| span.start < time_ms) {
+                if span.end > time_ms {
+                    lag[index] = None;
+                }
+                if span.end > self.window_starts_ms[index] {
+                    read_per_second[index] = None;
+                }
+            }
             missing[index] = Missing {
                 lag: lag[index].is_none(),
                 written: has_ends && written_per_second[index].is_none(),
@@ -344,6 +356,10 @@ impl HeatMap {
     fn new(mut rows: Vec<HeatRow>, step_ms: i64) -> Self {
         let count = rows.len();
         rows.sort_by_cached_key(|row| std::cmp::Reverse(row.values.worst_lag(step_ms) as u64));
+        // The sort is stable, so the lag decides among rows without a standstill.
+        if let Some(others) = rows.get_mut(ROWS_MAX - STANDING_ROWS_MAX..) {
+            others.sort_by_cached_key(|row| std::cmp::Reverse(row.values.standstill_ms(step_ms)));
+        }
         rows.truncate(ROWS_MAX);
 
         // With the length in the key, `orders:2` comes before `orders:10`.
@@ -364,6 +380,19 @@ impl Values {
             worst = worst.max(waiting);
         }
         worst
+    }
+
+    /// Returns the longest time in which records waited and none was read, unless that time is short.
+    fn standstill_ms(&self, step_ms: i64) -> Option<i64> {
+        let mut longest_ms = 0;
+        let mut stood_ms = 0;
+        for (lag, read) in self.lag.iter().zip(&self.read_per_second) {
+            let (Some(lag), Some(read)) = (*lag, *read) else { continue };
+            // A lag of one may be only the marker of a transaction.
+            stood_ms = if lag > 1.0 && read <= 0.0 { stood_ms + step_ms } else { 0 };
+            longest_ms = longest_ms.max(stood_ms);
+        }
+        (longest_ms >= STANDSTILL_MIN_MS).then_some(longest_ms)
     }
 
     /// Adds the values that `other` has. A rate that lacks a lane is unknown, because it would show a false

@@ -84,6 +84,9 @@ pub(super) struct LaneSamples {
     pub(super) is_present: bool,
     /// The times in which the samples do not tell where the log ended.
     pub(super) unknown_ends: Vec<Range<i64>>,
+    /// The times in which one step took back a rewind. A consumer has either replayed all records at once, or
+    /// has never gone back and has overwritten the offset.
+    pub(super) unknown_reads: Vec<Range<i64>>,
 }
 
 impl LaneSamples {
@@ -177,6 +180,7 @@ impl Samples {
         for lane in samples.lanes.values_mut() {
             spread_over_gaps(&mut lane.positions, &samples.gaps);
             spread_over_gaps(&mut lane.ends, &samples.gaps);
+            lane.unknown_reads = lane.positions.mark_returns();
             lane.align_positions_with_ends();
         }
         samples

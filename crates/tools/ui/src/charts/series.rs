@@ -94,6 +94,27 @@ impl Series {
         })
     }
 
+    /// Marks as a jump each rise that takes back a fall in a single step, and returns when each took place.
+    pub(super) fn mark_returns(&mut self) -> Vec<Range<i64>> {
+        let mut returns = Vec::new();
+        let mut fallen_from = None;
+        for index in 1..self.0.len() {
+            let earlier = self.0[index - 1];
+            let later = &mut self.0[index];
+            let (Some(from), Some(to)) = (earlier.value, later.value) else { continue };
+            if to < from {
+                fallen_from = fallen_from.or(Some(from));
+            } else if to > from {
+                if fallen_from.is_some_and(|old| to >= old) && !later.is_jump {
+                    later.is_jump = true;
+                    returns.push(change_begin_ms(&earlier, later)..later.time_ms);
+                }
+                fallen_from = None;
+            }
+        }
+        returns
+    }
+
     fn spans(&self, is_wanted: impl Fn(Option<f64>, Option<f64>) -> bool) -> Vec<Range<i64>> {
         let pairs = self.0.windows(2).filter(|pair| is_wanted(pair[0].value, pair[1].value));
         pairs.map(|pair| change_begin_ms(&pair[0], &pair[1])..pair[1].time_ms).collect()

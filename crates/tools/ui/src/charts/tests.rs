@@ -226,3 +226,32 @@ fn a_burst_just_before_the_first_poll_is_not_spread_over_the_idle_time() {
     let charts = charts(&recording, polls, &[]);
     assert_eq!([3000, 3600].map(|second| at(&charts, second)[2]), [Some(0), Some(1000)]);
 }
+
+#[test]
+fn a_quiet_partition_that_stands_is_among_the_worst() {
+    let names: Vec<String> = (0..20).map(|index| format!("t:{index}")).collect();
+    let mut polls = Polls::default();
+    for second in (0..=240).step_by(10) {
+        let busy = polled(second * 5, second * 5 + 30);
+        let mut lanes: Vec<_> = names.iter().map(|name| (name.as_str(), busy)).collect();
+        lanes[19].1 = polled(0, second / 10);
+        polls.add(second * 1000, None, &lanes);
+    }
+    let rows = charts(&Recording::default(), polls, &[]).lanes.rows;
+    assert_eq!((rows.len(), &*rows[11].name), (12, "t:19"));
+}
+
+#[test]
+fn an_overwritten_rewind_is_no_reading_but_a_replay_is() {
+    let reads_after_rewind = |position: fn(i64) -> i64| {
+        let mut polls = Polls::default();
+        for second in (0..=400).step_by(2) {
+            let position = if second < 304 { second * 10 } else { position(second) };
+            polls.add(second * 1000, None, &[("t:0", polled(position, second * 10))]);
+        }
+        let charts = charts(&Recording::default(), polls, &[]);
+        [330, 360].map(|second| at(&charts, second)[3])
+    };
+    assert_eq!(reads_after_rewind(|second| if second < 308 { 0 } else { second * 10 }), [None, Some(10)]);
+    assert_eq!(reads_after_rewind(|second| (second - 304) * 30), [Some(27), Some(30)]);
+}

@@ -1,5 +1,6 @@
 //! The page on a loopback port, with a source that counts what it is asked.
 
+mod doubts;
 mod people;
 mod silences;
 

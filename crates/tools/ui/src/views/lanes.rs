@@ -60,7 +60,7 @@ fn add_lags(left: Lag, right: Lag) -> Lag {
         (Lag::Behind { amount, unit, .. }, _) | (_, Lag::Behind { amount, unit, .. }) => {
             Lag::Behind { amount, unit, bound: Bound::AtLeast }
         }
-        // The sum is "never committed" only if both lags are. Otherwise, it is the first lag that says
+        // The sum is "no offset" only if both lags are. Otherwise, it is the first lag that says
         // something else.
         (Lag::NeverCommitted, _) => right,
         _ => left,

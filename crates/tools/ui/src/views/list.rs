@@ -263,6 +263,8 @@ fn problem_cell(line: &Line<'_>, now_ms: i64) -> Markup {
                 @if line.row.has_lost { (trouble()) }
                 @else if let Some(delay) = line.row.delay { (words::delay(delay).0) }
                 @else if line.findings.is_none() { span.unknown { "not checked yet" } }
+                @else if line.lacks_offsets() { span.unknown { "may skip records" } }
+                @else if line.may_be_off_by_one() { span.unknown { "last record uncommitted" } }
                 @else if line.has_unjudged_lag() { span.unknown { "too early to tell" } }
                 @else if line.health() == Health::Unknown { span.unknown title=[line.row.unknown_loss().map(words::explain)] { "unknown" } }
             }

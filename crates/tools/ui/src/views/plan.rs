@@ -30,7 +30,7 @@ pub(crate) fn planned(
             (body(change))
         } @else {
             // No plan could be made, so the person gets the form to correct the request.
-            (reader::move_form(place, key, None, &Query::for_change(key, request.clone())))
+            (reader::move_form(place, key, None, &[], &Query::for_change(key, request.clone())))
         }
         (warnings(change))
         div.actions {
@@ -221,7 +221,7 @@ fn group_figures(group: &Group, change: &Change) -> Markup {
 /// A table with a row for each partition of a Kafka group, or for each lane of another reader.
 fn positions_table(change: &Change) -> Markup {
     html! {
-        section.card aria-label="Positions" { table.steps {
+        section.card.positions tabindex="0" aria-label="Positions" { table.steps {
             thead { tr {
                 th scope="col" { "Where" } th.number scope="col" { "From" } th.number scope="col" { "To" }
                 th scope="col" { "Effect" } th.detail scope="col" { "Details" }

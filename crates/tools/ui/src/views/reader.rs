@@ -11,7 +11,7 @@ use super::{
     Frame, Motion, band, breadcrumbs, charts, figure, findings, lanes, place_label, why_not_current, words,
 };
 use crate::listing::Line;
-use crate::model::{Event, Key, Lag, Lane, Member, ReaderStatus, WatchedCluster, When};
+use crate::model::{Event, Key, Lag, Lane, Member, ReaderStatus, WatchedCluster, When, by_rule};
 use crate::people::Act;
 use crate::query::Query;
 
@@ -34,6 +34,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
     let is_grey = line.is_some_and(|line| line.is_grey);
     let may_move = frame.rights.allows(Act::Move, &key.cluster, Some(&key.name));
     let unit = row.map(lag_unit).filter(|unit| !unit.is_empty()).unwrap_or("records");
+    let recorded_topics = detail.story.value.as_ref().map_or(&[][..], |story| &story.recorded_topics);
     let problem = match &poll.problem {
         Some(problem) => Some(&problem.message),
         None => row.and_then(|row| row.unknown.as_ref()),
@@ -73,7 +74,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         div.columns {
             div { (history_card(frame, detail, may_move)) (records(detail, may_move)) }
             div {
-                @if may_move { (move_form(place, key, row, &with_stuck_lane(detail, query))) }
+                @if may_move { (move_form(place, key, row, recorded_topics, &with_stuck_lane(detail, query))) }
                 @if let Some(row) = row { (members_card(row)) }
             }
         }
@@ -112,7 +113,11 @@ fn lag_unit(row: &ReaderStatus) -> &'static str {
 /// The sentence above the charts: the worst finding, or else how the reader is doing.
 fn summary(detail: &Detail, line: Option<&Line<'_>>) -> Markup {
     if let Some(worst) = detail.findings.iter().find(|finding| finding.is_serious()) {
-        let others = detail.findings.iter().filter(|finding| finding.is_serious()).count() - 1;
+        let others = by_rule(&detail.findings)
+            .iter()
+            .filter(|alike| alike.iter().any(|finding| finding.is_serious()))
+            .count()
+            - 1;
         return html! {
             p {
                 (findings::severity_chip(worst)) " " strong { (words::rule(worst.rule)) ": " } (worst.message) ". "
@@ -129,6 +134,8 @@ fn summary(detail: &Detail, line: Option<&Line<'_>>) -> Markup {
                 @if line.findings.is_none() { "Not checked yet." }
                 @else if row.has_lost { "Retention has deleted unread records." }
                 @else if let Some(delay) = row.delay { (words::sentence(words::delay(delay).1)) ", but there is no warning yet." }
+                @else if line.lacks_offsets() { "It has no committed offset, so a consumer that starts may skip records." }
+                @else if line.may_be_off_by_one() { "Only the last record of a partition waits, or the consumer commits offsets that are one too low." }
                 @else if line.has_unjudged_lag() { "It is too early to tell whether this lag is usual." }
                 @else { "No warning." }
             }
@@ -231,6 +238,7 @@ pub(super) fn move_form(
     place: &WatchedCluster,
     key: &Key,
     row: Option<&ReaderStatus>,
+    recorded_topics: &[String],
     query: &Query,
 ) -> Markup {
     let Some(targets) = place.targets else {
@@ -248,6 +256,8 @@ pub(super) fn move_form(
     let mut topics: Vec<&str> = Vec::new();
     if place.is_kafka() {
         topics.extend(all_lanes.iter().map(|lane| place.topic(&lane.name)));
+        topics.extend(recorded_topics.iter().map(String::as_str));
+        topics.sort_unstable();
         topics.dedup();
     }
 

@@ -106,7 +106,7 @@ pub(super) fn lag(lag: Lag) -> Markup {
                 @match bound { Bound::Exact => {} Bound::AtMost => "≤ ", Bound::AtLeast => "≥ " }
                 (amount(count, unit))
             }
-            Lag::NeverCommitted => span.never { "never committed" },
+            Lag::NeverCommitted => span.never { "no offset" },
             Lag::BeyondEnd => span.bad { "beyond the end" },
             Lag::Unknown(why) => (unknown_because(why)),
         }
@@ -148,12 +148,19 @@ pub(super) fn rate(rate: Option<f64>, lag: Lag) -> Markup {
 }
 
 /// Shows how fast a reader reads.
-pub(super) fn read_rate(line: &Line<'_>) -> Markup {
+pub(crate) fn read_rate(line: &Line<'_>) -> Markup {
     // The position of a reader that loses records also moves by what it has not read.
     if line.is_being_overtaken() {
         return unknown();
     }
-    rate(line.row.consumed_per_second.get(), line.row.lag)
+    // Without a consumer, an advance may be a reset.
+    let per_second = line.row.consumed_per_second.get();
+    let is_stopped =
+        line.row.delay == Some(Delay::Unattended) && line.row.members.as_ref().is_none_or(Vec::is_empty);
+    if is_stopped && per_second.is_some_and(|rate| rate > 0.0) {
+        return unknown();
+    }
+    rate(per_second, line.row.lag)
 }
 
 /// Shows when a reader's lag will be zero.
@@ -242,7 +249,7 @@ pub(super) const fn delay(delay: Delay) -> (&'static str, &'static str) {
 
 /// Returns what a reader has lost, why its records wait, or when it will lose something, and a few words that
 /// explain this.
-pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
+pub(crate) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
     if let Some(worst) = line.worst_open_finding().filter(|finding| finding.is_serious()) {
         return problem(line, worst, now_ms);
     }
@@ -278,6 +285,7 @@ pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
         }
         When::Unknown(Why::FarAhead) => (dash(), explain(Why::FarAhead)),
         When::Unknown(why) => (unknown_because(why), explain(why)),
+        When::Never if line.lacks_offsets() => (unknown(), explain(Why::NoPosition)),
         When::Never => (html! { span.soft { "none ahead" } }, "at the present rates"),
     }
 }

@@ -62,3 +62,14 @@ fn a_sink_that_commits_every_ten_minutes_is_within_its_baseline() {
         group.read_for(STEP_MS);
     }
 }
+
+#[test]
+fn a_delay_that_the_rhythm_has_just_learned_is_not_usual_yet() {
+    let mut group = Group::prompt("billing");
+    group.stand_for(Presence::Running, 90 * SECOND_MS);
+    group.age_ms = Some(90 * SECOND_MS);
+    group.pass(20 * MINUTE_MS, |group| group.position += 10);
+    assert_eq!(group.delay, Some(Delay::LongWait));
+    group.pass(HOUR_MS, |group| group.position += 10);
+    assert_eq!(group.delay, None);
+}

@@ -1,0 +1,40 @@
+//! What the list says of a reader if the facts allow no judgement.
+
+use milepost_ops::assess::Delay;
+
+use super::*;
+use crate::listing::Line;
+use crate::views::words;
+
+fn with_line<T>(row: &ReaderStatus, look: impl Fn(&Line<'_>) -> T) -> T {
+    look(&Line::new(0, &place(), row, None, Some(&[]), &seen(Statuses::default(), 0)))
+}
+
+#[test]
+fn a_group_without_offsets_is_green_only_if_its_topics_have_had_no_records() {
+    let mut group = ReaderStatus { lag: Lag::NeverCommitted, ..row("billing", When::Never) };
+    for (end, expected) in [(0, Health::Well), (9, Health::Unknown)] {
+        group.lanes[0].end = Some(Point { text: None, number: Some(end) });
+        with_line(&group, |line| assert_eq!(line.health(), expected));
+    }
+    group.lanes.clear();
+    with_line(&group, |line| assert_eq!(line.health(), Health::Unknown));
+    assert!(with_line(&group, |line| words::trouble(line, 0).0.into_string()).contains("unknown"));
+}
+
+#[test]
+fn a_last_record_that_stays_uncommitted_is_not_green() {
+    for (waited_ms, expected) in [(3_000, Health::Well), (300_000, Health::Unknown)] {
+        let group = ReaderStatus { time_lag_ms: Measured::Is(waited_ms), ..row("g", When::Never) };
+        assert_eq!(group.lag.amount(), Some(1));
+        with_line(&group, |line| assert_eq!(line.health(), expected));
+    }
+}
+
+#[test]
+fn an_advance_without_a_consumer_is_no_read_rate() {
+    let mut group = ReaderStatus { consumed_per_second: Measured::Is(10.0), ..row("billing", When::Never) };
+    assert_eq!(with_line(&group, words::read_rate).into_string(), "10");
+    group.delay = Some(Delay::Unattended);
+    assert!(with_line(&group, words::read_rate).into_string().contains("unknown"));
+}
