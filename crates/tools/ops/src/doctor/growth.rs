@@ -57,7 +57,7 @@ pub(super) fn judge(
             match rewind_to(risk.log_start()) {
                 Rewind::NotSeen => open.push(risk),
                 Rewind::Done if rewind_to(Offset::ZERO) != Rewind::Done => {
-                    open.push(risk.after_late_rewind())
+                    open.push(risk.after_late_rewind());
                 }
                 Rewind::Done if !rewinds.may_still_fail(name, &place) => settled.push(added.clone()),
                 Rewind::Done | Rewind::Underway => {}
