@@ -85,7 +85,7 @@ impl Logged {
         existing: &BTreeSet<TopicPartition>,
         excluded: &[String],
     ) -> Result<(), Error> {
-        self.unfinished.retain(|group, partitions| {
+        self.unfinished.retain(|_, partitions| {
             partitions.retain(|partition, _| existing.contains(partition));
             !partitions.is_empty()
         });
