@@ -10,7 +10,8 @@
 //!
 //! Without the looks 2 and 3, nobody can tell whether the records or the member came first. If look 4 finds
 //! the partition empty, or the first commit is below 30, the group has missed nothing. A busy member
-//! takes its position only after its batch, so in a group with lag the range stays open for a while.
+//! takes its position only after its batch, so in a group with lag the range stays open for a while. Until
+//! the first commit, each further member takes a position of its own, which opens the range again.
 //!
 //! The finding is about all groups of the topic and needs their histories, so a check makes it.
 
@@ -62,6 +63,8 @@ struct Added {
     has_waited: bool,
     /// Whether the group has taken a position, so that later records are not at risk.
     has_begun: bool,
+    /// The checksum of the id of the member that has the partition, and has not committed there.
+    uncommitted_member: Option<u32>,
 }
 
 impl Growth {
@@ -133,7 +136,7 @@ impl Growth {
 
     pub(super) fn at_risk(&self, group: &str, topic: &str, now_ms: i64) -> Vec<AddedPartition> {
         let is_due = |added: &Added| now_ms >= added.due_ms && now_ms - added.since_ms < DAY_MS;
-        let due = self.added.iter().filter(|(_, added)| is_due(added));
+        let due = self.added.iter().filter(|(_, added)| is_due(added) && !added.has_begun_in_time());
         due.map(|(index, added)| AddedPartition {
             group: group.to_owned(),
             topic: topic.to_owned(),
@@ -151,6 +154,7 @@ impl Growth {
 impl Added {
     fn note(&mut self, lane: &LaneObservation<'_>, observation: &Observation<'_>, is_busy: bool) {
         let Some(end) = lane.end else { return };
+        self.note_member(lane, observation);
         if self.has_begun {
             return;
         }
@@ -160,10 +164,10 @@ impl Added {
 
         if !lane.is_uncommitted || lane.owner().is_some() {
             let assigned_ms = *self.assigned_ms.get_or_insert(observation.time_ms);
-            let may_be_in_batch =
-                lane.is_uncommitted && is_busy && observation.time_ms - assigned_ms < BATCH_MS_MAX;
+            let may_be_in_batch = is_busy && observation.time_ms - assigned_ms < BATCH_MS_MAX;
+            let may_begin_later = lane.is_uncommitted && (may_be_in_batch || observation.group.is_paused);
             // An open transaction hides records that a consumer with `read_uncommitted` may have passed.
-            self.has_begun = !may_be_in_batch && lane.waiting != Waiting::HeldBack;
+            self.has_begun = !may_begin_later && lane.waiting != Waiting::HeldBack;
         } else if self.assigned_ms.is_none() {
             // A rebalance may hide a member. A look reads the members before the end, so only the earlier end
             // is sure to precede one.
@@ -176,6 +180,27 @@ impl Added {
         self.end = if lane.is_uncommitted { end } else { lane.number().unwrap_or(end).min(end) };
     }
 
+    /// A position without a commit is lost with its member, and in a pause.
+    fn note_member(&mut self, lane: &LaneObservation<'_>, observation: &Observation<'_>) {
+        let member = lane.owner();
+        let is_hidden = member.is_none() && observation.group.is_rebalancing;
+        let is_lost = observation.group.is_paused || (!is_hidden && member != self.uncommitted_member);
+        if self.uncommitted_member.is_some() && is_lost {
+            self.has_begun = false;
+            self.assigned_ms = None;
+        }
+
+        if !lane.is_uncommitted {
+            self.uncommitted_member = None;
+        } else if !is_hidden {
+            self.uncommitted_member = member;
+        }
+    }
+
+    const fn has_begun_in_time(&self) -> bool {
+        self.has_begun && self.end == 0
+    }
+
     /// Whether the group is known to get all records of the partition.
     fn is_safe(
         &self,
@@ -183,7 +208,7 @@ impl Added {
         observation: &Observation<'_>,
         is_first_commit: bool,
     ) -> bool {
-        if self.has_begun && self.end == 0 {
+        if self.has_begun_in_time() && !lane.is_uncommitted {
             return true;
         }
         // A consumer may still overwrite a rewind during the pause.

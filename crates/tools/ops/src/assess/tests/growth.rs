@@ -131,3 +131,22 @@ fn the_grace_begins_with_the_first_look_at_the_partition() {
     assert_eq!(look(&mut behaviour, &[OLD, (9, None, false)]), [(9, true)]);
     assert_eq!(behaviour.added_partitions("billing", behaviour.observed_ms().unwrap()), []);
 }
+
+#[test]
+fn a_stop_a_restart_or_a_pause_before_the_first_commit_opens_the_range_again() {
+    let assigned = [OLD, (0, None, true)];
+    let committed = [OLD, (50, Some(50), true)];
+    assert_eq!(after(&[&[OLD], &assigned, &[OLD, (24, None, false)], &committed]), [(50, true)]);
+
+    let interruptions: [fn(&mut Observation<'_>); 2] = [
+        |seen| seen.lanes[1].holder = Holder::Member { id: "m-0", client_id: "", host: "" },
+        |seen| seen.group.is_paused = true,
+    ];
+    for interrupt in interruptions {
+        let mut behaviour = Behaviour::default();
+        look(&mut behaviour, &[OLD]);
+        assert_eq!(look(&mut behaviour, &assigned), []);
+        look_with(&mut behaviour, &assigned, interrupt);
+        assert_eq!(look(&mut behaviour, &committed), [(50, false)]);
+    }
+}
