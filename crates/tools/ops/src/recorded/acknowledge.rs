@@ -149,9 +149,10 @@ pub fn acknowledge_only(
 
     // A gap may hide a skip in any topic, so only an acknowledgement of all topics covers it.
     let mut gaps = Vec::new();
-    if topics.is_empty() {
-        gaps.extend(found.open_gaps(group, now).filter(|_| accepts != Accepts::NewPartitions));
-    } else {
+    if topics.is_empty() && accepts != Accepts::NewPartitions {
+        gaps.extend(found.open_gaps(group, now));
+    }
+    if !topics.is_empty() {
         accepted.retain(|accepted| topics.iter().any(|topic| topic.takes(&partition(&accepted.range.place))));
     }
 
