@@ -588,16 +588,20 @@ fn run_clocks(wait: &mut Wait, lane: &LaneObservation<'_>, change: &Change, stan
     }
 
     // An advance in any lane shows that the reader is not stopped. But a rebalance may leave this one out
-    // again.
+    // again, and a listener that has just joined the others may crash at once.
+    let has_just_joined = change.has_member_come && change.presence == Presence::Running;
     let awaits_member = wait.is_stopped()
         && lane.partition.is_some()
-        && lane.owner().is_none()
+        && (lane.owner().is_none() || has_just_joined)
         && change.presence != Presence::Untold;
     if change.advance_gap_ms.is_some() && !awaits_member {
         wait.end_stop();
     }
     let standing_without_members = (change.presence == Presence::Untold).then_some(change.standing_lanes);
-    if turns::explain(&change.turns, lane, wait, standing_without_members) {
+    // A lane that only the lag limit has kept from being stuck gets no new excuse.
+    if wait.attended_ms < standstill.limit_ms
+        && turns::explain(&change.turns, lane, wait, standing_without_members)
+    {
         wait.yield_turn();
     }
 }

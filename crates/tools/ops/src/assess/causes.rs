@@ -271,7 +271,8 @@ impl Judge<'_> {
                     (true, Some(_)) => UNKNOWN_STANDSTILL_MS,
                 };
                 // Recorded commits show no assignments, so their replay has counted this time as attended.
-                let unread_ms = wait.unattended_ms + wait.attended_ms;
+                // Real looks may have counted a part of it too.
+                let unread_ms = (wait.unattended_ms + wait.attended_ms).min(wait.waited_ms);
                 if have_all_joined
                     && self.is_overdue(unread_ms, least_ms.max(source.rhythm.regular_limit_ms()))
                 {

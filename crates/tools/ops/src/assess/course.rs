@@ -67,9 +67,11 @@ impl Behaviour {
         self.note_overruns(observation);
     }
 
-    /// A group vanishes with its last topic, so it may come back on a recreated log.
+    /// A group vanishes with its last topic, so it may come back on a recreated log. One without commits
+    /// also vanishes in a deployment, and its records keep waiting.
     pub(crate) fn forget_log_ends(&mut self) {
-        for state in self.sources.values_mut().flat_map(|source| source.lanes.values_mut()) {
+        let states = self.sources.values_mut().flat_map(|source| source.lanes.values_mut());
+        for state in states.filter(|state| !state.is_uncommitted) {
             state.end = None;
             state.overrun = None;
         }
@@ -159,8 +161,13 @@ impl Behaviour {
             return;
         }
         for topic in topics {
-            if let Some(flow) = self.sources.get_mut(topic).and_then(|source| source.flow.as_mut()) {
+            let Some(source) = self.sources.get_mut(topic) else { continue };
+            if let Some(flow) = &mut source.flow {
                 flow.restart_pace(now_ms);
+            }
+            // The lag that our own move adds is no setback of the reader.
+            if steps.is_empty() && source.slow_since_ms().is_none() {
+                source.backlog = None;
             }
         }
     }

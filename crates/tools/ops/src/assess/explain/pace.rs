@@ -47,13 +47,23 @@ fn have_writes_risen(rates: Rates) -> bool {
     rates.surplus >= SURPLUS_MIN && rates.writes > rates.usual * CHANGE_FACTOR
 }
 
+/// The number of additional records that the present rate brings in this time.
+fn steady_surplus(rates: Rates, span_ms: i64) -> f64 {
+    (rates.writes - rates.usual).max(0.0) * span_ms as f64 / 1000.0
+}
+
 fn have_reads_fallen(rates: Rates) -> bool {
     rates.reads * CHANGE_FACTOR < rates.usual && rates.reads < rates.writes
 }
 
 /// Says how the writes to a topic or partition have risen, if they have.
 fn rise(scene: &Scene<'_>, name: &str, rates: Rates) -> Option<String> {
-    let time = scene.time(scene.calm_ms()?);
+    let calm_ms = scene.calm_ms()?;
+    // If a burst has brought the surplus, a few more records since then are chance.
+    if steady_surplus(rates, scene.now_ms - calm_ms) < SURPLUS_MIN / 2.0 {
+        return None;
+    }
+    let time = scene.time(calm_ms);
     have_writes_risen(rates).then(|| {
         format!(
             "writes to {name} rose from {} to {} a second at about {time}",
@@ -180,8 +190,7 @@ fn more_writes(scene: &Scene<'_>, total: Rates) -> Option<Cause> {
     let lag: f64 = scene.topic.iter().filter_map(|lane| lane.lag).map(|lag| lag.amount as f64).sum();
     let calm_ms = scene.calm_ms()?;
     // A rate that is slightly higher all the time is no burst.
-    let steady_surplus = (total.writes - total.usual).max(0.0) * (scene.now_ms - calm_ms) as f64 / 1000.0;
-    if total.surplus - steady_surplus < SURPLUS_MIN.max(lag / 2.0) {
+    if total.surplus - steady_surplus(total, scene.now_ms - calm_ms) < SURPLUS_MIN.max(lag / 2.0) {
         return None;
     }
     let time = scene.time(calm_ms);
