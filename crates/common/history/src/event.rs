@@ -200,10 +200,13 @@ impl Move {
         self.offsets().is_none_or(|(before, after)| after.0.saturating_sub(before.0) <= SHORT_RUN_OFFSETS_MAX)
     }
 
-    pub(crate) fn is_renewal(&self) -> bool {
+    pub(crate) fn is_in_place(&self) -> bool {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return false };
-        let replaces_epoch = before.leader_epoch.is_some() && after.leader_epoch.is_some();
-        before.offset == after.offset && before.metadata == after.metadata && !replaces_epoch
+        before.offset == after.offset && before.metadata == after.metadata
+    }
+
+    pub(crate) fn is_renewal(&self) -> bool {
+        self.is_in_place() && !(self.has_epoch_before() && self.has_epoch_after())
     }
 
     /// Whether the server saw a consumer leave offsets out, and read on to this commit.

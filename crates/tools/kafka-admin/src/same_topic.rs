@@ -7,6 +7,8 @@ use milepost_model::TopicId;
 
 use crate::reason::Reason;
 
+const RECREATED: &str = "the topic was recreated since; its offsets now refer to other records";
+
 /// Compares the earlier id of a topic with the current one. Succeeds if either is unknown.
 ///
 /// # Errors
@@ -15,10 +17,14 @@ pub fn check(partition: &TopicPartition, then: Option<TopicId>, now: Option<Topi
     if let (Some(then), Some(now)) = (then, now)
         && then != now
     {
-        let why = "the topic was recreated since; its offsets now refer to other records";
-        return Err(Reason::other(format!("{partition}: {why}")));
+        return Err(Reason::other(format!("{partition}: {RECREATED}")));
     }
     Ok(())
+}
+
+/// Whether [`check`] has given this reason.
+pub(crate) fn is_recreation(reason: &Reason) -> bool {
+    reason.to_string().ends_with(RECREATED)
 }
 
 /// Returns the partitions whose topic no longer has the id in `earlier_ids`, each with the reason why its

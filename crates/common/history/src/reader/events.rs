@@ -172,6 +172,11 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
     let Event { kind, time, members, .. } = *event;
     event.moves.retain_mut(|moved| {
         let Some(position) = &moved.after else { return true };
+        let is_removed = open.removed.contains_key(&moved.place);
+        // To consumers, the offset stays removed.
+        if is_removed && position.offset < Offset::ZERO {
+            return kind != EventKind::Start;
+        }
         let resumed = Resumed {
             time,
             position: position.clone(),
@@ -193,7 +198,8 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
             return !is_by_consumer;
         }
 
-        if is_by_consumer {
+        let was_negative = moved.offset_before().is_some_and(|before| before < Offset::ZERO);
+        if is_by_consumer && !(is_removed && was_negative) {
             // The commit replaces an offset that the start of the log has passed.
             if let Some(index) = overtaken
                 && let Some(overtaking) = move_in_mut(&mut joined[index], &moved.place)

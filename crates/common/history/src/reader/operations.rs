@@ -192,7 +192,15 @@ fn shows(event: &Event, own: &Move, time: Timestamp) -> bool {
         return true;
     }
     let knows_enough = moved.before.is_some() || own.before.is_none();
-    knows_enough && is_near(event.time, time) && moved.offset_after() == own.offset_after()
+    // During a replay, a consumer with `assign()` can commit the command's offset too.
+    let is_other_commit = event.members == Members::Never
+        && own.before.is_some()
+        && moved.offset_before() != own.offset_before()
+        && (event.time.0 - time.0).abs() > WRITE_DELAY_MS;
+    knows_enough
+        && !is_other_commit
+        && is_near(event.time, time)
+        && moved.offset_after() == own.offset_after()
 }
 
 /// Takes out of the recorded events what the operations explain. Both are sorted by time.

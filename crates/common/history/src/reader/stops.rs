@@ -49,13 +49,15 @@ impl History {
     #[must_use]
     pub fn stopped_at(&self, group: &str) -> Option<Timestamp> {
         let stop = self.stops_of(group).rfind(|stop| stop.members == Members::Empty);
-        // The first poll after a gap finds a stop that may have happened at the gap's beginning.
-        let earliest_time = |stop: &Event| {
-            let gap =
-                self.gaps_of(group).find(|gap| gap.overlaps(stop.time.plus_ms(-POLL_MS_MAX), stop.time));
-            gap.and_then(|gap| gap.from).unwrap_or(stop.time)
-        };
-        stop.map(earliest_time).into_iter().chain(self.seen_running.get(group).copied()).max()
+        let stopped_at = stop.map(|stop| self.earliest_time(group, stop.time));
+        stopped_at.max(self.seen_running.get(group).copied())
+    }
+
+    /// Dates what a poll has found at this time. After a gap, it may have happened at the gap's beginning.
+    #[must_use]
+    pub fn earliest_time(&self, group: &str, polled_at: Timestamp) -> Timestamp {
+        let gap = self.gaps_of(group).find(|gap| gap.overlaps(polled_at.plus_ms(-POLL_MS_MAX), polled_at));
+        gap.and_then(|gap| gap.from).unwrap_or(polled_at)
     }
 
     /// The last unusual advance around a stop, unless more than first commits have followed it.

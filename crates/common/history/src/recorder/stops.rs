@@ -325,7 +325,8 @@ impl Recorder {
         let shows_tool =
             polled.pace.is_some_and(|pace| pace.has_epochs) && stop.moves.iter().any(Move::drops_epoch);
         let is_implausible = polled.is_implausible(&stop.moves, stop.time);
-        let was_stopped = polled.members.as_ref().is_some_and(BTreeSet::is_empty);
+        let has_just_read = stop.members == Members::Never && polled.advanced_at == polled.polled_at;
+        let was_stopped = polled.members.as_ref().is_some_and(BTreeSet::is_empty) && !has_just_read;
         if is_implausible && !shows_tool && !was_stopped {
             polled.suspect = Some(Box::new(stop.clone()));
         } else if shows_tool || is_implausible {

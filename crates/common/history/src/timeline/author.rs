@@ -11,7 +11,7 @@ use milepost_model::Offset;
 
 use super::step::{Author, Step};
 use crate::delivery::Delivery;
-use crate::event::{EventKind, Move, is_mirror, is_tool};
+use crate::event::{EventKind, Move, is_mirror};
 use crate::position::{Members, Place};
 
 /// The longest row that only a tool would write.
@@ -36,7 +36,7 @@ pub struct Epochs {
     /// How many events from outside have had an epoch since the last one without.
     outside_count: usize,
     /// Whether the last offset to which the group has read had no epoch.
-    has_read_without: bool,
+    pub(super) has_read_without: bool,
 }
 
 impl Epochs {
@@ -133,7 +133,7 @@ pub(super) fn assign(
     *row = Row { length, shows_tool };
 
     step.by = if is_ours { Author::Us } else { author(step, earlier.last(), *row, epochs) };
-    step.may_have_read_part = !has_read_nothing && moved.delivery == Delivery::Part;
+    step.may_have_read_part = (!has_read_nothing || moved.is_jump()) && moved.delivery == Delivery::Part;
     for other in earlier.iter_mut().rev().take(length - 1).take_while(|other| other.by < step.by) {
         other.by = step.by.min(Author::LikelyConsumer);
     }
@@ -195,19 +195,24 @@ fn author(step: &Step<'_>, last: Option<&Step<'_>>, row: Row, epochs: Epochs) ->
     }
 
     let is_first_poll = event.is_polled() && event.previous.is_none();
-    if moved.is_jump() || is_first_poll || client_id(step).is_some_and(is_mirror) {
+    if step.is_seek()
+        || is_first_poll
+        || event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id))
+    {
         return Author::Consumer;
     }
     // In a group that never had members, the consumers commit from outside.
     let is_usual = !step.had_members && moved.delivery != Delivery::ToOthers;
     if moved.is_backward() {
-        return if is_usual { Author::Unknown } else { Author::Tool };
+        let drops_epoch = moved.drops_epoch() && epochs.are_sent == Some(true);
+        return if is_usual && !drops_epoch { Author::Unknown } else { Author::Tool };
     }
     let is_delivered = moved.delivery == Delivery::All;
     let follows_tool = last.is_some_and(|last| last.by.is_tool() && last.to == step.from);
     let lacks_epoch = follows_tool && epochs.are_sent == Some(true) && !has_epoch && !is_delivered;
     if is_usual && !row.shows_tool && !lacks_epoch {
-        let has_read = (has_epoch && !epochs.has_read_without) || (is_delivered && !moved.drops_epoch());
+        let has_epoch_of_consumer = has_epoch && !epochs.has_read_without && !step.has_tool_client();
+        let has_read = has_epoch_of_consumer || (is_delivered && !moved.drops_epoch());
         return if has_read { Author::Consumer } else { Author::Unknown };
     }
 
@@ -235,10 +240,6 @@ fn of_unseen_advance(has_epoch: bool, members: Members) -> Author {
     if has_epoch || members == Members::Active { Author::LikelyConsumer } else { Author::Unknown }
 }
 
-fn client_id<'a>(step: &Step<'a>) -> Option<&'a str> {
-    step.event.actor.as_ref().map(|actor| actor.client_id.as_str())
-}
-
 /// Whether the leader epoch or the client id shows a tool, which reads none of the records that it passes.
 fn has_marks_of_tool(step: &Step<'_>, epochs: Epochs) -> bool {
     let Step { event, moved, .. } = step;
@@ -249,7 +250,7 @@ fn has_marks_of_tool(step: &Step<'_>, epochs: Epochs) -> bool {
     }
     // A job may read as a member, leave, and then commit through an admin client, without epochs.
     let is_unlike_job = moved.has_epoch_before() || (event.members == Members::Empty && !is_delivered);
-    client_id(step).is_some_and(is_tool) && is_unlike_job
+    step.has_tool_client() && is_unlike_job
 }
 
 /// Whether a job that has come and gone between two polls explains a commit in an empty group.

@@ -23,6 +23,7 @@ pub(super) struct Fold<'a> {
     /// Whether the offset is removed or negative, so that the next commit proves no reading.
     lacks_offset: bool,
     began_without_members: bool,
+    pub(super) reads_without_epochs: bool,
 }
 
 impl<'a> Fold<'a> {
@@ -37,7 +38,7 @@ impl<'a> Fold<'a> {
         // Consumers treat a negative offset as none.
         let [from, to] = [step.from, step.to].map(|offset| offset.filter(|offset| *offset >= Offset::ZERO));
         if step.enters_new_log() {
-            *self = Self::default();
+            *self = Self { reads_without_epochs: self.reads_without_epochs, ..Self::default() };
         } else if let Some(from) = from {
             if step.returns_into_log() {
                 self.ranges.first = self.ranges.first.min(to.unwrap_or(from));
@@ -50,15 +51,16 @@ impl<'a> Fold<'a> {
         self.ranges.log_end = step.log_end;
         // If the consumers are members, only a tool can have committed before the first of them.
         self.ranges.is_first_exact |= self.began_without_members && step.had_members;
-        // A group that has lost its offset skips nothing until it commits again.
+        // A group that has lost its offset skips nothing until it commits again. The step of a removal
+        // already covers a negative commit after it.
         let Some(to) = to else {
-            self.lacks_offset = true;
+            self.lacks_offset |= step.from.is_some() || step.to.is_none();
             return;
         };
 
         if step.enters_new_log() {
             self.pass_with_delivery(step, Offset::ZERO..to, Evidence::Unverified);
-        } else if from.is_none() {
+        } else if from.is_none() && !(step.event.kind.is_removal() && step.leaves_invalid_offset()) {
             self.take_first_commit(step, to);
         } else if step.event.kind == EventKind::Overtaken {
             self.take_overtaking(step, to);
@@ -119,7 +121,7 @@ impl<'a> Fold<'a> {
 
     fn take_advance(&mut self, step: &Step<'a>, offsets: Range<Offset>) {
         let Step { event, moved, .. } = step;
-        if !step.is_stop && (event.kind == EventKind::Jump || moved.is_jump()) {
+        if !step.is_stop && (event.kind == EventKind::Jump || step.is_seek()) {
             // A single offset may be the marker of a transaction.
             if moved.began == Some(offsets.start.plus(1)) {
                 self.pass(step, offsets.start..offsets.start.plus(1), Some(Evidence::Unverified), true);
@@ -137,7 +139,7 @@ impl<'a> Fold<'a> {
         // A consumer cannot read on from a deleted offset, and may have started again at the end of the log.
         if let Some(loss) = self.ranges.skips_mut(offsets.clone()).find(|skip| skip.is_deleted) {
             let after_loss = loss.evidence.max(Evidence::Possible);
-            if step.by != Author::Us && !moved.drops_epoch() {
+            if step.by != Author::Us && (self.reads_without_epochs || !moved.drops_epoch()) {
                 doubt_if_running(loss, event.time, moved.delivery);
             }
             // The offsets that the group was not given may be only the deleted ones.

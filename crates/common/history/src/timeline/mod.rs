@@ -10,9 +10,9 @@
 //! 3. An undo takes the last step that is known to be no reading, and names the unknown steps after it. It
 //!    asks for `--event` if it knows no such step, if the present offsets show a newer one, or if unknown
 //!    steps follow one that is over: another tool's after a week, or an undo once the group has caught up.
-//! 4. The undo returns to the offsets before that step, wherever its skip or its replay lasts. Going back, it
-//!    brings back the skipped and unknown ranges, and repeats the read ones. Going forward, it warns of the
-//!    skipped and unknown ranges, but only counts those of the group's usual restarts and short runs.
+//! 4. The undo returns to the valid offsets before that step, wherever its skip or its replay lasts. Going
+//!    back, it brings back the skipped and unknown ranges, and repeats the read ones. Going forward, it warns
+//!    of the skipped and unknown ranges, but only counts those of the group's usual restarts and short runs.
 //!
 //! ```text
 //! step                           0..10   10..30    30..100   100..120
@@ -156,6 +156,7 @@ fn build<'a>(
     // A later step can change the author of an earlier one, so the fold comes last.
     for timeline in timelines.values_mut() {
         timeline.epochs = epochs;
+        timeline.fold.reads_without_epochs = epochs.has_read_without;
         author::mark_usual(&mut timeline.steps);
         for step in &timeline.steps {
             timeline.fold.take(step);

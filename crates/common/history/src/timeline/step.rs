@@ -2,7 +2,7 @@
 
 use milepost_model::Offset;
 
-use crate::event::{Event, EventKind, Move};
+use crate::event::{Event, EventKind, Move, is_tool};
 
 /// Who has made a step. From [`Author::Tool`] on, each is less likely to have skipped records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,6 +84,31 @@ impl<'a> Step<'a> {
         self.from.zip(self.to).is_some_and(|(from, to)| from < to)
     }
 
+    /// Whether no consumer could use the offset before. Without a topic id, one beyond the end of the log may
+    /// have been valid in an earlier topic.
+    #[must_use]
+    pub fn leaves_invalid_offset(&self) -> bool {
+        let Some(before) = &self.moved.before else { return false };
+        let is_beyond_end = self.log_end.is_some_and(|end| end < before.offset);
+        before.offset < Offset::ZERO || (is_beyond_end && before.topic_id.is_some())
+    }
+
+    /// Whether an offset may have expired in a log that has never had a record.
+    #[must_use]
+    pub fn is_idle_expiry(&self) -> bool {
+        let may_be_expiry = matches!(self.event.kind, EventKind::Expiry | EventKind::Removal);
+        may_be_expiry && self.by != Author::Us && self.from == Some(Offset::ZERO) && self.log_end == self.from
+    }
+
+    pub(super) fn has_tool_client(&self) -> bool {
+        self.event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id))
+    }
+
+    /// Whether a consumer has left offsets out. A tool's reset looks alike if it ends among fetched records.
+    pub(super) fn is_seek(&self) -> bool {
+        self.moved.is_jump() && !self.has_tool_client()
+    }
+
     /// Whether the group comes back from beyond the end of its log, where no consumer can stay.
     pub(super) fn returns_into_log(&self) -> bool {
         let (Some(from), Some(to), Some(end)) = (self.from, self.to, self.log_end) else { return false };
@@ -110,7 +135,14 @@ impl<'a> Step<'a> {
             EventKind::Overtaken => false,
             // A first commit counts only if our command has added partitions to a group that had offsets.
             EventKind::Start => self.by == Author::Us && self.event.previous.is_some(),
-            EventKind::Reset if self.moved.is_backward() || self.moved.is_jump() => true,
+            EventKind::Reset if self.moved.is_backward() => true,
+            EventKind::Reset if self.moved.is_jump() && !self.leaves_invalid_offset() => true,
+            // Polls show it as an event of its own if our command has only updated a leader epoch.
+            EventKind::Reset
+                if self.by == Author::Us && self.event.is_polled() && self.moved.is_in_place() =>
+            {
+                false
+            }
             EventKind::Reset => self.by.is_tool() && !self.moved.is_renewal(),
             _ => !self.is_stop,
         }

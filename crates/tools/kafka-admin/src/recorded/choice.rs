@@ -33,7 +33,9 @@ pub fn choose<'a>(
 
     let selected = timelines.iter().filter(|(place, _)| is_selected(topics, place));
     let changes = selected.filter_map(|(_, timeline)| last_change(timeline, &is_undo));
-    if let Some(last) = changes.max_by_key(|step| (step.event.time, step.event.record)) {
+    if let Some(last) =
+        changes.max_by_key(|step| (!step.is_idle_expiry(), step.event.time, step.event.record))
+    {
         return Ok(last);
     }
 

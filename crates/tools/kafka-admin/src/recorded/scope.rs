@@ -17,6 +17,7 @@ use super::{Earlier, is_selected, partition, removed, topic_deletions};
 use crate::facts::Logs;
 use crate::plan::OffsetPlan;
 use crate::reason::Reason;
+use crate::same_topic;
 use crate::topic_filter::TopicFilter;
 
 /// What an undo takes back in one partition.
@@ -81,7 +82,8 @@ impl<'a> Scope<'a> {
     pub fn earlier(&self, history: &History) -> Earlier {
         let deletions = topic_deletions(history, &self.chosen.group);
         let mut earlier = Earlier::default();
-        for (partition, Part { step: Step { event, moved, .. }, log_start, .. }) in &self.parts {
+        for (partition, part) in &self.parts {
+            let Part { step: Step { event, moved, .. }, log_start, .. } = part;
             if let Some(log_start) = log_start {
                 let topic_id = moved.next_position().and_then(|next| next.topic_id);
                 earlier.set(&moved.place, Some(&Position { topic_id, ..Position::at(*log_start) }));
@@ -98,7 +100,7 @@ impl<'a> Scope<'a> {
             if let Some(topic_id) = moved.after.as_ref().and_then(|after| after.topic_id) {
                 earlier.topic_ids.insert(partition.clone(), topic_id);
             }
-            earlier.set(&moved.place, moved.before.as_ref());
+            earlier.set(&moved.place, part.position_before());
             earlier.leave_out_if_deleted(&deletions, &moved.place, event.time);
         }
         earlier
@@ -121,9 +123,10 @@ impl<'a> Scope<'a> {
     /// Takes the partitions that need no undo out of the plan, and returns their number. The moves in
     /// `to_retry` stay, because the history cannot tell whether an earlier undo has held there.
     pub fn leave_settled(&self, plan: &mut OffsetPlan, to_retry: &BTreeSet<TopicPartition>) -> usize {
-        // An old expiry in a topic that is gone must not fail the undo.
+        // An old expiry in a topic that is gone or was recreated must not fail the undo.
         plan.left_out.retain(|left_out| {
-            !left_out.why.is_gone() || std::ptr::eq(self.parts[&left_out.partition].step.event, self.chosen)
+            let is_outdated = left_out.why.is_gone() || same_topic::is_recreation(&left_out.why);
+            !is_outdated || std::ptr::eq(self.parts[&left_out.partition].step.event, self.chosen)
         });
 
         let planned_count = plan.moves.len() + plan.forgets.len();
@@ -141,6 +144,22 @@ impl<'a> Scope<'a> {
 }
 
 impl Part<'_> {
+    /// If a reset had left an invalid offset, the undo goes to the one before that.
+    fn position_before(&self) -> Option<&Position> {
+        let previous = self.timeline.steps.iter().rev().nth(self.later.len() + 1);
+        // To our commands a negative offset is none, so they have set a first offset.
+        let is_first =
+            self.step.by == Author::Us && self.step.is_forward() && !self.step.event.kind.is_removal();
+        if let Some(Step { moved: Move { before: Some(before), after: Some(after), .. }, .. }) = previous
+            && Some(after.offset) == self.step.from
+            && self.step.leaves_invalid_offset()
+            && !is_first
+        {
+            return Some(before);
+        }
+        self.step.moved.before.as_ref()
+    }
+
     fn is_needed(&self, committed: Option<Offset>, target: Offset) -> bool {
         let Self { timeline, step, later, log_start } = *self;
         let passed = target..step.to.unwrap_or(target);
@@ -158,6 +177,14 @@ impl Part<'_> {
         // The offset is gone again, and the history has not seen that.
         if committed.is_none() && later.last().is_none_or(|last| last.to.is_some()) {
             return true;
+        }
+        // Another repair has replaced a negative offset, and may have gone further back.
+        let was_negative = step.moved.after.as_ref().is_some_and(|after| after.offset < Offset::ZERO);
+        if was_negative
+            && committed.is_some()
+            && later.iter().any(|later| later.by == Author::Us && later.is_change())
+        {
+            return false;
         }
         if step.event.kind.is_removal() {
             // If the history lacks the first commit after the removal, that commit may have skipped records.

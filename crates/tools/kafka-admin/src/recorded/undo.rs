@@ -128,7 +128,8 @@ impl Effects {
         // The undone event brought back only the offsets from this one on. Another event has brought back the
         // lower ones.
         let undone_move = event.move_in(&place(&planned.partition));
-        let brought_back_from = match undone_move.and_then(|moved| moved.after.as_ref()) {
+        let after = undone_move.and_then(|moved| moved.after.as_ref());
+        let brought_back_from = match after.filter(|after| after.offset >= Offset::ZERO) {
             Some(after) => after.offset,
             // The event removed the offset, and the partition still has none.
             None if planned.old.is_none() => Offset::ZERO,

@@ -127,6 +127,7 @@ fn add_commits(
     let counts_from_stop = group.kind.is_some_and(GroupKind::counts_from_stop);
     let mut is_dated = stopped_at.is_some();
     let mut has_run_unseen = false;
+    let mut earliest_times = BTreeMap::new();
     for facts in &mut group.partitions {
         let Position::Committed { offset, leader_epoch, .. } = facts.position else { continue };
         let place = Place::new(facts.topic.as_str(), facts.partition);
@@ -135,6 +136,10 @@ fn add_commits(
         is_dated |= !counts_from_stop && first_seen.is_none_or(|first_seen| reached > first_seen);
 
         let mut commit = CommitFacts::first(offset, reached);
+        if group.kind == Some(GroupKind::OffsetsOnly) {
+            commit.last =
+                *earliest_times.entry(reached).or_insert_with(|| history.earliest_time(name, reached));
+        }
         // Many consumers commit quiet partitions too, until they stop. If no record waits, a deployment is
         // not worth the doubt.
         let is_restarting = stopped_at.is_some_and(|time| lifetime.end < time.plus_ms(RESTART_MS_MAX));

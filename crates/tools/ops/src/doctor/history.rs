@@ -113,6 +113,12 @@ pub(super) fn note_skips(
 
     let mut partial_events = jumps_beside_reading(&verified);
     partial_events.extend(returns_beside_reading(&verified));
+    // The undo of a whole event would also end the replay in the partitions that it has rewound.
+    let events: BTreeMap<_, _> = verified.iter().map(|skip| (skip.event.id(), skip.event)).collect();
+    let rewinds = events
+        .iter()
+        .filter(|(_, event)| event.moves.iter().any(|moved| moved.is_backward() && moved.resumed.is_none()));
+    partial_events.extend(rewinds.map(|(id, _)| id.to_string()));
     // After a deletion on purpose, the other partitions may be in the middle of their replay.
     if verified.iter().any(|skip| skip.event.kind.is_removal()) {
         let causes = Causes::read(&scope.session.with_notes().0, cluster, &found.history)?;

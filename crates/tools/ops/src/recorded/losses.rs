@@ -41,9 +41,17 @@ pub(super) fn extend(cluster: &mut Cluster, history: &mut History) -> Result<(),
 }
 
 /// Adds the ends of the logs in which a group has gone back, because it may have come from beyond the end.
+/// So may the removed target of a reset, and a removed offset of 0 may belong to an empty log.
 pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Result<(), Error> {
-    let rewinds = history.events.iter().flat_map(|event| &event.moves).filter(|moved| moved.is_backward());
-    let partitions: BTreeSet<_> = rewinds.map(|moved| partition(&moved.place)).collect();
+    let resets =
+        history.events.iter().filter(|event| event.kind == EventKind::Reset).flat_map(|event| &event.moves);
+    let targets: BTreeSet<_> =
+        resets.filter_map(|moved| Some((&moved.place, moved.after.as_ref()?.offset))).collect();
+    let moves = history.events.iter().flat_map(|event| &event.moves).filter(|moved| {
+        let (Some(removed), None) = (&moved.before, &moved.after) else { return moved.is_backward() };
+        removed.offset.0 == 0 || targets.contains(&(&moved.place, removed.offset))
+    });
+    let partitions: BTreeSet<_> = moves.map(|moved| partition(&moved.place)).collect();
     if !partitions.is_empty() {
         // The plans and checks that need a log report why it cannot be read.
         for (partition, log) in collect::logs(cluster, partitions)? {

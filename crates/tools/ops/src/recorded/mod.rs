@@ -445,7 +445,9 @@ impl Loading<'_> {
         if self.found.sources.is_empty() && !operations.is_empty() {
             self.found.sources.push(HistoryOrigin::Operations);
         }
-        let mut logged_until = if self.extent.is_polled { None } else { self.extent.through };
+        // Where `__consumer_offsets` is hidden, the empty history of a deleted group passes for current.
+        let lacks_log = self.extent.is_polled || self.found.sources == [HistoryOrigin::Operations];
+        let mut logged_until = if lacks_log { None } else { self.extent.through };
         // A recorder that follows the log writes an event long before the cursor that covers it.
         if !is_for_command && !self.extent.is_polled && self.found.stopped.is_none() {
             logged_until = Some(self.began);

@@ -246,7 +246,9 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
 /// Offers the offsets from before the last stops of a polled group, in which a reset may hide.
 pub(crate) fn offer_stops(session: &Session, history: &History, group: &GroupFacts) {
     let stops = history.stops_of(&group.group).rev();
-    offer(session, group, stops.filter(|stop| stop.moves.iter().any(Move::is_forward)));
+    let advances = stops.filter(|stop| stop.moves.iter().any(Move::is_forward));
+    // Ordinary restarts must not push out the stop that `doctor` doubts.
+    offer(session, group, history.doubtful_stop(&group.group).into_iter().chain(advances));
 }
 
 /// Prints the undo for the first few of these events, whose author is unknown.
