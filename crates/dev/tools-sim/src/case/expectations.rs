@@ -1,6 +1,7 @@
 //! What must follow a trouble: its alerts and findings, and after the repair all records and no alert.
 
 use super::{CATCH_UP_MS, Case, Report};
+use crate::application::Protocol;
 use crate::operator::{Machine, Risk};
 use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, ENDING_MS, Harm, LIMIT_ANNOUNCEMENT_MS};
 use crate::oracle::evidence::Evidence;
@@ -32,8 +33,13 @@ impl Case {
             self.wait_until(2 * CATCH_UP_MS, is_due).await;
             self.expect_alert_within(Harm::BeyondLimit, 0).await;
         }
-        let due_ms =
-            if self.was_slow { ANNOUNCEMENT_MS } else { harm.announcement_ms(self.app.has_membership()) };
+        // The records that a consumer delays can pass for a backlog, in which it takes turns.
+        let may_take_turns = harm == Harm::Hang && self.app.behaviour.delay_ms > 30 * SECOND;
+        let due_ms = if self.was_slow || may_take_turns {
+            ANNOUNCEMENT_MS
+        } else {
+            harm.announcement_ms(self.app.has_membership())
+        };
         let left_ms = due_ms - self.watched_ms(begin_ms);
         self.expect_alert_within(harm, left_ms.max(LIMIT_ANNOUNCEMENT_MS)).await;
     }
@@ -52,6 +58,7 @@ impl Case {
         let is_explained = if let Some(rule) = harm.hidden_check(setup.cluster) {
             alerts::checks_off(&self.doctor().await).contains(&rule)
         } else if harm == Harm::ComingExpiry && setup.cluster.is_restricted() && !setup.states_retention {
+            self.machine = Machine::Team;
             self.doctor().await["assumed_offsets_retention_ms"].is_number()
         } else {
             false
@@ -73,8 +80,8 @@ impl Case {
         let has_lost_place = removed.is_some_and(|old| {
             old < first.log.end
                 && first.committed.is_none_or(|offset| {
-                    offset + 3 < old
-                        && first.ledger.first_waiting_offset(0).is_none_or(|unread| unread >= old)
+                    // After an earlier change, the replay may be of use.
+                    offset + 3 < old && self.changes.len() == 1
                 })
         });
         if is_beyond_end && !self.app.is_running() {
@@ -117,15 +124,24 @@ impl Case {
             return;
         };
 
-        let sight = sight.max(self.sight_of_earlier_passes(&skipped));
+        let earlier_sight = self.sight_of_earlier_passes(&skipped);
+        let sight = sight.max(earlier_sight);
+        // With KIP-848, members outlast a live move, so polls may have seen no sign of it.
+        let may_look_read =
+            earlier_sight != Sight::Plain && self.app.behaviour.protocol == Protocol::Consumer;
         // The line that every group without members gets is enough only if no history can have the mishap.
         let admits = |line: &str| {
             line.contains(&self.app.group) && (sight == Sight::Hidden || !line.contains("assign()"))
         };
+        // In a group without members, a single offset passes for the marker of a transaction.
+        let rows = self.changes.iter().flat_map(|change| &change.moves);
+        let single_steps: Vec<_> = rows.filter(|row| row.old.map(|old| old + 1) == row.new).collect();
+        let may_be_marker = !self.app.has_membership()
+            && skipped.iter().all(|record| single_steps.iter().any(|row| record.was_passed_by(row)));
         let is_admitted = list(&document["unseen"]).iter().any(|entry| admits(text(&entry["error"])));
         let outcome = if is_admitted { "skips not checked" } else { "skips unnoticed" };
         self.count(outcome);
-        if sight == Sight::Plain || !is_admitted {
+        if sight == Sight::Plain || !(is_admitted || may_be_marker || may_look_read) {
             self.fail(Symptom::Unannounced, &format!("{outcome}, {sight:?}"), format!("{first:?}"));
         }
         for listener in &mut self.app.listeners {
@@ -226,11 +242,11 @@ impl Case {
         }
     }
 
-    /// The open alerts, except the expiry of idle partitions, whose repeated commits no poll can see.
+    /// The open alerts, except the expiry of idle partitions, which no repair of a trouble ends.
     fn alerts_to_end(&self) -> Vec<Alert> {
         let mut open = alerts::open(&self.alerts());
-        if self.world.setup.cluster.is_restricted() && self.app.shape.idle_partitions > 0 {
-            open.retain(|alert| alert.rule != "near-expiry" || alert.cost.contains("yet to read"));
+        if self.app.shape.idle_partitions > 0 {
+            open.retain(|alert| !alert.is_idle_expiry());
         }
         open
     }

@@ -418,7 +418,9 @@ impl Case {
         self.start();
         self.wait(MINUTE).await;
         self.stop();
-        self.app.behaviour.records_per_minute = usual_speed;
+        // To polls, a restart that is hundreds of times faster in a backlog looks like a reset.
+        let speed_max = if self.world.setup.cluster.is_restricted() { 60.0 } else { f64::MAX };
+        self.app.behaviour.records_per_minute = usual_speed.min(speed_max);
     }
 
     /// Lets the consumer work on a backlog at an even pace, so that a jump to the end cannot be reading.

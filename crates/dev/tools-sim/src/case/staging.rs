@@ -51,6 +51,9 @@ impl Case {
     }
 
     fn note_mishap(&mut self, sight: Sight, printed_undo: Option<String>) {
+        for listener in &mut self.app.listeners {
+            listener.topic.ledger.is_polled = self.world.setup.cluster.is_restricted();
+        }
         let is_on_laptop = self.machine == Machine::Laptop;
         self.mishap = Some(Mishap { change: self.changes.len() - 1, sight, printed_undo, is_on_laptop });
         self.worst_sight = self.worst_sight.max(Some(sight));
@@ -81,6 +84,11 @@ impl Case {
         };
         if cluster.is_restricted() {
             sight = sight.max(polled_sight);
+        }
+
+        // After an earlier mishap, even our server may not know what a consumer with `assign()` was given.
+        if self.worst_sight.is_some() && !self.app.has_membership() && !drops_epochs {
+            sight = sight.max(Sight::Doubtful);
         }
 
         let mut harms = vec![Harm::Skip];

@@ -73,6 +73,10 @@ impl Case {
                 self.permit(Harm::LostOffsets, self.now_ms()..=self.now_ms());
             }
         }
+        // Recorded commits show no assignments, so to a laptop a listener that has died may have hung.
+        if self.machine == Machine::Laptop && !self.is_healthy() && self.app.listeners.len() > 1 {
+            self.permit(Harm::Hang, self.now_ms()..=self.now_ms());
+        }
         self.judge_warnings(&alerts::from_doctor(&ran.document, &self.app.group, self.now_ms()));
         ran.document
     }
@@ -109,6 +113,12 @@ impl Case {
             }
         }
         fixes
+    }
+
+    /// Returns whether any fix of `doctor` has made a change.
+    pub(crate) async fn follow_doctor(&mut self) -> bool {
+        let fixes = self.fixes_from_doctor().await;
+        self.follow_all(fixes).await
     }
 
     /// Follows the open alerts, or `doctor`. Returns whether any command has done more than a renewal.
@@ -173,9 +183,9 @@ impl Case {
         let plan = self.dry_run(&fix.line).await;
         let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
         let subject = format!("{}: {}", fix.source, ran.name());
-        // If no history has the offset before a mishap, only a reset to the start of the log is safe.
+        // If no history has the offset before a mishap, a safe fix must go further back.
         let is_blind = fix.source == "beyond-log-end" && self.worst_sight == Some(Sight::Hidden);
-        let origin = if is_blind && ran.has_word("earliest") { Origin::Recipe } else { Origin::Fix };
+        let origin = if is_blind { Origin::Staged } else { Origin::Fix };
         self.note_change(&ran, None, origin, &subject, fix.must_stay);
         let is_right_refusal =
             ran.is_refusal(plan.as_ref()) && fix.is_outdated && ran.errors.contains("--live");

@@ -151,9 +151,10 @@ impl Case {
         let is_compacted = self.app.shape.is_compacted;
         let can_resend =
             self.app.has_membership() && !is_compacted && self.world.setup.cluster != ClusterKind::Consumer;
-        self.topic()
-            .ledger
-            .owe(0, |record| can_resend || record.partition != partition || record.offset > offset);
+        self.topic().ledger.owe(0, |record| {
+            record.deliveries.is_empty()
+                && (can_resend || record.partition != partition || record.offset > offset)
+        });
         let Some(resend) = result["resend"].as_str() else { return };
 
         // A sink reads only its own topic, so the records must go there.

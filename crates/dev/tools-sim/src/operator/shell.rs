@@ -79,9 +79,13 @@ impl Ran {
 
     /// Whether the target depends on the time, so that two runs of the command may find different offsets.
     fn has_moving_target(&self) -> bool {
-        self.words
-            .iter()
-            .any(|word| matches!(word.as_str(), "earliest" | "latest" | "+0") || word.starts_with("@-"))
+        let is_clamped = self.name() == "reset"
+            && list(&self.document["warnings"]).iter().any(|warning| warning["code"] == "outside-log");
+        is_clamped
+            || self
+                .words
+                .iter()
+                .any(|word| matches!(word.as_str(), "earliest" | "latest" | "+0") || word.starts_with("@-"))
     }
 
     pub(super) fn last_error(&self) -> String {

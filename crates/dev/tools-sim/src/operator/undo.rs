@@ -175,9 +175,13 @@ impl Case {
         self.count("undos");
         let flaw = self.flaw_of_undo(mishap, &plan);
         if flaw.is_none() && plan.exit_code == 0 {
-            self.read_plan_for_one_partition(&plan).await;
+            // Otherwise only some partitions may show that the event was a reset.
+            if mishap.sight == Sight::Plain {
+                self.read_plan_for_one_partition(&plan).await;
+            }
             return Some((command, plan));
         }
+
         // After an earlier known change, a step that looks like reading is only offered.
         let only_offers = mishap.sight != Sight::Plain && !offered_events(&plan).is_empty();
         if !asks_for_event(&plan) && !only_offers {
@@ -191,7 +195,9 @@ impl Case {
         }
 
         self.count(if asks_for_event(&plan) { "undos that had to ask" } else { "undos that only offered" });
-        if mishap.sight == Sight::Plain {
+        // To a machine without a history, the watcher's renewal looks like another tool's reset.
+        let lacks_history = self.machine == Machine::Laptop && self.world.setup.cluster.is_restricted();
+        if mishap.sight == Sight::Plain && !(lacks_history && self.profile.is_kept) {
             self.fail(Symptom::UndoAsked, &subject, plan.last_error());
         }
         // Without a flaw, the group has nothing left to undo.

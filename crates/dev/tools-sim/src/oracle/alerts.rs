@@ -32,6 +32,11 @@ pub(crate) struct Alert {
 }
 
 impl Alert {
+    /// Whether the alert is about the offsets of idle partitions, which come near their expiry in any story.
+    pub(crate) fn is_idle_expiry(&self) -> bool {
+        self.rule == "near-expiry" && !self.cost.contains("yet to read")
+    }
+
     /// Gives the alert about a topic to the group that it names. Each topic has only one group here.
     pub(crate) fn attributed(mut self) -> Self {
         if self.rule == "uncertain-start"

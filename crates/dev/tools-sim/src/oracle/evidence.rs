@@ -6,6 +6,7 @@ use super::alerts::{self, Alert, Trouble};
 use super::change::{Change, number_after, offsets_in_text, partitions_in_text};
 use super::ledger::{Ledger, Record};
 use super::{Failure, Symptom, facts};
+use crate::setup::OFFSETS_RETENTION_MS;
 use crate::time::MINUTE;
 
 /// A record that is processed sooner than this is no reason for an alert, even during an incident.
@@ -62,10 +63,10 @@ impl Evidence<'_> {
         let Some(offsets) = offsets_in_text(&alert.cost).pop() else { return false };
         self.any_partition(alert, |ledger, partition| {
             let mut rows = self.changes.iter().filter_map(|change| change.move_in(&ledger.topic, partition));
-            // Our server watches for the first fetch after a removal, but not after a negative commit.
+            // Our server watches for the first fetch after a removal, but not after a commit outside the log.
             let has_left_unwatched = rows.any(|row| {
-                let is_negative = row.new.is_some_and(|new| new < 0);
-                row.old == Some(*offsets.start()) && (is_negative || !self.sees_fetches)
+                let is_outside = row.new.is_some_and(|new| new < 0 || new > offsets.end() + 1);
+                row.old == Some(*offsets.start()) && (is_outside || !self.sees_fetches)
             });
             let has_fallen_back = ledger.fallbacks.iter().any(|fallback| {
                 fallback.partition == partition && ledger.was_read_during(partition, 0..fallback.time_ms)
@@ -74,7 +75,12 @@ impl Evidence<'_> {
                 |record: &Record| record.offset < *offsets.start() && record.deliveries.is_empty();
             let is_at_edge = alert.cost.contains("with the loss to retention")
                 && ledger.records_in(partition).any(is_earlier_loss);
-            is_at_edge || (has_left_unwatched && has_fallen_back)
+            let named = *offsets.start()..offsets.end() + 1;
+            let is_unpolled = self.changes.iter().any(|change| {
+                ledger.is_last_commit(partition, &named, change)
+                    || ledger.is_polled_with(partition, named.start, change)
+            });
+            is_at_edge || is_unpolled || (has_left_unwatched && has_fallen_back)
         })
     }
 
@@ -84,7 +90,7 @@ impl Evidence<'_> {
         let news_ms: Vec<i64> = troubles_ms.chain(self.changes.iter().map(|change| change.end_ms)).collect();
         let mut begun_ms = BTreeMap::new();
         let mut failures = Vec::new();
-        for alert in alerts::beginnings(alerts) {
+        for alert in alerts::beginnings(alerts).filter(|alert| !alert.is_idle_expiry()) {
             let Some(first_ms) = begun_ms.insert(&alert.rule, alert.time_ms) else { continue };
             // Each deployment may exceed a short lag limit.
             let is_repeat = self.is_permitted(alert)
@@ -115,8 +121,7 @@ impl Evidence<'_> {
         let (heard, later) = alerts.split_at(alerts.partition_point(|alert| alert.time_ms <= end_ms));
         let open = alerts::open(heard);
         // The expiry of an idle partition's offset does not concern the records of the others.
-        let is_idle = begin.rule == "near-expiry" && !begin.cost.contains("yet to read");
-        let stands = !is_idle && self.stands(begin, end_ms);
+        let stands = !begin.is_idle_expiry() && self.stands(begin, end_ms);
         if alerts::claims_wait(&begin.rule) {
             if stands && open.is_empty() {
                 return Some("the records still wait");
@@ -173,8 +178,13 @@ impl Evidence<'_> {
 
     fn supports(&self, alert: &Alert) -> bool {
         match alert.rule.as_str() {
-            "far-behind" => return self.lag_limit_ms.is_none() && facts::is_far_behind(alert, &self.ledgers),
+            "far-behind" => {
+                let is_behind =
+                    facts::is_far_behind(alert, &self.ledgers) || self.replays_older(alert, 60 * MINUTE);
+                return self.lag_limit_ms.is_none() && is_behind;
+            }
             "moved-back" => return facts::was_moved_back(alert, self.changes),
+            "lost-offsets" if self.has_expired_while_idle(alert) => return true,
             _ => {}
         }
         let has_waited = |alert: &Alert, least_ms: i64| {
@@ -208,6 +218,19 @@ impl Evidence<'_> {
             WAIT_MS_MIN.max(self.lag_limit_ms.unwrap_or(0))
         };
         self.is_permitted(alert) && has_waited(alert, least_ms)
+    }
+
+    /// Whether the alert names a partition whose first record has come after its offset could expire.
+    fn has_expired_while_idle(&self, alert: &Alert) -> bool {
+        let was_idle = |ledger: &Ledger, partition| {
+            ledger
+                .records_in(partition)
+                .next()
+                .is_some_and(|first| first.arrived_ms > OFFSETS_RETENTION_MS * 3 / 4)
+        };
+        alert.cost.starts_with("lost its offset 0 ")
+            && alert.cost.contains("expiry")
+            && self.any_partition(alert, was_idle)
     }
 
     /// Whether the group has gone back to a record of this age, and had not long read it again.

@@ -9,6 +9,8 @@ use crate::time::{MINUTE, SECOND};
 
 /// A present rate must have held over one of these times before the alert.
 const WINDOWS_MINUTES: [i64; 6] = [2, 3, 4, 5, 6, 7];
+/// An earlier rate must have held over one of these times.
+const USUAL_WINDOWS_MINUTES: [i64; 3] = [10, 20, 40];
 
 /// Whether records have waited for about an hour, with many behind them.
 pub(super) fn is_far_behind(alert: &Alert, ledgers: &[&Ledger]) -> bool {
@@ -77,7 +79,9 @@ fn is_change_true(clause: &str, ledger: &Ledger, now_ms: i64) -> bool {
     let present_ms = if kind == "writes" { &arrivals_ms } else { &deliveries_ms };
 
     let is_present = WINDOWS_MINUTES.iter().any(|minutes| has_rate(present_ms, after, now_ms, *minutes));
-    let was_earlier = (2..120).any(|ago| has_rate(&arrivals_ms, before, now_ms - ago * MINUTE, 10));
+    let was_usual =
+        |minutes| (2..120).any(|ago| has_rate(&arrivals_ms, before, now_ms - ago * MINUTE, minutes));
+    let was_earlier = USUAL_WINDOWS_MINUTES.into_iter().any(was_usual);
     is_present && was_earlier
 }
 

@@ -2,6 +2,9 @@
 
 use std::ops::Range;
 
+use super::change::Change;
+use crate::time::{MINUTE, SECOND};
+
 /// A consumer has processed a record. A record that was sent again has another offset than at first.
 #[derive(Clone, Copy)]
 pub(crate) struct Delivery {
@@ -65,6 +68,8 @@ pub(crate) struct Ledger {
     pub(crate) topic: String,
     pub(crate) is_compacted: bool,
     pub(crate) has_short_retention: bool,
+    /// Whether the history of its group comes from polls.
+    pub(crate) is_polled: bool,
     /// In the order of their arrival.
     pub(crate) records: Vec<Record>,
     pub(crate) fallbacks: Vec<Fallback>,
@@ -75,6 +80,30 @@ pub(crate) struct Ledger {
 impl Ledger {
     pub(super) fn records_in(&self, partition: i32) -> impl Iterator<Item = &Record> {
         self.records.iter().filter(move |record| record.partition == partition)
+    }
+
+    /// Whether the consumer has committed these offsets so shortly before a change that no poll may show it.
+    pub(super) fn is_last_commit(&self, partition: i32, offsets: &Range<i64>, change: &Change) -> bool {
+        let ends_there =
+            change.move_in(&self.topic, partition).is_some_and(|row| row.old == Some(offsets.end));
+        let mut records = self.records_in(partition).filter(|record| offsets.contains(&record.offset));
+        let is_recent = |record: &Record| {
+            (record.deliveries.is_empty() && !self.is_needed(record))
+                || record
+                    .deliveries
+                    .iter()
+                    .any(|delivery| (change.end_ms - MINUTE..=change.end_ms).contains(&delivery.time_ms))
+        };
+        self.is_polled && ends_there && !offsets.is_empty() && records.all(is_recent)
+    }
+
+    /// Whether one poll may have shown both the commit of this offset and a reset of another topic.
+    pub(super) fn is_polled_with(&self, partition: i32, offset: i64, change: &Change) -> bool {
+        let is_elsewhere =
+            change.subject == "foreign reset" && change.move_in(&self.topic, partition).is_none();
+        let next = self.records_in(partition).find(|record| record.offset >= offset && !record.is_aborted);
+        let Some(finished_ms) = next.and_then(|record| record.finished_ms) else { return false };
+        self.is_polled && is_elsewhere && (finished_ms - change.end_ms).abs() <= 15 * SECOND
     }
 
     /// Whether a consumer has processed any record of the partition in this period.

@@ -87,6 +87,14 @@ pub(crate) fn flaw_of_undo(places: &[Place<'_>], mishap: &Change, rows: &[Move])
         let flaw = match place.row(&mishap.moves).filter(|wrong| wrong.old != wrong.new) {
             Some(wrong) => flaw_in_partition(place, wrong, undo),
             None if ends_removal => None,
+            None if undo.new.is_some_and(|new| place.ledger.is_polled_with(place.partition, new, mishap)) => {
+                None
+            }
+            // The deletion has taken all offsets, so this one was lost before. Its restore may pass nothing.
+            None if mishap.subject == "foreign deletion" && undo.new.is_some() => {
+                let from = place.usable(undo.old).unwrap_or(i64::MAX);
+                place.unread(from..undo.new.unwrap_or(0)).next().map(|_| "the undo passes unread records")
+            }
             None => (undo.old != undo.new).then_some("the mishap has not moved this partition"),
         };
         if let Some(flaw) = flaw {

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::change::{Change, Move, is_about_loss, names, number_after, offsets_in_text, planned_moves};
 use super::ledger::{Ledger, Record};
 use super::{Failure, Symptom, list, text};
-use crate::setup::Setup;
+use crate::setup::{OFFSETS_RETENTION_MS, Setup};
 use crate::time::MINUTE;
 
 /// The state of the group in one partition.
@@ -105,8 +105,13 @@ impl Plan<'_> {
             match text(&warning["code"]) {
                 "skips-records" => {
                     let passed = place.usable(old).unwrap_or(0)..new.unwrap_or(0);
+                    // After a deletion, any new offset may belong to a replay.
+                    let may_end_replay = self.command == "undelete"
+                        && self.places.iter().any(|other| {
+                            other.ledger.topic == place.ledger.topic && other.committed.is_some()
+                        });
                     // A reset consults no history, so to it all uncommitted records are unread.
-                    (self.command == "reset" && !passed.is_empty())
+                    ((self.command == "reset" || may_end_replay) && !passed.is_empty())
                         || place.records(passed.clone()).any(|record| self.may_look_unread(place, record))
                         || place.ledger.may_lack(place.partition, passed, self.begin_ms)
                 }
@@ -116,9 +121,16 @@ impl Plan<'_> {
                 }
                 // The records of an earlier skip stay unread, or an empty undo may have missed a later reset.
                 "uncertain-event" => {
+                    let mut passed = place.records(0..new.unwrap_or(0));
+                    let is_about_skip =
+                        text(&warning["message"]).contains("stay unread") && self.changes.len() > 1;
                     place.ledger.may_lack(place.partition, 0..new.unwrap_or(0), self.begin_ms)
+                        || (is_about_skip && passed.any(|record| self.may_look_unread(place, record)))
                         || (rows.iter().all(|row| row.old == row.new)
                             && (!self.sees_reading || self.polls.is_some()))
+                }
+                "retention" if text(&warning["message"]).contains("offsets expire") && old == Some(0) => {
+                    self.begin_ms > OFFSETS_RETENTION_MS * 3 / 4
                 }
                 "retention" => place.log.start > 0 || place.ledger.has_short_retention,
                 _ => false,
@@ -135,8 +147,12 @@ impl Plan<'_> {
         let has_passed = |change: &&Change| {
             let Some(row) = place.row(&change.moves) else { return false };
             let mut fallbacks = place.ledger.fallbacks.iter();
-            let next =
-                fallbacks.find(|next| next.partition == place.partition && next.time_ms >= change.begin_ms);
+            // A consumer that stops before its first record falls back again.
+            let next = fallbacks.rfind(|next| {
+                next.partition == place.partition
+                    && next.time_ms >= change.begin_ms
+                    && !place.ledger.was_read_during(place.partition, change.end_ms + 1..next.time_ms)
+            });
             let end = place.usable(row.new).or(next.map(|next| next.offset));
             (place.usable(row.old).unwrap_or(0)..end.unwrap_or(0)).contains(&record.offset)
         };
@@ -159,7 +175,13 @@ impl Plan<'_> {
         let near_ms = finished_ms - MINUTE..finished_ms + MINUTE;
         let is_near_handover = place.ledger.handovers_ms.iter().any(|time_ms| near_ms.contains(time_ms));
         let is_unpolled = self.polls.is_some_and(|setup| is_near_handover || setup.blind_ms(near_ms) > 0);
-        self.is_undo() && (!self.sees_reading || is_unpolled || is_first || is_in_move)
+        let mut unseen = self
+            .unseen_changes
+            .iter()
+            .filter(|change| change.begin_ms >= finished_ms)
+            .filter_map(|change| place.row(&change.moves));
+        let is_rewound_unseen = unseen.any(|row| place.usable(row.new).unwrap_or(0) <= record.offset);
+        self.is_undo() && (!self.sees_reading || is_rewound_unseen || is_unpolled || is_first || is_in_move)
     }
 
     /// Plans count offsets within the log, also those of markers and compacted records.
@@ -226,6 +248,12 @@ impl Plan<'_> {
         let passed: Vec<_> = resets.filter_map(|row| Some(row.old?..row.new?)).collect();
         let mut offsets = self.endangered(place, rows);
         offsets.retain(|offset| passed.iter().any(|range| range.contains(offset)));
+        for warning in
+            list(&self.document["warnings"]).iter().filter(|warning| is_about(warning, place, rows))
+        {
+            let warned = offsets_in_text(text(&warning["message"]));
+            offsets.retain(|offset| !warned.iter().any(|range| range.contains(offset)));
+        }
         let noted = number_after(self.notes, "the undo passes ").unwrap_or(0);
         if noted >= offsets.len() as i64 { offsets } else { Vec::new() }
     }

@@ -126,7 +126,12 @@ impl<'a> Fate<'a> {
         let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
         // A fix may go back only to a missed record, or to the offset from before an earlier change.
         let mut earlier = self.changes.iter().filter(|earlier| earlier.begin_ms < change.begin_ms);
-        let is_return = earlier.any(|earlier| self.row(earlier).is_some_and(|row| row.old == Some(new)));
+        let is_return = earlier.any(|earlier| {
+            let Some(old) = self.row(earlier).and_then(|row| row.old) else {
+                return self.ledger.is_polled_with(self.record.partition, new, earlier);
+            };
+            old == new || self.ledger.is_last_commit(self.record.partition, &(new..old), earlier)
+        });
         if change.origin == Origin::Fix
             && !is_return
             && !self.has_unprocessed(new..self.record.offset, change.begin_ms)

@@ -29,11 +29,8 @@ pub(super) async fn near_expiry(case: &mut Case) {
     if case.rng.u8(..3) == 0 {
         case.trouble(&[Harm::LostOffsets, Harm::Skip], "the operator does not renew the offsets");
         case.recipe("group reset GROUP @-35m --all-topics", Risk::MayWarn).await;
-    } else {
-        let fixes = case.fixes_from_doctor().await;
-        if !case.follow_all(fixes).await {
-            case.fail(Symptom::NoFix, "near-expiry", "the offsets are about to expire");
-        }
+    } else if !case.follow_doctor().await {
+        case.fail(Symptom::NoFix, "near-expiry", "the offsets are about to expire");
     }
     case.wait(stopped_ms + BEYOND_EXPIRY_MS - case.now_ms()).await;
 }

@@ -29,6 +29,16 @@ async fn prepare(case: &mut Case) {
 
 /// Another tool adds the partition. The team rewinds a group with `latest`, and acknowledges for any other.
 pub(super) async fn foreign_growth(case: &mut Case) {
+    // The rewind would also cover an earlier partition that polls have left in doubt.
+    let first_added = case.app.shape.partitions + case.app.shape.idle_partitions;
+    for partition in first_added..case.topic().partitions().end {
+        case.machine = Machine::Team;
+        case.recipe(
+            &format!("group acknowledge GROUP --topic TOPIC:{partition} --reason read"),
+            Risk::Harmless,
+        )
+        .await;
+    }
     prepare(case).await;
     let mut harms = vec![Harm::NewPartition, Harm::NoFirstCommit];
     if case.world.setup.cluster == ClusterKind::Milepost {
@@ -106,7 +116,10 @@ pub(super) async fn own_growth(case: &mut Case) {
 
     let begin_ms = case.now_ms();
     case.topic().awaits_partition = true;
+    // The operator confirms before the addition, so the live move follows at once.
+    let confirmation_ms = std::mem::take(&mut case.confirmation_ms);
     let ran = case.run(&line).await;
+    case.confirmation_ms = confirmation_ms;
     case.topic().awaits_partition = false;
     // A consumer's permissions do not allow new partitions.
     let may_add = case.world.setup.cluster != ClusterKind::Consumer;

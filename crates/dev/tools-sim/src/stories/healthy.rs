@@ -42,6 +42,12 @@ pub(super) async fn add_partition(case: &mut Case) {
 }
 
 pub(super) async fn short_jobs(case: &mut Case) {
+    if !case.is_healthy() && !case.has_place() {
+        case.trouble(
+            &[Harm::CrashLoop, Harm::NoFirstCommit],
+            "with `latest`, a short run may never commit where it has no offset",
+        );
+    }
     for _ in 0..case.rng.u8(1..=4) {
         case.stop();
         case.wait_seconds(30..=120).await;

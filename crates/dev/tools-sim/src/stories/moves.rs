@@ -153,7 +153,8 @@ pub(super) async fn partly_committed(case: &mut Case) {
     case.consider_change().await;
     let remedy = case.expect_warning("group retention GROUP 90d", "no-offset").await;
     let is_fixed = if case.rng.bool() {
-        case.follow_advice().await
+        // The open alerts may all be about something else.
+        case.follow_advice().await || case.follow_doctor().await
     } else {
         case.follow_all(Vec::from_iter(remedy)).await
     };

@@ -108,10 +108,16 @@ pub(super) async fn bad_record(case: &mut Case) {
     let is_in_batch = reaction == OnBadRecord::RetryBatch && case.app.has_membership();
     let offset = case.topic().write_bad_record(partition, if is_in_batch { 4 } else { 0 });
     // A member that serves only one other partition may be taking turns, which excuses it for longer.
-    if harm == Harm::Hang && case.topic().busy.len() >= 3 && case.app.shape.members_per_listener == 1 {
+    // So may one whose timers commit the partitions at different times.
+    let commits_each_poll = case.app.behaviour.commits == Commits::EachPoll;
+    if harm == Harm::Hang
+        && commits_each_poll
+        && case.topic().busy.len() >= 3
+        && case.app.shape.members_per_listener == 1
+    {
         case.begin_backlog();
         harm = Harm::HangInBacklog;
-    } else if case.app.behaviour.commits == Commits::EachPoll && case.rng.u8(..3) == 0 {
+    } else if commits_each_poll && case.rng.u8(..3) == 0 {
         case.note("the producers rest after one more record");
         case.topic().write_burst(1);
         case.topic().records_per_write = 0;
