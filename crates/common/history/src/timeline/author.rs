@@ -36,7 +36,7 @@ pub struct Epochs {
     /// How many events from outside have had an epoch since the last one without.
     outside_count: usize,
     /// Whether the last offset to which the group has read had no epoch.
-    pub(super) has_read_without: bool,
+    has_read_without: bool,
 }
 
 impl Epochs {

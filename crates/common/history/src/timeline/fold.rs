@@ -23,7 +23,8 @@ pub(super) struct Fold<'a> {
     /// Whether the offset is removed or negative, so that the next commit proves no reading.
     lacks_offset: bool,
     began_without_members: bool,
-    pub(super) reads_without_epochs: bool,
+    /// The offset to which a reset may have added a leader epoch. A consumer without epochs drops that one.
+    epoch_added_at: Option<Offset>,
 }
 
 impl<'a> Fold<'a> {
@@ -38,7 +39,7 @@ impl<'a> Fold<'a> {
         // Consumers treat a negative offset as none.
         let [from, to] = [step.from, step.to].map(|offset| offset.filter(|offset| *offset >= Offset::ZERO));
         if step.enters_new_log() {
-            *self = Self { reads_without_epochs: self.reads_without_epochs, ..Self::default() };
+            *self = Self::default();
         } else if let Some(from) = from {
             if step.returns_into_log() {
                 self.ranges.first = self.ranges.first.min(to.unwrap_or(from));
@@ -70,6 +71,9 @@ impl<'a> Fold<'a> {
             self.go_back(step, to);
         } else {
             self.take_advance(step, self.position..to);
+        }
+        if step.event.kind == EventKind::Reset && from.is_some() && !step.moved.has_epoch_before() {
+            self.epoch_added_at = Some(to);
         }
         self.position = to;
         self.lacks_offset = false;
@@ -139,7 +143,7 @@ impl<'a> Fold<'a> {
         // A consumer cannot read on from a deleted offset, and may have started again at the end of the log.
         if let Some(loss) = self.ranges.skips_mut(offsets.clone()).find(|skip| skip.is_deleted) {
             let after_loss = loss.evidence.max(Evidence::Possible);
-            if step.by != Author::Us && (self.reads_without_epochs || !moved.drops_epoch()) {
+            if step.by != Author::Us && (self.epoch_added_at == step.from || !moved.drops_epoch()) {
                 doubt_if_running(loss, event.time, moved.delivery);
             }
             // The offsets that the group was not given may be only the deleted ones.

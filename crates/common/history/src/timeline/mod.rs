@@ -156,7 +156,6 @@ fn build<'a>(
     // A later step can change the author of an earlier one, so the fold comes last.
     for timeline in timelines.values_mut() {
         timeline.epochs = epochs;
-        timeline.fold.reads_without_epochs = epochs.has_read_without;
         author::mark_usual(&mut timeline.steps);
         for step in &timeline.steps {
             timeline.fold.take(step);
