@@ -112,6 +112,8 @@ impl Case {
                 }
             }
         }
+        // A laptop may report a skip that the team has accepted, and the operator knows that.
+        fixes.retain(|fix| self.machine == Machine::Team || fix.source != "skipped-records");
         fixes
     }
 

@@ -1,7 +1,7 @@
 //! What happens on ordinary days, and what nobody should hear of.
 
 use crate::case::Case;
-use crate::operator::{Fix, Machine, Risk};
+use crate::operator::{Fix, Risk};
 use crate::oracle::alerts::Harm;
 use crate::oracle::{Symptom, list, text};
 use crate::setup::NEIGHBOUR_SUFFIX;
@@ -13,9 +13,7 @@ const PEAK_FACTOR: usize = 12;
 pub(super) async fn ask_doctor(case: &mut Case) {
     case.wait_minutes(0..=2).await;
     case.draw_machine();
-    let mut fixes = case.fixes_from_doctor().await;
-    // A laptop may report a skip that the team has accepted, and the operator knows that.
-    fixes.retain(|fix| case.machine == Machine::Team || fix.source != "skipped-records");
+    let fixes = case.fixes_from_doctor().await;
     if case.is_healthy() {
         case.follow_all(fixes.into_iter().map(Fix::without_move).collect()).await;
     }
