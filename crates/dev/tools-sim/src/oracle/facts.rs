@@ -73,12 +73,18 @@ fn is_change_true(clause: &str, ledger: &Ledger, now_ms: i64) -> bool {
     let records =
         || ledger.records.iter().filter(|record| named.is_empty() || named.contains(&record.partition));
     let arrivals_ms: Vec<i64> = records().map(|record| record.arrived_ms).collect();
-    let mut deliveries_ms: Vec<i64> =
+    let deliveries_ms: Vec<i64> =
         records().flat_map(|record| &record.deliveries).map(|delivery| delivery.time_ms).collect();
-    deliveries_ms.extend(silent_passes_ms(records(), ledger.is_compacted));
-    let present_ms = if kind == "writes" { &arrivals_ms } else { &deliveries_ms };
+    let fits =
+        |times_ms: &[i64]| WINDOWS_MINUTES.iter().any(|minutes| has_rate(times_ms, after, now_ms, *minutes));
+    let fits_reads = |passes_ms: Vec<i64>| fits(&[deliveries_ms.clone(), passes_ms].concat());
 
-    let is_present = WINDOWS_MINUTES.iter().any(|minutes| has_rate(present_ms, after, now_ms, *minutes));
+    let is_present = if kind == "writes" {
+        fits(&arrivals_ms)
+    } else {
+        fits_reads(silent_passes_ms(records(), ledger.is_compacted))
+            || fits_reads(silent_passes_ms(records().rev(), ledger.is_compacted))
+    };
     let was_usual =
         |minutes| (2..120).any(|ago| has_rate(&arrivals_ms, before, now_ms - ago * MINUTE, minutes));
     let was_earlier = USUAL_WINDOWS_MINUTES.into_iter().any(was_usual);
@@ -86,6 +92,7 @@ fn is_change_true(clause: &str, ledger: &Ledger, now_ms: i64) -> bool {
 }
 
 /// Rates count offsets. A consumer passes markers, and aborted or compacted records, with its next record.
+/// It may also commit beyond them at once, which the reversed `records` give.
 fn silent_passes_ms<'a>(
     records: impl DoubleEndedIterator<Item = &'a Record>,
     is_compacted: bool,
@@ -94,8 +101,8 @@ fn silent_passes_ms<'a>(
     let mut next_offsets = BTreeMap::new();
     let mut passes_ms = Vec::new();
     for record in records.rev() {
-        let next_offset = next_offsets.insert(record.partition, record.offset).unwrap_or(0);
-        for _marker in record.offset + 1..next_offset {
+        let next_offset = next_offsets.insert(record.partition, record.offset).unwrap_or(record.offset);
+        for _marker in 1..record.offset.abs_diff(next_offset) {
             passes_ms.extend(next_delivery_ms.get(&record.partition));
         }
         if let Some(delivery) = record.deliveries.first() {
