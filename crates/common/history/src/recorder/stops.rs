@@ -160,7 +160,8 @@ impl Recorder {
             self.moves_within_logs(name, positions).into_iter().partition(Move::is_forward);
 
         // After a rewind or a first commit, the group has other records before it.
-        if advances.len() + unmoved.len() < positions.len() {
+        let has_other_records = advances.len() + unmoved.len() < positions.len();
+        if has_other_records {
             polled.pace = polled.pace.map(|pace| Pace { has_backlog: false, ..pace });
         }
         let is_crash_loop = self.is_crash_loop(polled, &advances, &unmoved, time);
@@ -209,7 +210,8 @@ impl Recorder {
                 self.clear_if_usual(*stop, &advances, time);
             }
             let is_as_slow = polled.is_usual(&advances);
-            polled.learn(&advances, self.waiting_after(&advances), time);
+            let waiting = if has_other_records { 0.0 } else { self.waiting_after(&advances) };
+            polled.learn(&advances, waiting, time);
             if let Some(jump) = polled.suspect.take()
                 && is_as_slow
                 && polled.pace.is_some_and(|pace| pace.has_backlog)
