@@ -182,7 +182,7 @@ impl Part<'_> {
         let was_negative = step.moved.after.as_ref().is_some_and(|after| after.offset < Offset::ZERO);
         if was_negative
             && committed.is_some()
-            && later.iter().any(|later| later.by == Author::Us && later.is_change())
+            && later.iter().any(|later| later.by == Author::Us && later.from != later.to)
         {
             return false;
         }
