@@ -1,34 +1,11 @@
 //! Where a group reads, and what is known about it at a moment.
 
-use std::fmt;
 use std::sync::Arc;
 
+pub use milepost_model::named::TopicPartition as Place;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
-/// A partition, by the name of its topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
-    /// The topic.
-    pub topic: Arc<str>,
-    /// The partition.
-    pub partition: PartitionIndex,
-}
-
 crate::save_fields!(Place { topic, partition });
-
-impl Place {
-    /// The partition of this topic.
-    #[must_use]
-    pub fn new(topic: impl Into<Arc<str>>, partition: PartitionIndex) -> Self {
-        Self { topic: topic.into(), partition }
-    }
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.topic, self.partition)
-    }
-}
 
 /// A committed offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

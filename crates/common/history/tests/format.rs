@@ -46,7 +46,7 @@ fn example() -> Vec<Chunk> {
 
 #[test]
 fn a_history_of_version_1_is_read_whole() {
-    let mut reader = Reader::new(Query::for_group("g"));
+    let mut reader = Reader::new(Query { groups: Some(["g".to_owned()].into()), ..Query::default() });
     for line in include_str!("fixtures/version-1.txt").lines().filter(|line| !line.starts_with('#')) {
         let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
         reader.take(&(0..line.len()).step_by(2).map(byte).collect::<Vec<_>>()).unwrap();

@@ -95,7 +95,7 @@ fn settled(name: &str, member_epoch: i32) -> Pair {
 
 fn rebalances(rig: &mut Rig, group: &str) -> Vec<Rebalance> {
     rig.follow();
-    let mut reader = Reader::new(Query::for_group(group));
+    let mut reader = Reader::new(Query { groups: Some([group.to_owned()].into()), ..Query::default() });
     for chunk in &rig.stored {
         reader.take(&chunk.bytes).unwrap();
     }

@@ -20,7 +20,7 @@ fn busy(hours: i64) -> Rig {
 }
 
 fn range_at(rig: &Rig, time: Timestamp) -> (i64, i64) {
-    let mut reader = Reader::new(Query::for_group("g"));
+    let mut reader = Reader::new(Query { groups: Some(["g".to_owned()].into()), ..Query::default() });
     let is_needed =
         |tier: Tier, written| tier.lookback_ms().is_none_or(|back_ms| written >= time.plus_ms(-back_ms));
     for chunk in rig.stored.iter().filter(|chunk| is_needed(chunk.tier, chunk.written)) {

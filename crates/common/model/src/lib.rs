@@ -10,6 +10,7 @@ mod ids;
 mod keyed_hash;
 mod latencies;
 mod listings;
+pub mod named;
 mod partition;
 mod planted;
 mod room;

@@ -327,6 +327,12 @@ impl GroupFacts {
         if is_absent { Some(Reason::no_such_group(&self.group)) } else { None }
     }
 
+    /// Whether the group is known to have members.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        self.known().is_some_and(|known| !known.members.is_empty())
+    }
+
     /// Returns the group's description, if it is known.
     #[must_use]
     pub fn known(&self) -> Option<&GroupDescription> {

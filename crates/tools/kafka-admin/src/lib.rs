@@ -50,5 +50,5 @@ pub use reason::{Cause, Reason};
 pub use record_times::RecordTimes;
 pub use target::{Target, TargetError};
 pub use time::TimeError;
-pub use topic_filter::TopicFilter;
+pub use topic_filter::{TopicFilter, is_selected};
 pub use words::{EMPTY_NAME, counted, few, shown_name};

@@ -15,6 +15,12 @@ pub struct TopicFilter {
     pub partitions: Vec<PartitionIndex>,
 }
 
+/// Whether the user's filters select this partition. Without filters, all partitions are selected.
+#[must_use]
+pub fn is_selected(filters: &[TopicFilter], partition: &TopicPartition) -> bool {
+    filters.is_empty() || filters.iter().any(|filter| filter.takes(partition))
+}
+
 impl TopicFilter {
     /// Whether the filter matches this partition.
     #[must_use]

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use milepost_kafka_admin::{TopicFilter, shown_name};
-use milepost_ops::recorded::acknowledge::acknowledge;
+use milepost_ops::recorded::acknowledge::{Accepts, acknowledge};
 
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, StoreFlags};
 use crate::failure::{Failure, say};
@@ -43,7 +43,8 @@ pub(crate) struct Acknowledge {
 
 pub(super) fn run(flags: &Acknowledge) -> Result<(), Failure> {
     let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
-    let ended = acknowledge(&session, &flags.group, &flags.topics, &terminal::user(&session), &flags.reason)?;
+    let user = terminal::user(&session);
+    let ended = acknowledge(Accepts::All, &session, &flags.group, &flags.topics, &user, &flags.reason)?;
     if ended.is_empty() {
         say(&format!(
             "{}: there is no open skip, lost offset or gap to acknowledge",

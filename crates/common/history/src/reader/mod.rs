@@ -54,12 +54,6 @@ pub struct Query {
 }
 
 impl Query {
-    /// A query for everything about one group.
-    #[must_use]
-    pub fn for_group(group: &str) -> Self {
-        Self { groups: Some([group.to_owned()].into()), ..Self::default() }
-    }
-
     fn has_group(&self, group: &str) -> bool {
         self.groups.as_ref().is_none_or(|groups| groups.contains(group))
     }

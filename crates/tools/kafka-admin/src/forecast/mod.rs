@@ -12,10 +12,7 @@ mod loss;
 mod pace;
 mod start;
 
-use std::sync::Arc;
-
-use milepost_client::TopicPartition;
-use milepost_history::{History, Place};
+use milepost_history::History;
 use milepost_model::{Offset, Timestamp};
 
 pub use loss::{Deletion, Loss};
@@ -220,7 +217,7 @@ fn unread_bytes(facts: &Facts) -> Option<i64> {
 /// hour ago, and otherwise relies on the timestamps of the records.
 fn production_rate(facts: &Facts, history: &History, now: Timestamp) -> Option<f64> {
     let end = facts.start.log.as_ref().ok()?.end;
-    let place = place(&facts.start.partition);
+    let place = facts.start.partition.clone();
 
     let hour_ago = history.log_at(&place, now.plus_ms(-PRODUCTION_MS));
     if let Some(sample) = hour_ago.or(history.log_points(&place).first()) {
@@ -237,10 +234,6 @@ fn production_rate(facts: &Facts, history: &History, now: Timestamp) -> Option<f
 /// Returns the records a second of an offset that went from `from` to `to` in `ms` milliseconds.
 fn rate(from: Offset, to: Offset, ms: i64) -> f64 {
     to.0.saturating_sub(from.0) as f64 * 1000.0 / ms as f64
-}
-
-fn place(partition: &TopicPartition) -> Place {
-    Place::new(Arc::clone(&partition.topic), partition.partition)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use milepost_client::TopicPartition;
 use milepost_history::{Event, EventKind, History, Place, Point};
 use milepost_model::{Offset, Timestamp};
 
-use super::{place, rate};
+use super::rate;
 
 /// A shorter stride shows when the members commit, and not how fast they read.
 const STRIDE_MIN_MS: i64 = 30_000;
@@ -73,7 +73,7 @@ impl Pace {
         history: &History,
     ) -> Option<Self> {
         let wanted: BTreeMap<Place, &TopicPartition> =
-            partitions.map(|partition| (place(partition), partition)).collect();
+            partitions.map(|partition| (partition.clone(), partition)).collect();
         let topics: BTreeSet<&str> = wanted.keys().map(|place| &*place.topic).collect();
         let jumps = jump_times(history.events_of(group));
         let grid = time_grid(history.points_of(group).flat_map(|(_, points)| points));

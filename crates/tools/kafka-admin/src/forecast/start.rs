@@ -7,7 +7,6 @@ use milepost_client::TopicPartition;
 use milepost_history::{EventKind, History, Place};
 use milepost_model::Offset;
 
-use super::place;
 use crate::facts::{GroupFacts, Logs, Position};
 use crate::plan::OffsetPlan;
 use crate::reason::Reason;
@@ -88,7 +87,7 @@ pub fn starts(group: &GroupFacts, plan: Option<&OffsetPlan>, logs: Logs, history
         let log = log.map(|log| log.start.offset..log.end.offset);
         let (origin, offset) = if let Some(position) = known.remove(&partition) {
             position
-        } else if let Some(offset) = removed.get(&place(&partition)) {
+        } else if let Some(offset) = removed.get(&partition) {
             (Origin::Recorded, Ok(*offset))
         } else {
             (Origin::Earliest, log.clone().map(|log| log.start))

@@ -23,7 +23,7 @@ struct Played {
 impl Played {
     fn new(partitions: &[(i64, i64)]) -> Self {
         let recorder = Recorder::new(Settings::new("c", 1));
-        let reader = Reader::new(Query::for_group("g"));
+        let reader = Reader::new(Query { groups: Some(["g".to_owned()].into()), ..Query::default() });
         let mut played = Self { recorder, reader, minute: 0, partitions: partitions.to_vec() };
         played.record(Members::Active);
         played

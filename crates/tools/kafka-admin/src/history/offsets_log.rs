@@ -189,15 +189,14 @@ impl Context for ClusterContext<'_> {
     }
 
     fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
-        let partition = TopicPartition::new(place.topic.clone(), place.partition);
-        if !self.cache.first_records.contains_key(&partition) {
+        if !self.cache.first_records.contains_key(place) {
             if self.cache.first_records.len() >= FIRST_RECORDS_MAX {
                 self.cache.first_records.clear();
             }
             // Without an answer, the record is not known to be newer.
             self.cache.first_records.extend(first_records(self.cluster, &place.topic).unwrap_or_default());
         }
-        self.cache.first_records.entry(partition).or_default().is_some_and(|first| first > time)
+        self.cache.first_records.entry(place.clone()).or_default().is_some_and(|first| first > time)
     }
 
     fn on_event(&mut self, event: &Event) {

@@ -2,8 +2,7 @@
 
 use milepost_history::{Author, Event, EventId, EventKind, Evidence, Step, Timeline, Timelines};
 
-use super::is_selected;
-use crate::topic_filter::TopicFilter;
+use crate::topic_filter::{TopicFilter, is_selected};
 
 /// Returns a step of the event with this id or, without an id, of the last change in the selected partitions.
 /// If no change is known, that is the only reset of an unknown author.

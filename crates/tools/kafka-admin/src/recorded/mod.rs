@@ -26,7 +26,6 @@ use milepost_model::{Offset, Timestamp, TopicId};
 
 use crate::reason::Reason;
 use crate::same_topic;
-use crate::topic_filter::TopicFilter;
 
 /// Positions that a group had, and to which it can go back.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -60,11 +59,10 @@ impl Earlier {
     /// Sets the earlier position of a partition, and remembers the id of its topic. `None` means that the
     /// partition had no offset.
     fn set(&mut self, place: &Place, position: Option<&Position>) {
-        let partition = partition(place);
         if let Some(topic_id) = position.and_then(|position| position.topic_id) {
-            self.topic_ids.insert(partition.clone(), topic_id);
+            self.topic_ids.insert(place.clone(), topic_id);
         }
-        self.positions.insert(partition, position.map(committed));
+        self.positions.insert(place.clone(), position.map(committed));
     }
 
     fn leave_out(&mut self, partition: TopicPartition, why: Reason) {
@@ -82,7 +80,7 @@ impl Earlier {
     ) {
         if deletions.get(&*place.topic).is_some_and(|time| *time >= since) {
             let why = format!("{place}: the topic was deleted since, and with it the records of this offset");
-            self.leave_out(partition(place), Reason::other(why));
+            self.leave_out(place.clone(), Reason::other(why));
         }
     }
 }
@@ -93,28 +91,11 @@ fn topic_deletions<'a>(history: &'a History, group: &'a str) -> BTreeMap<&'a str
     deletions.flat_map(|event| event.moves.iter().map(|moved| (&*moved.place.topic, event.time))).collect()
 }
 
-/// Converts the history's name for a partition to the client's.
-#[must_use]
-pub fn partition(place: &Place) -> TopicPartition {
-    TopicPartition::new(place.topic.clone(), place.partition)
-}
-
 /// Converts a position of the history to the commit that would set it.
 #[must_use]
 pub fn committed(position: &Position) -> Committed {
     let metadata = position.metadata.as_deref().unwrap_or_default().to_owned();
     Committed { offset: position.offset, leader_epoch: position.leader_epoch, metadata }
-}
-
-/// Converts the client's name for a partition to the history's.
-#[must_use]
-pub fn place(partition: &TopicPartition) -> Place {
-    Place::new(partition.topic.clone(), partition.partition)
-}
-
-/// Whether the user's filters select this partition. Without filters, all partitions are selected.
-fn is_selected(topics: &[TopicFilter], place: &Place) -> bool {
-    topics.is_empty() || topics.iter().any(|topic| topic.takes(&partition(place)))
 }
 
 /// Returns the number of offsets in these ranges.

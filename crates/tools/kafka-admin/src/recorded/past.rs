@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_history::{EventKind, History, PastPosition, Place, Position};
 use milepost_model::{Offset, Timestamp};
 
-use super::{Earlier, is_selected, partition, place};
+use super::Earlier;
 use crate::facts::{GroupFacts, Logs};
 use crate::gather;
 use crate::reason::Reason;
 use crate::time::write_time;
-use crate::topic_filter::TopicFilter;
+use crate::topic_filter::{TopicFilter, is_selected};
 use crate::words::{counted, few, shown_name};
 
 /// How many of the commits a history has.
@@ -49,7 +49,7 @@ pub fn positions(
     // The user must also hear of partitions that have an offset today, and of which the history knows
     // nothing.
     for partition in committed.keys() {
-        past_positions.entry(place(partition)).or_insert(PastPosition::Unknown);
+        past_positions.entry(partition.clone()).or_insert(PastPosition::Unknown);
     }
     past_positions.retain(|place, _| is_selected(topics, place));
 
@@ -59,33 +59,29 @@ pub fn positions(
     let mut doubts = Doubts { is_cut: history.is_cut, ..Doubts::default() };
     let beginnings = later_beginnings(history, group, time);
     for (place, mut past) in past_positions {
-        let partition = partition(&place);
         // Consumers treat a negative offset as none.
         if matches!(&past, PastPosition::At { position, .. } if position.offset < Offset::ZERO) {
             past = PastPosition::NoOffset;
         }
         match past {
             PastPosition::Unknown => {
-                let why =
-                    format!("{partition}: the history does not have the position at {}", write_time(time));
-                earlier.leave_out(partition, Reason::other(why));
+                let why = format!("{place}: the history does not have the position at {}", write_time(time));
+                earlier.leave_out(place.clone(), Reason::other(why));
             }
             // The group's next commit may be among the parts that were dropped.
             PastPosition::NoOffset if history.is_cut => {
-                let why = format!(
-                    "{partition}: the history is too large to tell the position at {}",
-                    write_time(time)
-                );
-                earlier.leave_out(partition, Reason::other(why));
+                let why =
+                    format!("{place}: the history is too large to tell the position at {}", write_time(time));
+                earlier.leave_out(place.clone(), Reason::other(why));
             }
             PastPosition::NoOffset => match beginnings.get(&place) {
                 Some(Beginning::Seen(offset)) => {
                     earlier.set(&place, Some(&Position::at(*offset)));
-                    doubts.begun_later.push(partition.to_string());
+                    doubts.begun_later.push(place.to_string());
                 }
                 Some(Beginning::Unseen { log_start }) => {
                     earlier.set(&place, Some(&Position::at(*log_start)));
-                    doubts.begun_unseen.push(partition.to_string());
+                    doubts.begun_unseen.push(place.to_string());
                 }
                 None => earlier.set(&place, None),
             },
@@ -94,12 +90,12 @@ pub fn positions(
 
                 // If the history has no later sample, the current offset limits how far the group can have
                 // been.
-                let current = committed.get(&partition).map(|current| current.offset);
+                let current = committed.get(&place).map(|current| current.offset);
                 let upper_bound = at_most.or(current.filter(|current| *current >= position.offset));
                 let max_error = upper_bound.map(|bound| bound.0.abs_diff(position.offset.0));
                 let is_exact = has_every_commit || seen == time || max_error == Some(0);
                 if may_miss_rewind {
-                    doubts.in_gap.push(partition.to_string());
+                    doubts.in_gap.push(place.to_string());
                 } else if !is_exact {
                     doubts.note_sample(seen, max_error);
                 }
@@ -134,7 +130,7 @@ fn start_unread_partitions(earlier: &mut Earlier, logs: &Logs) -> Vec<String> {
         }
         match log {
             Ok(log) => {
-                earlier.set(&place(partition), Some(&Position::at(log.start.offset)));
+                earlier.set(partition, Some(&Position::at(log.start.offset)));
                 names.push(partition.to_string());
             }
             Err(why) => earlier.leave_out(partition.clone(), why.clone()),
@@ -163,9 +159,9 @@ fn later_beginnings(history: &History, group: &GroupFacts, time: Timestamp) -> B
     }
     let mut log_starts = BTreeMap::new();
     for facts in &group.partitions {
-        offsets_since.entry(place(&facts.partition)).or_default().extend(facts.position.next());
+        offsets_since.entry(facts.partition.clone()).or_default().extend(facts.position.next());
         if let Ok(log) = &facts.log {
-            log_starts.insert(place(&facts.partition), log.start.offset);
+            log_starts.insert(facts.partition.clone(), log.start.offset);
         }
     }
     let mut first_moves = BTreeMap::new();

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_history::{Author, EventKind, History, PARTS_WITHIN_MS, Place};
 use milepost_model::{Offset, Timestamp};
 
-use super::place;
 use crate::facts::GroupFacts;
 
 /// The most steps into which the time is divided. Each event begins a further step.
@@ -176,7 +175,7 @@ fn add_current_sample(partitions: &mut BTreeMap<Place, Series>, group: &GroupFac
 
     for facts in &group.partitions {
         let Some(committed) = facts.position.committed() else { continue };
-        let series = partitions.entry(place(&facts.partition)).or_default();
+        let series = partitions.entry(facts.partition.clone()).or_default();
         series.offsets.push((time, Some(committed.offset)));
         if let Ok(log) = &facts.log {
             series.ends.push((time, log.end.offset));

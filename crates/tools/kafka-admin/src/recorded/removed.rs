@@ -11,12 +11,12 @@ use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{Event, EventKind, History, Move, RemovedOffset, SKIP_LASTS_MS, Skip, Step};
 use milepost_model::{Offset, Timestamp};
 
-use super::{Earlier, count, is_selected, partition, topic_deletions, words};
+use super::{Earlier, count, topic_deletions, words};
 use crate::facts::{GroupFacts, Logs, PartitionFacts, Position};
 use crate::gather;
 use crate::reason::Reason;
 use crate::time::write_time;
-use crate::topic_filter::TopicFilter;
+use crate::topic_filter::{TopicFilter, is_selected};
 use crate::words::counted;
 
 /// The removed offsets of a group.
@@ -60,12 +60,12 @@ pub fn removed_offsets<'a>(
         let commits = timeline.steps.iter().rev().filter(|step| step.event.kind != EventKind::Overtaken);
         let mut removals =
             commits.take_while(|step| step.event.kind.is_removal() && step.to.is_none()).peekable();
-        if removals.peek().is_none() || present.contains(&partition(place)) {
+        if removals.peek().is_none() || present.contains(place) {
             continue;
         }
         let Some(Step { event, moved, .. }) = removals.find(|step| step.from.is_some()) else {
             let why = format!("{place}: the history does not have the offset before the removal");
-            removed.earlier.leave_out(partition(place), Reason::other(why));
+            removed.earlier.leave_out(place.clone(), Reason::other(why));
             continue;
         };
 
@@ -92,7 +92,7 @@ pub fn is_restored(history: &History, group: &GroupFacts, topics: &[TopicFilter]
     let committed = gather::committed(group);
     last.moves.iter().filter(|moved| is_wanted(moved)).all(|moved| {
         let (Some(before), Some(resumed)) = (&moved.before, &moved.resumed) else { return false };
-        resumed.position.offset == before.offset && committed.contains_key(&partition(&moved.place))
+        resumed.position.offset == before.offset && committed.contains_key(&moved.place)
     })
 }
 
@@ -186,10 +186,10 @@ pub fn find_recreated<'a>(
 ) -> Result<BTreeMap<TopicPartition, Reason>, ClientError> {
     let mut starts_by_time: BTreeMap<Timestamp, BTreeMap<TopicPartition, Offset>> = BTreeMap::new();
     for RemovedOffset { event, place, position } in removed {
-        let Some(Ok(log)) = logs.get(&partition(place)) else { continue };
+        let Some(Ok(log)) = logs.get(place) else { continue };
         let is_cause_known = event.kind == EventKind::Expiry || event.actor.is_some();
         if !is_cause_known && position.topic_id.is_none() && log.start.offset < position.offset {
-            starts_by_time.entry(event.time).or_default().insert(partition(place), log.start.offset);
+            starts_by_time.entry(event.time).or_default().insert(place.clone(), log.start.offset);
         }
     }
 

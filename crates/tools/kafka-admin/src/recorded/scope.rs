@@ -13,12 +13,12 @@ use milepost_history::{
 };
 use milepost_model::Offset;
 
-use super::{Earlier, is_selected, partition, removed, topic_deletions};
+use super::{Earlier, removed, topic_deletions};
 use crate::facts::Logs;
 use crate::plan::OffsetPlan;
 use crate::reason::Reason;
 use crate::same_topic;
-use crate::topic_filter::TopicFilter;
+use crate::topic_filter::{TopicFilter, is_selected};
 
 /// What an undo takes back in one partition.
 #[derive(Clone, Copy, Debug)]
@@ -57,7 +57,7 @@ impl<'a> Scope<'a> {
                 let has_skipped = part.has_skipped(Offset::ZERO);
                 // The history joins a tool's reset with a consumer's commit that follows within seconds.
                 if has_skipped || step.by != Author::Consumer || !chosen.by.is_tool() {
-                    parts.insert(partition(place), part);
+                    parts.insert(place.clone(), part);
                 }
                 // The oldest skip has the lowest offset, from which the group gets the later ones too.
                 if has_skipped {

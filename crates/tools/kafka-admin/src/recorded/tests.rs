@@ -11,7 +11,7 @@ use super::choice;
 use super::past::{self, Density};
 use super::scope::Scope;
 use super::undo::{self, Effects};
-use super::{committed, partition, progress, removed, skips, words};
+use super::{committed, progress, removed, skips, words};
 use crate::facts::{self, GroupFacts, PartitionFacts};
 use crate::plan::reset::{self, Destination, Metadata};
 use crate::plan::{OffsetPlan, Presence};
@@ -63,7 +63,7 @@ fn group(now: Option<i64>) -> GroupFacts {
     let position = now.map(|offset| facts::Position::Committed(committed(&Position::at(Offset(offset)))));
     let facts = PartitionFacts {
         position: position.unwrap_or(facts::Position::Never),
-        ..PartitionFacts::unasked(partition(&place()))
+        ..PartitionFacts::unasked(place())
     };
     GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![facts] }
 }
@@ -101,7 +101,7 @@ fn undone_event(
         committed: crate::gather::committed(&group(Some(now))),
         scope: earlier.partitions().cloned().collect(),
         left_out: earlier.left_out,
-        logs: BTreeMap::from([(partition(&place()), Ok(log))]),
+        logs: BTreeMap::from([(place(), Ok(log))]),
     };
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
     scope.leave_settled(&mut plan, &BTreeSet::new());
@@ -137,8 +137,8 @@ fn a_retry_moves_only_the_partitions_in_doubt() {
     let history = history([moved(1, 10, 100), moved(99, 110, 10)]);
     let timelines = history.timelines("g", &|_| None);
     let scope = Scope::new(&timelines, &timelines[&place()].steps[0], &[]);
-    let other = partition(&Place::new("t", PartitionIndex(1)));
-    for (in_doubt, settled_count) in [(partition(&place()), 0), (other, 1)] {
+    let other = Place::new("t", PartitionIndex(1));
+    for (in_doubt, settled_count) in [(place(), 0), (other, 1)] {
         assert_eq!(scope.leave_settled(&mut plan.clone(), &BTreeSet::from([in_doubt])), settled_count);
     }
 }
@@ -229,7 +229,7 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
         &[],
         &BTreeMap::new(),
     );
-    assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(10));
+    assert_eq!(earlier.positions[&place()].as_ref().unwrap().offset, Offset(10));
     assert!(
         message.len() == 1 && message[0].ends_with("further on, by at most 40 records in total"),
         "{message:?}"
@@ -247,7 +247,7 @@ fn a_partition_that_was_first_read_later_goes_back_to_where_the_group_began() {
             &[],
             &BTreeMap::new(),
         );
-        earlier.positions[&partition(&place())].as_ref().map(|committed| committed.offset.0)
+        earlier.positions[&place()].as_ref().map(|committed| committed.offset.0)
     };
     let mut start = event(9, EventKind::Start, None, Some(50));
     assert_eq!(at_fifth_second(start.clone(), Some(50)), Some(0));
@@ -279,7 +279,7 @@ fn a_cut_history_vouches_neither_for_a_position_nor_for_its_absence() {
 
     let (earlier, _) = at_fifth_second(event(1, EventKind::Expiry, Some(5), None));
     assert!(earlier.positions.is_empty());
-    assert!(earlier.left_out[&partition(&place())].message.contains("too large"));
+    assert!(earlier.left_out[&place()].message.contains("too large"));
 }
 
 fn saved(second: i64, from: Option<i64>) -> Confirmation {
@@ -378,7 +378,7 @@ fn the_undo_of_an_expiry_ignores_an_earlier_stop() {
     let resumed = event(9, EventKind::Start, None, Some(20));
     let history = history([old, resumed, event(99, EventKind::Expiry, Some(70), None)]);
     let earlier = earlier(&history, &history.events[1]);
-    assert_eq!(earlier.positions[&partition(&place())].as_ref().unwrap().offset, Offset(70));
+    assert_eq!(earlier.positions[&place()].as_ref().unwrap().offset, Offset(70));
 }
 
 /// An event that a poll at this second has found. The last change before it was at the second `previous`.

@@ -7,7 +7,7 @@ use milepost_client::TopicPartition;
 use milepost_history::{Author, Event, Step, Timeline, Timelines};
 use milepost_model::Offset;
 
-use super::{count, place, words};
+use super::{count, words};
 use crate::plan::{Move, OffsetPlan};
 use crate::words::{counted, shown_name};
 
@@ -38,7 +38,7 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
     let mut repeated = Vec::new();
     let mut unknown_count = 0;
     for planned in &plan.moves {
-        let timeline = &timelines[&place(&planned.partition)];
+        let timeline = &timelines[&planned.partition];
         let ranges = timeline.ranges();
         effects.note_gone(planned);
 
@@ -127,7 +127,7 @@ impl Effects {
 
         // The undone event brought back only the offsets from this one on. Another event has brought back the
         // lower ones.
-        let undone_move = event.move_in(&place(&planned.partition));
+        let undone_move = event.move_in(&planned.partition);
         let after = undone_move.and_then(|moved| moved.after.as_ref());
         let brought_back_from = match after.filter(|after| after.offset >= Offset::ZERO) {
             Some(after) => after.offset,

@@ -4,7 +4,6 @@ use std::str::FromStr;
 
 use milepost_client::Cluster;
 use milepost_kafka_admin::plan::{Move, OffsetPlan};
-use milepost_kafka_admin::recorded::place;
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::{Offset, Timestamp};
 
@@ -85,7 +84,7 @@ pub(super) fn apply_once(
         let is_done = |planned: &mut Move| {
             // An offset that has expired since, or that lies before the target, still needs its move.
             planned.old.as_ref().is_some_and(|old| old.offset >= planned.new.offset)
-                && rewinds.find(group, &timelines, &place(&planned.partition), planned.new.offset, since)
+                && rewinds.find(group, &timelines, &planned.partition, planned.new.offset, since)
                     == Rewind::Done
         };
         let done_count = moves.extract_if(.., is_done).count();

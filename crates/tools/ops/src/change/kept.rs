@@ -73,7 +73,7 @@ pub(super) fn until(
     cluster: &mut Cluster,
     group: &GroupFacts,
 ) -> Result<Option<Timestamp>, Error> {
-    let has_members = group.known().is_some_and(|known| !known.members.is_empty());
+    let has_members = group.has_members();
     if has_members || !may_have_deadline(group) {
         return Ok(None);
     }

@@ -8,11 +8,11 @@ use std::time::Duration;
 use milepost_client::TopicPartition;
 use milepost_client::groups::Retention;
 use milepost_history::EventId;
-use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::gather::Places;
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Deletion, Unchanged};
+use milepost_kafka_admin::{TopicFilter, is_selected};
 use milepost_positions::Consent;
 
 use super::condition::IfAt;
@@ -270,7 +270,7 @@ impl Options {
 
     /// Whether the user has chosen this partition. Without topics, all partitions are chosen.
     pub(super) fn takes(&self, partition: &TopicPartition) -> bool {
-        self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(partition))
+        is_selected(&self.topics, partition)
     }
 
     /// Refuses `--lane` for a Kafka group, which would ignore it.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::holds;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::{
-    GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals, shown_name,
+    GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals, is_selected, shown_name,
 };
 
 use super::commit_times::CommitTimes;
@@ -205,8 +205,7 @@ fn add_headlines(
 impl Query {
     /// Whether a partition passes the filters by topic and by lag.
     fn takes(&self, facts: &PartitionFacts) -> bool {
-        let is_in_topics =
-            self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&facts.partition));
+        let is_in_topics = is_selected(&self.topics, &facts.partition);
         is_in_topics && (!self.only_with_lag || Totals::from_partitions([facts]).is_behind())
     }
 

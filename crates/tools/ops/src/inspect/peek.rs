@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use milepost_client::{Cluster, Isolation, Reader, TopicPartition};
 use milepost_kafka_admin::peek::{Window, window};
-use milepost_kafka_admin::{GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, shown_name};
+use milepost_kafka_admin::{
+    GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, is_selected, shown_name,
+};
 use milepost_model::{Offset, Timestamp};
 
 use super::peek_shapes::{Shape, first_unusual};
@@ -168,8 +170,7 @@ fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicParti
     let mut excerpts = BTreeMap::new();
     let mut errors = Vec::new();
     for facts in &group.partitions {
-        let is_selected =
-            query.topics.is_empty() || query.topics.iter().any(|topic| topic.takes(&facts.partition));
+        let is_selected = is_selected(query.topics, &facts.partition);
         if !is_selected {
             continue;
         }

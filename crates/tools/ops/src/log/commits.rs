@@ -7,7 +7,6 @@ use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_doctor::CommitFacts;
 use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::plan::Expiry;
-use milepost_kafka_admin::recorded::partition;
 use milepost_model::{Offset, Timestamp};
 
 use super::{Log, State, events};
@@ -30,12 +29,12 @@ impl OwnCommits {
                     (State::Done, Some(offset)) => {
                         let commit = CommitFacts::first(offset, Timestamp(operation.time_ms));
                         let expires = lane.expires_ms.map(Timestamp);
-                        commits.insert(partition(&place), CommitFacts { expires, ..commit });
+                        commits.insert(place.clone(), CommitFacts { expires, ..commit });
                     }
                     // A deletion is logged before its snapshot, which asks for the deadlines.
                     (State::Started, _) => {}
                     _ => {
-                        commits.remove(&partition(&place));
+                        commits.remove(&place);
                     }
                 }
             }

@@ -11,7 +11,6 @@ use milepost_client::Cluster;
 use milepost_history::{
     CONFIRMED_WITHIN_MS, Confirmation, Event, EventId, Hint, History, Place, Position, Skip, Timelines,
 };
-use milepost_kafka_admin::recorded::place;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::{Offset, Timestamp};
 use milepost_systems::kafka::logs;
@@ -73,9 +72,6 @@ impl Causes {
         let Some(first) = history.events.iter().map(|event| event.time).min() else { return Ok(causes) };
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
 
-        // Notes about unreadable files would tell a person with a login of other people's groups, so they are
-        // dropped.
-        let session = if session.identity.login.is_some() { &session.with_notes().0 } else { session };
         let log = Log::read_or_note(session, Some(first.plus_ms(-CONFIRMED_WITHIN_MS)));
 
         let mut events_by_group: BTreeMap<&str, Vec<&Event>> = BTreeMap::new();
@@ -121,7 +117,7 @@ impl Causes {
             |event: &Event| self.hint(event).or((Some(event.id()) == named).then_some(Hint::Suspected));
         let mut timelines = history.timelines(&group.group, &hint);
         for (partition, committed) in gather::committed(group) {
-            if let Some(timeline) = timelines.get_mut(&place(&partition)) {
+            if let Some(timeline) = timelines.get_mut(&partition) {
                 timeline.read_to(committed.offset);
             }
         }
@@ -197,5 +193,5 @@ pub(crate) fn offsets(change: &LaneChange) -> Option<(Place, [Option<Offset>; 2]
     let parse = |text: &Option<String>| text.as_deref().map(|text| text.parse().map(Offset)).transpose();
     let from = parse(&change.from).ok()?;
     let to = parse(&change.to).ok()?;
-    Some((Place::new(partition.topic, partition.partition), [from, to]))
+    Some((partition, [from, to]))
 }

@@ -108,7 +108,10 @@ impl Log {
     pub(crate) fn read_or_note(session: &Session, since: Option<Timestamp>) -> Self {
         let log = Self::read(session, since)
             .unwrap_or_else(|error| Self { operations: Vec::new(), unreadable: vec![error] });
-        log.note_unreadable(session);
+        // The names of files would tell a person with a login of other people's groups.
+        if session.identity.login.is_none() {
+            log.note_unreadable(session);
+        }
         log
     }
 

@@ -58,8 +58,7 @@ fn moves(subject: &Subject) -> Vec<Move> {
 fn add_saved_positions(session: &Session, operation: &Operation, group: &str, moves: &mut [Move]) {
     let Some(snapshot) = load_snapshot(session, operation) else { return };
     let rows = snapshot.rows.iter().filter(|row| row.group == group).flat_map(|row| &row.place);
-    let saved: BTreeMap<Place, _> =
-        rows.map(|row| (Place::new(row.partition.topic.clone(), row.partition.partition), row)).collect();
+    let saved: BTreeMap<Place, _> = rows.map(|row| (row.partition.clone(), row)).collect();
 
     for moved in moves {
         let Some(row) = saved.get(&moved.place) else { continue };

@@ -16,8 +16,8 @@ use milepost_history::{
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::OffsetPlan;
-use milepost_kafka_admin::recorded::{partition, words};
-use milepost_kafka_admin::{TopicFilter, gather};
+use milepost_kafka_admin::recorded::words;
+use milepost_kafka_admin::{TopicFilter, gather, is_selected};
 use milepost_model::{Offset, Timestamp};
 
 use super::{Found, HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
@@ -94,17 +94,6 @@ pub enum Accepts {
 /// Ends the findings about the skips, lost offsets, overwritten moves and gaps of a group, and moves nothing.
 /// Returns a sentence for each thing that was acknowledged.
 pub fn acknowledge(
-    session: &Session,
-    name: &str,
-    topics: &[TopicFilter],
-    user: &str,
-    reason: &str,
-) -> Result<Vec<String>, Error> {
-    acknowledge_only(Accepts::All, session, name, topics, user, reason)
-}
-
-/// Like [`acknowledge`], for a person who has seen only one kind of finding.
-pub fn acknowledge_only(
     accepts: Accepts,
     session: &Session,
     name: &str,
@@ -152,9 +141,7 @@ pub fn acknowledge_only(
     if topics.is_empty() && accepts != Accepts::NewPartitions {
         gaps.extend(found.open_gaps(group, now));
     }
-    if !topics.is_empty() {
-        accepted.retain(|accepted| topics.iter().any(|topic| topic.takes(&partition(&accepted.range.place))));
-    }
+    accepted.retain(|accepted| is_selected(topics, &accepted.range.place));
 
     let times = accepted.iter().map(|accepted| accepted.time).chain(gaps.iter().map(|gap| gap.until));
     let Some(until) = times.max() else { return Ok(Vec::new()) };
@@ -293,7 +280,7 @@ pub(crate) fn acknowledge_own_moves(
 /// Returns an acknowledgement of the partitions that a plan has moved, or given their first offset.
 fn own_moves(plan: &OffsetPlan, operation: &Operation) -> Acknowledgement {
     let ranges = plan.written().map(|change| AcknowledgedRange {
-        place: Place::new(change.partition.topic.clone(), change.partition.partition),
+        place: change.partition.clone(),
         from: change.old.as_ref().map(|old| old.offset),
         to: change.new.offset,
     });

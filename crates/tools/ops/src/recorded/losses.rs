@@ -6,7 +6,6 @@ use std::sync::Arc;
 use milepost_client::Cluster;
 use milepost_history::{EventKind, History, Move, Position};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_kafka_admin::recorded::{partition, place};
 
 use crate::Error;
 
@@ -16,9 +15,9 @@ pub(super) fn extend(cluster: &mut Cluster, history: &mut History) -> Result<(),
     for event in history.events.iter_mut().filter(|event| !event.is_renewal()) {
         for moved in &mut event.moves {
             if event.kind == EventKind::Overtaken && moved.resumed.is_none() {
-                open.entry(Arc::clone(&event.group)).or_default().insert(partition(&moved.place), moved);
+                open.entry(Arc::clone(&event.group)).or_default().insert(moved.place.clone(), moved);
             } else if let Some(losses) = open.get_mut(&event.group) {
-                losses.remove(&partition(&moved.place));
+                losses.remove(&moved.place);
             }
         }
     }
@@ -51,11 +50,11 @@ pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Resu
         let (Some(removed), None) = (&moved.before, &moved.after) else { return moved.is_backward() };
         removed.offset.0 == 0 || targets.contains(&(&moved.place, removed.offset))
     });
-    let partitions: BTreeSet<_> = moves.map(|moved| partition(&moved.place)).collect();
+    let partitions: BTreeSet<_> = moves.map(|moved| moved.place.clone()).collect();
     if !partitions.is_empty() {
         // The plans and checks that need a log report why it cannot be read.
         for (partition, log) in collect::logs(cluster, partitions)? {
-            history.log_ends.extend(log.ok().map(|log| (place(&partition), log.end.offset)));
+            history.log_ends.extend(log.ok().map(|log| (partition.clone(), log.end.offset)));
         }
     }
     Ok(())

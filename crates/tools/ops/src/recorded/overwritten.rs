@@ -8,7 +8,6 @@ use milepost_client::Cluster;
 use milepost_doctor::OverwrittenFacts;
 use milepost_history::{CONFIRMED_WITHIN_MS, EventKind, History, SKIP_LASTS_MS, Step, Timeline};
 use milepost_kafka_admin::gather;
-use milepost_kafka_admin::recorded::partition;
 use milepost_model::{Offset, Timestamp};
 
 use crate::log::{Log, events};
@@ -39,7 +38,7 @@ pub fn find(
             let time = Timestamp(operation.time_ms);
             let last = timelines.get(&place).and_then(|timeline| last_move(timeline, time));
 
-            let is_made_again = committed.get(&partition(&place)).map(|committed| committed.offset) == wanted;
+            let is_made_again = committed.get(&place).map(|committed| committed.offset) == wanted;
             // The last event is not the renewal itself, so somebody has moved the group since.
             let is_superseded = last.is_some_and(|step| step.to != Some(renewed));
             // A renewal that comes just after the expiry has rescued the offset.

@@ -253,7 +253,6 @@ pub(crate) fn offer_stops(session: &Session, history: &History, group: &GroupFac
 
 /// Prints the undo for the first few of these events, whose author is unknown.
 pub(crate) fn offer<'a>(session: &Session, group: &GroupFacts, events: impl Iterator<Item = &'a Event>) {
-    let has_members = group.known().is_some_and(|known| !known.members.is_empty());
     let mut ids = BTreeSet::new();
     for event in events.filter(|event| ids.insert(event.id())).take(OFFERS_MAX) {
         session.note(&format!(
@@ -261,7 +260,7 @@ pub(crate) fn offer<'a>(session: &Session, group: &GroupFacts, events: impl Iter
             shown_name(&group.group),
             words::headline(event),
             words::what(event),
-            undo_command(session, event, has_members)
+            undo_command(session, event, group.has_members())
         ));
     }
 }

@@ -8,7 +8,7 @@ use milepost_doctor::RemovedFacts;
 use milepost_history::{EventKind, History, Members, RemovedOffset};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::recorded::removed::{find_recreated, needless_replays};
-use milepost_kafka_admin::recorded::{committed, partition, skips, words};
+use milepost_kafka_admin::recorded::{committed, skips, words};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, commit_metadata, same_topic};
 
 use super::retired;
@@ -88,7 +88,6 @@ fn unplanned_replays<'a>(
 /// A removed offset that its group has not reached again.
 struct Lacking<'a> {
     removed: RemovedOffset<'a>,
-    partition: TopicPartition,
     /// Whether a member of the group has the partition.
     has_reader: bool,
     /// How far the group is below the removed offset, or 0 if it has no offset.
@@ -110,8 +109,7 @@ impl Removed {
 
         let mut lacking = Vec::new();
         for removed in removed {
-            let partition = partition(removed.place);
-            let index = group.partitions.binary_search_by(|facts| facts.partition.cmp(&partition));
+            let index = group.partitions.binary_search_by(|facts| facts.partition.cmp(removed.place));
             let facts = index.ok().map(|index| &group.partitions[index]);
             let has_resumed =
                 removed.event.move_in(removed.place).is_some_and(|moved| moved.resumed.is_some());
@@ -123,7 +121,7 @@ impl Removed {
                 _ => continue,
             };
             let has_reader = facts.is_some_and(|facts| facts.member.is_some());
-            lacking.push(Lacking { removed: *removed, partition, has_reader, repeated_records });
+            lacking.push(Lacking { removed: *removed, has_reader, repeated_records });
         }
         lacking
     }
@@ -140,8 +138,7 @@ impl Removed {
         if lacking.is_empty() {
             return Ok(());
         }
-        let partitions: BTreeSet<TopicPartition> =
-            lacking.iter().map(|lacking| lacking.partition.clone()).collect();
+        let partitions: BTreeSet<_> = lacking.iter().map(|lacking| lacking.removed.place.clone()).collect();
         let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
         let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
         let logs = collect::logs(cluster, partitions)?;
@@ -150,10 +147,9 @@ impl Removed {
 
         // The search for recreated topics takes a request, so the partitions of an event share one.
         let mut recreated = BTreeMap::new();
-        for (Lacking { removed, partition, has_reader, repeated_records }, is_retired) in
-            lacking.iter().zip(is_retired)
+        for (Lacking { removed, has_reader, repeated_records }, is_retired) in lacking.iter().zip(is_retired)
         {
-            let RemovedOffset { event, position, .. } = *removed;
+            let RemovedOffset { event, place: partition, position } = *removed;
             let log = match logs.get(partition) {
                 Some(Ok(log)) => log,
                 Some(Err(reason)) if !reason.is_gone() && !is_forbidden(reason) => {

@@ -57,8 +57,7 @@ fn saved_epochs(session: &Session, operation: &Operation) -> BTreeMap<Key, Leade
         let Some(epoch) = saved.committed.as_ref().and_then(|committed| committed.leader_epoch) else {
             continue;
         };
-        let place = Place::new(saved.partition.topic.clone(), saved.partition.partition);
-        epochs.insert((Arc::from(row.group.as_str()), place), epoch);
+        epochs.insert((Arc::from(row.group.as_str()), saved.partition.clone()), epoch);
     }
     epochs
 }

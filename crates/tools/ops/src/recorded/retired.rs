@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use milepost_client::{ClientError, Cluster, stamps};
 use milepost_history::{Event, EventKind, History, Members, RemovedOffset};
 use milepost_kafka_admin::Logs;
-use milepost_kafka_admin::recorded::partition;
 use milepost_model::Timestamp;
 
 use crate::Session;
@@ -44,16 +43,16 @@ pub(super) fn find(
 
         let mut oldest_unread = BTreeMap::new();
         for removed in of_event.iter().filter(|removed| !is_long_ago(removed.event.time, now)) {
-            let Some(Ok(log)) = logs.get(&partition(removed.place)) else { continue };
+            let Some(Ok(log)) = logs.get(removed.place) else { continue };
             let offset = removed.position.offset.max(log.start.offset);
             if offset < log.end.offset {
-                oldest_unread.insert(partition(removed.place), offset);
+                oldest_unread.insert(removed.place.clone(), offset);
             }
         }
         let stamps = stamps::first_at(cluster, &oldest_unread)?;
         for removed in of_event {
             // A record that cannot be read is no evidence, so the finding stays.
-            let written = match stamps.get(&partition(removed.place)) {
+            let written = match stamps.get(removed.place) {
                 Some(Ok(Some(stamp))) => stamp.timestamp,
                 _ => None,
             };

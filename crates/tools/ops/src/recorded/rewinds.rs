@@ -35,8 +35,6 @@ pub(crate) struct Rewinds {
 impl Rewinds {
     pub(crate) fn read(session: &Session, cluster: &mut Cluster, since: Timestamp) -> Result<Self, Error> {
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        // Notes about unreadable files would tell a person with a login of other people's groups.
-        let session = if session.identity.login.is_some() { &session.with_notes().0 } else { session };
         let log = Log::read_or_note(session, Some(since));
 
         let mut logged: BTreeMap<_, Vec<LoggedMove>> = BTreeMap::new();

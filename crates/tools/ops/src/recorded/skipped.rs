@@ -10,8 +10,8 @@ use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{EventId, EventKind, Evidence, SKIP_LASTS_MS, Skip, Timeline};
-use milepost_kafka_admin::recorded::{partition, skips, words};
-use milepost_kafka_admin::{TopicFilter, collect, counted, gather, same_topic, shown_name};
+use milepost_kafka_admin::recorded::{skips, words};
+use milepost_kafka_admin::{TopicFilter, collect, counted, gather, is_selected, same_topic, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use super::past;
@@ -140,7 +140,7 @@ fn bad_records(session: &Session, skip: &Operation) -> Option<(TopicPartition, R
     let (place, [_, target]) = events::offsets(lane)?;
     let end = target?;
     let start = saved_batch_start(session, &skip.id).unwrap_or(end.plus(-1));
-    Some((partition(&place), start..end))
+    Some((place, start..end))
 }
 
 /// Returns the first offset of the corrupt batch that the operation `id` has saved, or `None` if it has saved
@@ -186,7 +186,7 @@ impl Skipped {
         let logs = read_logs(cluster, chosen)?;
         let mut notes = Vec::new();
         for skip in chosen {
-            let partition = partition(skip.place);
+            let partition = skip.place.clone();
             for range in unread_ranges(skip) {
                 let log = match &logs[&partition] {
                     Ok(log) => log,
@@ -268,7 +268,7 @@ impl Query<'_> {
         if skip.is_deleted && now >= skip.time.plus_ms(SKIP_LASTS_MS) {
             return false;
         }
-        self.topics.is_empty() || self.topics.iter().any(|topic| topic.takes(&partition(skip.place)))
+        is_selected(self.topics, skip.place)
     }
 
     /// Chooses the skips of the named event. Without one, it chooses the unconfirmed skips, or else the skips
@@ -303,11 +303,11 @@ impl Query<'_> {
 /// Reads the bounds of the logs of these skips. A topic that was created again since its skip gets an error,
 /// because its offsets belong to other records.
 fn read_logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka_admin::Logs, Error> {
-    let mut logs = collect::logs(cluster, skips.iter().map(|skip| partition(skip.place)))?;
+    let mut logs = collect::logs(cluster, skips.iter().map(|skip| skip.place.clone()))?;
 
     let recorded_topic_ids = skips.iter().filter_map(|skip| {
         let position = skip.event.move_in(skip.place)?.next_position()?;
-        Some((partition(skip.place), position.topic_id?))
+        Some((skip.place.clone(), position.topic_id?))
     });
     for (partition, reason) in same_topic::find_recreated(cluster, &recorded_topic_ids.collect())? {
         logs.insert(partition, Err(reason));

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
 use milepost_history::{History, Members, Place, Point};
-use milepost_kafka_admin::recorded::partition;
 use milepost_kafka_admin::{GroupFacts, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
@@ -74,7 +73,7 @@ fn polled_stop(history: &History, group: &GroupFacts) -> Option<Timestamp> {
     let committed = gather::committed(group);
     for (place, points) in history.points_of(&group.group) {
         let known = points.last().and_then(|point| point.position.as_ref());
-        if let (Some(known), Some(present)) = (known, committed.get(&partition(place)))
+        if let (Some(known), Some(present)) = (known, committed.get(place))
             && present.offset > known.offset
             && present.leader_epoch.is_some()
         {
@@ -93,8 +92,7 @@ fn last_advance(history: &History, group: &GroupFacts) -> Option<Timestamp> {
     let points: BTreeMap<&Place, &[Point]> = history.points_of(&group.group).collect();
     let mut last = None;
     for (partition, committed) in gather::committed(group) {
-        let place = Place::new(partition.topic, partition.partition);
-        let reached = reached_at(points.get(&place)?, committed.offset)?;
+        let reached = reached_at(points.get(&partition)?, committed.offset)?;
         last = last.max(Some(reached));
     }
     last

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::Members;
 use milepost_kafka_admin::TopicFilter;
-use milepost_kafka_admin::recorded::partition;
 use milepost_model::Offset;
 
 use super::topic_ids::{TopicIds, present_ids};
@@ -45,7 +44,7 @@ pub(super) fn restorable(
         if *removed.event.group != *group {
             continue;
         }
-        let partition = partition(removed.place);
+        let partition = removed.place.clone();
         let has_expired = expired.get(&partition) == Some(&removed.position.offset);
         // Kafka removes the offsets of a running group only in topics that it has stopped reading. And a
         // removal with an actor or an operation is somebody's deletion.

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use milepost_client::Cluster;
 use milepost_history::SKIP_LASTS_MS;
 use milepost_kafka_admin::ledger::{Ledger, Replaced};
-use milepost_kafka_admin::recorded::partition;
 use milepost_model::Timestamp;
 
 use super::REASON;
@@ -62,7 +61,7 @@ pub(super) fn check(
 /// afterwards, somebody had moved it away in between, and the renewal has moved it back.
 fn overwritten(ledger: &Ledger, group: &str, lane: &LaneChange, began: Timestamp) -> Option<Replaced> {
     let (place, [seen, renewed]) = events::offsets(lane)?;
-    let partition = partition(&place);
+    let partition = place.clone();
     let commit = ledger.commit(group, &partition)?;
     let renewal_window = began..began.plus_ms(COMMIT_WITHIN_MS);
     let is_reached_again = Some(commit.offset) == renewed && renewal_window.contains(&commit.reached);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
 use milepost_history::{EventKind, Evidence, GapReason, History, Tier, Took};
-use milepost_kafka_admin::recorded::{place, progress, words};
+use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::{Offset, Timestamp};
@@ -146,7 +146,7 @@ fn group_recording(history: &History, facts: &GroupFacts) -> Recording {
     for partition in &facts.partitions {
         let lane = recording.lanes.entry(lane_name(&partition.partition)).or_default();
         if lane.ends.is_empty() {
-            lane.ends = ends(&place(&partition.partition));
+            lane.ends = ends(&partition.partition);
         }
     }
     for event in history.events_of(group).filter(|event| event.kind == EventKind::TopicDeletion) {

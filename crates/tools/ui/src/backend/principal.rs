@@ -20,7 +20,7 @@ use milepost_ops::export::Polled;
 use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::SkipNews;
-use milepost_ops::recorded::acknowledge::{Accepts, acknowledge_only};
+use milepost_ops::recorded::acknowledge::{Accepts, acknowledge};
 use milepost_ops::watcher::{Settings, Watcher};
 use milepost_ops::{Identity, KeptConnection, Session};
 use milepost_positions::Address;
@@ -450,7 +450,7 @@ impl Backend for Principal {
             && findings.iter().any(|finding| RULES_ACKNOWLEDGED_IN_HISTORY.contains(&finding.rule));
         let user = acknowledged.user.as_deref().unwrap_or("the page");
         let accept = |accepts, subject: &Subject, topics: &[TopicFilter]| {
-            acknowledge_only(accepts, &subject.session, &subject.name, topics, user, &acknowledged.reason)
+            acknowledge(accepts, &subject.session, &subject.name, topics, user, &acknowledged.reason)
         };
         if is_kept_in_history && let Some(subject) = &subject {
             return Ok(accept(Accepts::Events, subject, &[])?);

@@ -81,8 +81,7 @@ pub(super) fn differs(commits: Commits, known: Positions) -> bool {
 fn to_positions(commits: Commits, known: &mut Positions) -> Positions {
     let mut positions = Positions::new();
     for (partition, commit) in commits {
-        let place = Place::new(partition.topic, partition.partition);
-        let known_position = known.remove(&place);
+        let known_position = known.remove(&partition);
         let position = match (commit, known_position) {
             (Ok(Some(groups::Committed { offset, leader_epoch, metadata })), _) => {
                 let metadata = if metadata.is_empty() { None } else { Some(metadata.into()) };
@@ -96,7 +95,7 @@ fn to_positions(commits: Commits, known: &mut Positions) -> Positions {
             (Err(_), Some(known)) => known,
             (Err(_), None) => continue,
         };
-        positions.insert(place, position);
+        positions.insert(partition, position);
     }
     positions
 }

@@ -298,7 +298,7 @@ impl Steps for TopicGrowth {
         let groups = self.scope.groups(&self.session, &mut self.cluster)?;
         for group in &groups {
             let is_new = self.is_new_reader(group);
-            let has_members = group.known().is_some_and(|known| !known.members.is_empty());
+            let has_members = group.has_members();
             let is_planned = self.survey.starts.iter().any(|start| start.name() == group.group);
             if is_new || (is_planned && has_members && self.scope.live.is_none()) {
                 return outdated(&group.group, "started");

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{History, Timelines};
 use milepost_kafka_admin::collect::{self, Detail};
-use milepost_kafka_admin::recorded::place;
 use milepost_kafka_admin::shown_name;
 use milepost_model::{Offset, Timestamp};
 use milepost_systems::kafka::logs::partition_of;
@@ -114,16 +113,15 @@ impl Logged {
             let timelines = history.timelines(group, &|_| None);
             partitions.retain(|partition, attempts| {
                 let Some(Ok(log)) = logs.get(partition) else { return true };
-                let place = place(partition);
                 let is_rewound = |timelines: &Timelines<'_>, since| {
-                    rewinds.find(group, timelines, &place, log.start.offset, since) == Rewind::Done
+                    rewinds.find(group, timelines, partition, log.start.offset, since) == Rewind::Done
                 };
                 let is_logged = is_rewound(&Timelines::new(), attempts.last);
                 let is_recorded = is_rewound(&timelines, attempts.last.plus_ms(OWN_COMMIT_MS_MAX));
                 let mut accepted =
                     history.acknowledged_at(group, attempts.first).flat_map(|noted| &noted.ranges);
-                let is_accepted =
-                    accepted.any(|range| range.place == place && range.from == Some(Offset::ZERO));
+                let is_accepted = accepted
+                    .any(|range| range.place == partition.clone() && range.from == Some(Offset::ZERO));
                 !(is_logged || is_recorded || is_accepted)
             });
             !partitions.is_empty()

@@ -278,7 +278,7 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
 
     // Members that nobody interrupts keep their positions, and a deletion claims nothing about other
     // partitions.
-    let has_members = facts.group.known().is_some_and(|known| !known.members.is_empty());
+    let has_members = facts.group.has_members();
     let only_deletes = facts.plan.is_some_and(|plan| plan.moves.is_empty() && !plan.forgets.is_empty());
     let reads_only_other_topics = starts.iter().all(|start| start.before.member.is_none())
         && facts.group.partitions.iter().any(|partition| partition.member.is_some());

@@ -15,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Author, Event, EventId, EventKind, Evidence, Step, Timeline};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Presence, Unchanged};
+use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::recorded::choice;
 use milepost_kafka_admin::recorded::scope::Scope;
 use milepost_kafka_admin::recorded::undo::{self, Effects};
-use milepost_kafka_admin::recorded::{partition, removed, words};
+use milepost_kafka_admin::recorded::{removed, words};
 use milepost_kafka_admin::{Reason, TopicFilter, counted, gather, shown_name};
 
 use milepost_systems::kafka::logs::partition_of;
@@ -337,12 +337,11 @@ fn report_open_skip(
         open.extend(own.filter(|skip| session.clock.now() < skip.time.plus_ms(RECENT_MS)));
     }
     open.retain(|skip| {
-        let partition = partition(skip.place);
-        let is_brought_back = targets.get(&partition).is_some_and(|target| *target <= skip.offsets.start);
+        let is_brought_back = targets.get(skip.place).is_some_and(|target| *target <= skip.offsets.start);
         skip.evidence != Evidence::Unverified
             && !skip.is_deleted
             && skip.event.id() != last.event.id()
-            && options.takes(&partition)
+            && options.takes(skip.place)
             && !is_brought_back
     });
 
@@ -350,7 +349,7 @@ fn report_open_skip(
         return Ok(None);
     };
     let group = shown_name(&event.group);
-    let command = past::undo_command(session, event, matches!(plan.presence, Presence::Members { .. }));
+    let command = past::undo_command(session, event, past.group.has_members());
     session.note(&format!(
         "{group}: this does not bring back the records that {} passed over; for those, run: {command}",
         words::headline(event)
@@ -411,8 +410,7 @@ pub(super) fn plan_undelete(
     // The group has committed again since the removal, and has skipped records with that. Only an undo moves
     // it back.
     if let Some(event) = removed.to_undo {
-        let has_members = group.known().is_some_and(|known| !known.members.is_empty());
-        let command = past::undo_command(session, event, has_members);
+        let command = past::undo_command(session, event, group.has_members());
         session.note(&format!("{name}: to bring the skipped records back, run: {command}"));
     }
     if removed.earlier.partitions().next().is_none() {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{Author, Event, Members, Place, SKIP_LASTS_MS, Step, Timelines};
+use milepost_history::{Author, Event, Members, SKIP_LASTS_MS, Step, Timelines};
 use milepost_kafka_admin::plan::{Move, OffsetPlan, Presence};
 use milepost_kafka_admin::recorded::choice;
-use milepost_kafka_admin::recorded::{place, words};
+use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{GroupFacts, few, gather, shown_name, snapshot};
 use milepost_model::{Offset, Timestamp};
 use milepost_systems::kafka::{commit_in_saved_lane, logs};
@@ -101,7 +101,7 @@ impl GroupPast<'_> {
         is_named: bool,
     ) -> Result<(), Error> {
         let has_vanished = |planned: &Move| {
-            let last = self.timelines[&place(&planned.partition)].steps.last();
+            let last = self.timelines[&planned.partition].steps.last();
             planned.old.is_none()
                 && last.and_then(|last| last.to).is_some_and(|offset| offset >= Offset::ZERO)
         };
@@ -139,7 +139,7 @@ impl GroupPast<'_> {
         } else if !must_ask {
             // Without a history, all reading is unrecorded, so only what stays in doubt gets a line.
             unrecorded.retain(|step| step.by == Author::Unknown);
-            unrecorded.retain(|step| chosen.event.move_in(&place(&step.partition)).is_none());
+            unrecorded.retain(|step| chosen.event.move_in(&step.partition).is_none());
         }
         past::offer(session, group, unknown.iter().map(|step| step.event));
         self.note_unrecorded(unrecorded, plan);
@@ -184,8 +184,7 @@ impl GroupPast<'_> {
         }
         let snapshot = self.causes.operation_behind(last).and_then(|cause| load_snapshot(session, cause));
         let have_others_moved = snapshot.as_ref().is_none_or(|saved| has_moved_elsewhere(group, last, saved));
-        let members =
-            if matches!(plan.presence, Presence::Members { .. }) { Members::Active } else { Members::Empty };
+        let members = if group.has_members() { Members::Active } else { Members::Empty };
         let epochs = self.timelines[&chosen.moved.place].epochs;
         let points: BTreeMap<_, _> = found.history.points_of(&group.group).collect();
         let logs = plan.moves.iter().filter_map(|planned| Some((&planned.partition, planned.log?)));
@@ -193,11 +192,10 @@ impl GroupPast<'_> {
 
         let mut steps = Vec::new();
         for (partition, present) in gather::committed(group) {
-            let place = place(&partition);
-            let last_move = last.move_in(&place);
+            let last_move = last.move_in(&partition);
             // After a removal, the last known offset is the removed one.
             let known = points
-                .get(&place)
+                .get(&partition)
                 .and_then(|points| points.iter().rev().find_map(|point| point.position.as_ref()));
             // A consumer goes back by itself if its offset is removed, or beyond the end of the log.
             let mut from = known.map(|known| known.offset);
@@ -216,7 +214,7 @@ impl GroupPast<'_> {
 
         // An offset of 0 belongs to an idle partition, unless nothing else explains that others have moved.
         let is_idle = |step: &UnrecordedStep| step.from.is_none() && step.to == Offset::ZERO;
-        let is_other = |step: &UnrecordedStep| last.move_in(&place(&step.partition)).is_none();
+        let is_other = |step: &UnrecordedStep| last.move_in(&step.partition).is_none();
         if snapshot.is_none() || steps.iter().any(|step| !is_idle(step) && is_other(step)) {
             steps.retain(|step| !is_idle(step));
         }
@@ -232,8 +230,7 @@ impl GroupPast<'_> {
         let older = if self.causes.is_undo(last) {
             "the last known change is itself an undo; `milepost group history` lists the events".to_owned()
         } else {
-            let command =
-                past::undo_command(self.session, last, matches!(plan.presence, Presence::Members { .. }));
+            let command = past::undo_command(self.session, last, self.group.has_members());
             format!("to undo only {}, run: {command}", words::headline(last))
         };
         Error::Failed(format!("{}: nothing was changed, because {why}; {older}", shown_name(&plan.group)))
@@ -283,8 +280,7 @@ fn has_moved_elsewhere(group: &GroupFacts, event: &Event, saved: &snapshot::Snap
     let mut present = gather::committed(group);
     for (partition, saved_offset) in offsets {
         let offset = present.remove(&partition).map(|present| present.offset);
-        let is_of_event = event.move_in(&Place::new(partition.topic, partition.partition)).is_some();
-        if !is_of_event && offset != saved_offset {
+        if event.move_in(&partition).is_none() && offset != saved_offset {
             return true;
         }
     }

@@ -8,15 +8,14 @@
 use milepost_client::Cluster;
 use milepost_history::EventId;
 use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
-use milepost_kafka_admin::recorded::partition;
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, shown_name};
 use milepost_model::Timestamp;
 
-use super::restore;
+use super::{restore, way_back};
 use crate::change::{Options, Prepared};
-use crate::log::{Kind, Log, Operation, State, Subject, events};
+use crate::log::{Kind, Log, Operation, State, events};
 use crate::{Code, Error, Remark, Session};
 
 /// Plans the undo if the group is a share group, or was one at its last operation and is gone. Returns `None`
@@ -40,10 +39,8 @@ pub(super) fn plan(
     let name = &group.group;
     let shown = shown_name(name);
 
-    // Notes about unreadable files would tell a person with a login of other people's groups. They are also
-    // dropped while it is open whether this is a share group at all.
-    let is_quiet = session.identity.login.is_some() || !group.is_share();
-    let log_session = if is_quiet { session.with_notes().0 } else { session.clone() };
+    // Notes about unreadable files are dropped while it is open whether this is a share group at all.
+    let log_session = if group.is_share() { session.clone() } else { session.with_notes().0 };
     let log = Log::read_or_note(&log_session, None);
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut changes: Vec<_> = events::changed(&log, cluster_id.as_deref())
@@ -59,7 +56,7 @@ pub(super) fn plan(
         unfinished_attempts.push(attempt.clone());
     }
     let last = changes.pop().map(|(operation, _)| operation);
-    let before_last = changes.last().map(|(_, subject)| *subject);
+    let before_last = changes.last().map(|(operation, _)| way_back::moves_of(operation, name));
 
     // For a group that is gone, only the snapshot tells which kind it was.
     let found = with_snapshot(session, name, last);
@@ -77,7 +74,7 @@ pub(super) fn plan(
     ));
 
     let (change, _) = restore::plan_for_groups(session, &snapshot, std::slice::from_ref(name), options)?;
-    if change.plans.iter().any(|plan| skips_again(plan, last, before_last)) {
+    if change.plans.iter().any(|plan| skips_again(plan, last, before_last.as_ref())) {
         if options.is_unattended {
             let message = format!("{shown}: nothing was changed, because the undo may skip records again");
             let remedy = format!("to do it anyway, leave out --yes, or restore the snapshot {}", last.id);
@@ -85,7 +82,7 @@ pub(super) fn plan(
         }
         let message =
             format!("{shown}: this may skip records that the {} has brought back", last.kind.name());
-        session.warn(Remark::manual(Code::SkipsRecords, message, "check that nobody needs them"));
+        session.warn(Remark::manual(Code::SkipsRecords, message, way_back::CHECK));
     }
 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
@@ -112,7 +109,7 @@ fn with_snapshot<'a>(
 
 /// Whether the plan passes over records that the last operation has brought back. `before_last` is the change
 /// before that operation.
-fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&Subject>) -> bool {
+fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&way_back::Moves>) -> bool {
     let mut forward = plan.moves.iter().filter(|planned| matches!(plan.shift(planned), Shift::Skips(1..)));
 
     // An undo or a restore is meant to bring records back, so any move forward counts. So does the deletion
@@ -128,20 +125,11 @@ fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&Subject
 
 /// Whether an `earlier` change has moved this partition forward, and the group is now back before the target
 /// of that move.
-fn is_before_earlier_target(planned: &Move, earlier: &Subject) -> bool {
-    for lane in &earlier.lanes {
-        let Some((place, [from, Some(to)])) = events::offsets(lane) else { continue };
-        if partition(&place) != planned.partition {
-            continue;
-        }
-
-        // Without a start offset, the group may not have read any record of the partition. So that counts as
-        // before every offset.
-        let was_forward = from.is_none_or(|from| from < to);
-        let is_back = planned.old.as_ref().is_none_or(|present| present.offset < to);
-        if was_forward && is_back {
-            return true;
-        }
-    }
-    false
+fn is_before_earlier_target(planned: &Move, earlier: &way_back::Moves) -> bool {
+    let Some(&[from, Some(to)]) = earlier.get(&planned.partition) else { return false };
+    // Without a start offset, the group may not have read any record of the partition. So that counts as
+    // before every offset.
+    let was_forward = from.is_none_or(|from| from < to);
+    let is_back = planned.old.as_ref().is_none_or(|present| present.offset < to);
+    was_forward && is_back
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Shift, Span};
-use milepost_kafka_admin::recorded::{count, partition, place, undo};
+use milepost_kafka_admin::recorded::{count, undo};
 use milepost_kafka_admin::{GroupFacts, collect, counted, few, shown_name};
 use milepost_model::Offset;
 
@@ -17,11 +17,12 @@ use crate::{Code, Error, Remark, Session};
 /// The remedy for a warning that an undo skips records.
 pub(super) const CHECK: &str = "check that nobody needs them";
 
-/// Returns the offsets of a group before and after an operation.
-pub(super) fn moves_of(operation: &Operation, group: &str) -> BTreeMap<TopicPartition, [Option<Offset>; 2]> {
+/// The offsets of a group before and after an operation.
+pub(super) type Moves = BTreeMap<TopicPartition, [Option<Offset>; 2]>;
+
+pub(super) fn moves_of(operation: &Operation, group: &str) -> Moves {
     let subjects = operation.subjects.iter().filter(|subject| subject.name == group);
-    let moves = subjects.flat_map(|subject| &subject.lanes).filter_map(events::offsets);
-    moves.map(|(place, offsets)| (partition(&place), offsets)).collect()
+    subjects.flat_map(|subject| &subject.lanes).filter_map(events::offsets).collect()
 }
 
 /// Avoids deleting the `first_offsets` that a change has given to a group, which needs another permission and
@@ -127,7 +128,7 @@ pub(super) fn skips_nothing(
         let mut timelines = history.timelines(&plan.group, &|event| causes.hint(event));
         let mut unknown_count = 0;
         for Move { partition, old, new, .. } in plan.moves.iter().filter(is_forward) {
-            let (Some(old), Some(timeline)) = (old, timelines.get_mut(&place(partition))) else {
+            let (Some(old), Some(timeline)) = (old, timelines.get_mut(partition)) else {
                 return Ok(false);
             };
             let is_within_rewind = matches!(moves.get(partition), Some([_, Some(to)]) if *to <= old.offset);

@@ -11,7 +11,7 @@ use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{EventId, EventKind};
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::watch::Verdict;
-use milepost_kafka_admin::recorded::{partition, words};
+use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_duration;
@@ -288,7 +288,7 @@ impl<'a> ReplayDriver<'a> {
                 continue;
             }
             for moved in &event.moves {
-                let partition = partition(&moved.place);
+                let partition = moved.place.clone();
                 if !self.routes.contains_key(&partition) {
                     continue;
                 }
