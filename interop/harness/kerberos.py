@@ -11,8 +11,7 @@ from harness.server import free_port
 
 ROOT = pathlib.Path(__file__).parents[2]
 REALM = "MILEPOST.TEST"
-# With an example, cargo turns on the features of the tests, and so reuses their build of all crates below the command line.
-WITH_FEATURE = ["--locked", "--workspace", "--bin", "milepost", "--example", "latency", "--features", "milepost-cli/kerberos"]
+WITH_FEATURE = ["--locked", "--bin", "milepost", "--features", "milepost-cli/kerberos"]
 
 
 def build_program() -> pathlib.Path:

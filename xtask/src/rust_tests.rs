@@ -11,6 +11,11 @@ use crate::counts::Counts;
 use crate::process::{self, TaskError};
 use crate::workspace::Workspace;
 
+/// The tests of this package turn on librdkafka and the databases. In one command with the others, they would
+/// make cargo build the program again.
+const CONSUMER: &str = "milepost-consumer";
+const ALL_BUT_CONSUMER: [&str; 3] = ["--workspace", "--exclude", CONSUMER];
+
 /// How many cycles and seeds the tests play.
 #[derive(Clone, Copy, Default, ValueEnum)]
 pub(crate) enum Length {
@@ -49,7 +54,13 @@ pub(crate) struct Ran {
 
 /// Builds the test programs, and with them the programs `milepost` and `bench`.
 pub(crate) fn build(workspace: &Workspace) -> Result<(), TaskError> {
-    process::run(workspace.cargo().args(["test", "--workspace", "--no-run"]))
+    for_all_packages(workspace, &["test", "--no-run"])
+}
+
+/// Runs a command of cargo for the whole workspace, in a way that reuses the build of `cargo test`.
+pub(crate) fn for_all_packages(workspace: &Workspace, command: &[&str]) -> Result<(), TaskError> {
+    process::run(workspace.cargo().args(command).args(ALL_BUT_CONSUMER))?;
+    process::run(workspace.cargo().args(command).args(["--package", CONSUMER]))
 }
 
 /// Runs the tests that need no other server, and the examples of the documentation.
@@ -67,12 +78,14 @@ pub(crate) fn run(workspace: &Workspace, length: Length, packages: Packages) -> 
 
 /// The arguments of each run of cargo.
 fn command_lines(packages: Packages, non_default: &[&str], has_nextest: bool) -> Vec<String> {
-    let mut nextest = "nextest run --workspace --color=never".to_owned();
+    let others = ALL_BUT_CONSUMER.join(" ");
+    let consumer = format!("test --no-fail-fast --package {CONSUMER}");
+    let mut nextest = format!("nextest run {others} --color=never");
     let mut cargo_test = "test --no-fail-fast".to_owned();
     match packages {
-        Packages::All => cargo_test.push_str(" --workspace"),
+        Packages::All => cargo_test.push_str(&format!(" {others}")),
         Packages::NonDefault => {
-            for package in non_default {
+            for package in non_default.iter().filter(|package| **package != CONSUMER) {
                 nextest.push_str(&format!(" --filterset package(={package})"));
                 cargo_test.push_str(&format!(" --package {package}"));
             }
@@ -80,11 +93,11 @@ fn command_lines(packages: Packages, non_default: &[&str], has_nextest: bool) ->
     }
 
     match (has_nextest, packages) {
-        (false, _) => vec![cargo_test],
+        (false, _) => vec![consumer, cargo_test],
         // nextest does not run the examples.
-        (true, Packages::All) => vec![nextest, format!("{cargo_test} --doc")],
-        // These packages have `doctest = false`, and `cargo shear` refuses an example in such a package.
-        (true, Packages::NonDefault) => vec![nextest],
+        (true, Packages::All) => vec![consumer, nextest, format!("{cargo_test} --doc")],
+        // The others have `doctest = false`, and `cargo shear` refuses an example in such a package.
+        (true, Packages::NonDefault) => vec![consumer, nextest],
     }
 }
 
@@ -92,7 +105,7 @@ fn command_lines(packages: Packages, non_default: &[&str], has_nextest: bool) ->
 /// nextest, with a process for each test, does not suit them.
 pub(crate) fn run_program(workspace: &Workspace, program: &str) -> Result<Ran, TaskError> {
     let mut cargo = workspace.cargo();
-    cargo.args(["test", "--workspace", "--no-fail-fast", "--test", program]);
+    cargo.args(["test", "--no-fail-fast", "--test", program]).args(ALL_BUT_CONSUMER);
     Ran::run_all(vec![cargo], workspace.target.join(format!("{program}-tests.log")))
 }
 

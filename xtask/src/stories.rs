@@ -11,7 +11,7 @@ use serde::Deserialize;
 use crate::counts::{Counts, Skips};
 use crate::interop::Kit;
 use crate::process::{self, TaskError};
-use crate::rust_tests::Length;
+use crate::rust_tests::{self, Length};
 use crate::suites::{Suite, Suites};
 use crate::workspace::Workspace;
 use crate::{clients_table, prerequisites};
@@ -30,12 +30,13 @@ pub(crate) enum Profile {
 impl Profile {
     /// Builds the programs that the stories run, and returns the binary of milepost.
     pub(crate) fn build(self, workspace: &Workspace) -> Result<PathBuf, TaskError> {
-        let flags = match self {
+        match self {
             // Examples turn on the features of the tests, so cargo reuses the build of `cargo test`.
-            Self::Dev => ["--workspace", "--bins", "--examples"],
-            Self::Release => ["--release", "--package", "milepost-cli"],
-        };
-        process::run(workspace.cargo().arg("build").args(flags))?;
+            Self::Dev => rust_tests::for_all_packages(workspace, &["build", "--bins", "--examples"])?,
+            Self::Release => {
+                process::run(workspace.cargo().args(["build", "--release", "--package", "milepost-cli"]))?;
+            }
+        }
         Ok(self.binary(workspace))
     }
 

@@ -107,12 +107,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cargo_test_leaves_out_no_part_of_the_product() {
+    fn the_consumer_library_is_the_only_part_of_the_product_that_cargo_test_leaves_out() {
         let workspace = Workspace::find().unwrap();
         let mut left_out = workspace.non_default_packages();
         left_out.sort();
         let expected = [
             "bench",
+            "milepost-consumer",
             "milepost-features",
             "milepost-fuzzing",
             "milepost-measure",

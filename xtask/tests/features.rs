@@ -46,16 +46,18 @@ fn the_tests_reuse_the_build_of_the_program() {
     let product_tests = built_with(&["--edges", "normal,dev,no-proc-macro"]);
     let all_tests = built_with(&["--edges", "normal,dev,no-proc-macro", "--workspace"]);
 
-    // The program does not need librdkafka, so only the tests turn on the features of the consumer library.
-    assert_eq!(built_again(&program, &product_tests), ["milepost-consumer"]);
-    assert_eq!(built_again(&product_tests, &all_tests), [""; 0]);
+    assert_eq!(built_again(&program, &product_tests), [""; 0]);
+    // The program does not need librdkafka, so only the library's own tests turn on its features.
+    assert_eq!(built_again(&product_tests, &all_tests), ["milepost-consumer"]);
 }
 
 #[test]
 fn the_tests_of_one_crate_reuse_the_build_of_all_tests() {
     let all_tests = built_with(&["--edges", "normal,dev,no-proc-macro", "--workspace"]);
     for package in crate::crates::packages_with_tests() {
-        let own_tests = built_with(&["--edges", "normal,dev,no-proc-macro", "--package", &package]);
+        let mut own_tests = built_with(&["--edges", "normal,dev,no-proc-macro", "--package", &package]);
+        // The other crates use the consumer library as the program does, without its features.
+        own_tests.retain(|dependency, _| !dependency.starts_with("milepost-consumer "));
         for (dependency, features) in &own_tests {
             assert_eq!(
                 features, &all_tests[dependency],

@@ -123,7 +123,9 @@ impl Shard for Groups {
     fn handle(&mut self, now: Now, ticket: Ticket, request: Request<'_>) -> GroupOutcome {
         let mut decision = self.begin(now);
         handle(&mut decision, ticket, &request);
-        debug_assert!(decision.is_taken_care_of(ticket), "{request:?} will never be answered");
+        if milepost_model::IS_DEVELOPMENT_BUILD {
+            assert!(decision.is_taken_care_of(ticket), "{request:?} will never be answered");
+        }
         decision.finish(Atomicity::OneBatch)
     }
 

@@ -133,7 +133,7 @@ impl LogSettings {
     /// Whether a test planted this bug. It is always false in a release build, so the compiler removes the
     /// code behind it.
     pub(crate) fn has_bug(&self, bug: PlantedBug) -> bool {
-        cfg!(debug_assertions) && self.planted_bug == Some(bug)
+        milepost_model::IS_DEVELOPMENT_BUILD && self.planted_bug == Some(bug)
     }
 }
 

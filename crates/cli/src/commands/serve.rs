@@ -241,7 +241,7 @@ const DEVELOPMENT_BUILD: &str = "this is a development build, which is slower; f
 fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     storage::prepare_for_many_files();
     let mut settings = load_settings(serve)?;
-    if cfg!(debug_assertions) {
+    if milepost_model::IS_DEVELOPMENT_BUILD {
         tracing::info!("{DEVELOPMENT_BUILD}");
     }
     for notice in &settings.notices {

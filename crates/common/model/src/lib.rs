@@ -31,7 +31,7 @@ pub use keyed_hash::KeyedHash;
 pub use latencies::Latencies;
 pub use listings::Listings;
 pub use partition::partition_for;
-pub use planted::Planted;
+pub use planted::{IS_DEVELOPMENT_BUILD, Planted};
 pub use room::Room;
 pub use secret::{Secret, SecretBytes};
 pub use shard::{

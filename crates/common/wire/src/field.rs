@@ -414,10 +414,9 @@ impl<'a, T: Field<'a>> Field<'a> for Vec<T> {
         let element_shape = shape.field(false);
         let start = out.len();
         self.iter().try_for_each(|element| element.write(out, element_shape))?;
-        debug_assert!(
-            out.len() - start >= self.len() * T::min_len(element_shape),
-            "min_len is not the least"
-        );
+        if milepost_model::IS_DEVELOPMENT_BUILD {
+            assert!(out.len() - start >= self.len() * T::min_len(element_shape), "min_len is not the least");
+        }
         Ok(())
     }
 

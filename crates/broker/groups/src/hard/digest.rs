@@ -10,7 +10,9 @@ impl Hard {
     /// The whole state in a fixed order: equal texts mean equal states. The positions of the last records are
     /// left out. Answers wait for them, and compaction may remove them.
     pub(crate) fn describe(&self) -> String {
-        debug_assert_eq!(self.size_bytes(), self.count_bytes(), "the counters of memory have drifted");
+        if milepost_model::IS_DEVELOPMENT_BUILD {
+            assert_eq!(self.size_bytes(), self.count_bytes(), "the counters of memory have drifted");
+        }
         let mut text = String::new();
         for group_id in self.group_ids() {
             if let Some(group) = self.group(&group_id) {

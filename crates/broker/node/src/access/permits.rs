@@ -27,7 +27,9 @@ impl<'k> TopicPermit<'k> {
 
     /// The topic that has the name.
     pub(crate) fn found(self, topic: &Arc<Topic>) -> PermittedTopic<'k> {
-        debug_assert_eq!(topic.name, self.0, "a permit is for one name");
+        if milepost_model::IS_DEVELOPMENT_BUILD {
+            assert_eq!(topic.name, self.0, "a permit is for one name");
+        }
         PermittedTopic::new(Arc::clone(topic))
     }
 }

@@ -176,10 +176,12 @@ pub(super) fn continue_stop(node: &mut Node, now: Now) {
                 // It may have written something, or wait itself.
                 return;
             }
-            debug_assert!(
-                !node.connections.get_mut().owes_any_answer(),
-                "a request has no response at the stop"
-            );
+            if milepost_model::IS_DEVELOPMENT_BUILD {
+                assert!(
+                    !node.connections.get_mut().owes_any_answer(),
+                    "a request has no response at the stop"
+                );
+            }
             if let Some(owned) = &mut node.ownership
                 && owned.history.finish(&owned.logs, now.monotonic)
             {
