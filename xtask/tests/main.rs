@@ -3,6 +3,7 @@
 
 mod circles;
 mod crates;
+mod debug_assertions;
 mod description;
 mod features;
 mod known_bugs;
