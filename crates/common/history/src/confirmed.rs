@@ -18,6 +18,8 @@ use crate::timeline::{Evidence, SKIP_LASTS_MS, Skip, Step};
 
 /// How far the time of an operation may be from the time of its commit. The two come from different clocks.
 pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
+/// How far the clocks of a command and a recorder may differ, with the time until the next poll.
+pub const CLOCK_SKEW_MS: i64 = 30_000;
 
 /// A person has confirmed a plan that moves a partition. The confirmation stands for one commit: among the
 /// commits that moved the group away from the offset `from`, the nearest in time.

@@ -27,7 +27,7 @@ mod tier;
 mod timeline;
 
 pub use acknowledgement::{AcknowledgedRange, Acknowledgement};
-pub use confirmed::{CONFIRMED_WITHIN_MS, Confirmation};
+pub use confirmed::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, Confirmation};
 pub use delivery::{Advance, Delivery};
 pub use event::{
     Actor, Event, EventId, EventKind, Gap, GapReason, Move, OWN_CLIENT_ID, PAGE_CLIENT_ID, Resumed,

@@ -42,11 +42,11 @@ fn index_in<T: PartialEq>(table: &[T], value: &T) -> usize {
 }
 
 /// Writes a value as one byte: its index in the table.
-fn put_choice<T: PartialEq>(out: &mut Vec<u8>, table: &[T], value: &T) {
+pub(super) fn put_choice<T: PartialEq>(out: &mut Vec<u8>, table: &[T], value: &T) {
     out.push(index_in(table, value) as u8);
 }
 
-fn read_choice<T: Copy>(input: &mut Input<'_>, table: &[T]) -> Result<T, FormatError> {
+pub(super) fn read_choice<T: Copy>(input: &mut Input<'_>, table: &[T]) -> Result<T, FormatError> {
     let index = usize::from(input.byte()?);
     table.get(index).copied().ok_or(FormatError::Damaged("an entry has an unknown value"))
 }

@@ -4,13 +4,14 @@
 use milepost_model::Timestamp;
 
 use super::bytes::{Input, put_bytes, put_count, put_optional, put_signed, put_unsigned};
-use super::events::{put_flags, put_record, read_flags, read_record};
+use super::events::{put_choice, put_flags, put_record, read_choice, read_flags, read_record};
 use super::{Entry, FormatError};
 use crate::rebalance::{MemberAction, MemberChange, MemberClient, MemberReason, Rebalance, Took, shortened};
 use crate::roster::Roster;
 
 const REBALANCE_NOTATION: u8 = 3;
 const ROSTER_NOTATION: u8 = 4;
+const ACTIONS: [MemberAction; 3] = [MemberAction::Left, MemberAction::Joined, MemberAction::Rejoined];
 const UNKNOWN_VALUE: FormatError = FormatError::Damaged("a rebalance has an unknown value");
 
 pub(super) fn is_rebalance(note: Entry<'_>) -> bool {
@@ -80,11 +81,7 @@ pub(crate) fn decode_part(note: Entry<'_>) -> Result<Option<Part>, FormatError> 
 }
 
 fn put_change(out: &mut Vec<u8>, change: &MemberChange) {
-    out.push(match change.action {
-        MemberAction::Left => 0,
-        MemberAction::Joined => 1,
-        MemberAction::Rejoined => 2,
-    });
+    put_choice(out, &ACTIONS, &change.action);
     put_client(out, change.client.as_ref());
     match &change.reason {
         None => out.push(0),
@@ -99,12 +96,7 @@ fn put_change(out: &mut Vec<u8>, change: &MemberChange) {
 }
 
 fn read_change(input: &mut Input<'_>) -> Result<MemberChange, FormatError> {
-    let action = match input.byte()? {
-        0 => MemberAction::Left,
-        1 => MemberAction::Joined,
-        2 => MemberAction::Rejoined,
-        _ => return Err(UNKNOWN_VALUE),
-    };
+    let action = read_choice(input, &ACTIONS)?;
     let client = read_client(input)?;
     let reason = match input.byte()? {
         0 => None,

@@ -14,14 +14,12 @@ use milepost_model::Timestamp;
 
 use super::{Reader, events};
 use crate::acknowledgement::Acknowledgement;
-use crate::confirmed::CONFIRMED_WITHIN_MS;
+use crate::confirmed::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS};
 use crate::event::{Actor, Event, EventKind, Move, OWN_CLIENT_ID};
 use crate::position::{Members, Place, Position};
 
 /// A command takes its time, saves a snapshot, and commits about this soon.
 const WRITE_DELAY_MS: i64 = 2_000;
-/// How far the clocks of a command and a recorder may differ, with the time until the next poll.
-const CLOCK_SKEW_MS: u64 = 30_000;
 
 impl Event {
     /// The event of a change that a command of milepost has made.
@@ -97,7 +95,7 @@ impl Reader {
         polled_until: Timestamp,
     ) -> Option<[Event; 2]> {
         let Event { group, time, moves, .. } = own.first()?;
-        let next_poll = time.plus_ms(CLOCK_SKEW_MS.cast_signed());
+        let next_poll = time.plus_ms(CLOCK_SKEW_MS);
         let (earlier, later) = recorded.split_at(recorded.partition_point(|event| event.time <= *time));
         let was_stopped =
             earlier.last().is_some_and(|last| last.is_polled() && last.members == Members::Empty);
@@ -281,7 +279,7 @@ fn find_operation(
         let is_start_compacted = event.record.is_some() && moved.before.is_none();
         (is_start_compacted || own_move.offset_before() == moved.offset_before())
             && own_move.offset_after() == moved.offset_after()
-            && event.time.0.abs_diff(own[*index].time.0) <= CLOCK_SKEW_MS
+            && event.time.0.abs_diff(own[*index].time.0) <= CLOCK_SKEW_MS.unsigned_abs()
     };
     let last = (first..earlier_count).rfind(|index| own[*index].move_in(&moved.place).is_some());
     // An operation that a later one has replaced cannot explain the present offset.
@@ -294,7 +292,7 @@ fn find_operation(
     let own_move = own[last].move_in(&moved.place)?;
     // Polls that have seen a change since the operation have taken its move for progress.
     let has_same_direction = own_move.is_forward() == moved.is_forward() && moved.after.is_some();
-    let slack_ms = if has_same_direction { CLOCK_SKEW_MS.cast_signed() } else { WRITE_DELAY_MS };
+    let slack_ms = if has_same_direction { CLOCK_SKEW_MS } else { WRITE_DELAY_MS };
     let is_seen = event.previous.is_some_and(|previous| previous > own[last].time.plus_ms(slack_ms));
     let has_old_offset = match (moved.offset_before(), own_move.offset_before()) {
         (Some(polled), Some(old)) => polled <= old && Some(polled) != own_move.offset_after(),

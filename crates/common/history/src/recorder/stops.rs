@@ -214,7 +214,7 @@ impl Recorder {
             polled.learn(&advances, waiting, time);
             if let Some(jump) = polled.suspect.take()
                 && is_as_slow
-                && polled.pace.is_some_and(|pace| pace.has_backlog)
+                && self.waiting_after(&advances) > distance(&advances) * BACKLOG_FACTOR
             {
                 self.write_jump(*jump, context);
             }

@@ -72,7 +72,8 @@ impl<'a> Fold<'a> {
         } else {
             self.take_advance(step, self.position..to);
         }
-        if step.event.kind == EventKind::Reset && from.is_some() && !step.moved.has_epoch_before() {
+        let lacks_own_epoch = !step.moved.has_epoch_before() || self.epoch_added_at == from;
+        if step.event.kind == EventKind::Reset && from.is_some() && lacks_own_epoch {
             self.epoch_added_at = Some(to);
         }
         self.position = to;

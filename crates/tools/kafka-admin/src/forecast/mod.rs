@@ -217,10 +217,10 @@ fn unread_bytes(facts: &Facts) -> Option<i64> {
 /// hour ago, and otherwise relies on the timestamps of the records.
 fn production_rate(facts: &Facts, history: &History, now: Timestamp) -> Option<f64> {
     let end = facts.start.log.as_ref().ok()?.end;
-    let place = facts.start.partition.clone();
+    let place = &facts.start.partition;
 
-    let hour_ago = history.log_at(&place, now.plus_ms(-PRODUCTION_MS));
-    if let Some(sample) = hour_ago.or(history.log_points(&place).first()) {
+    let hour_ago = history.log_at(place, now.plus_ms(-PRODUCTION_MS));
+    if let Some(sample) = hour_ago.or(history.log_points(place).first()) {
         // A much older sample would hide how fast the log grows today. A sample beyond the end is from a log
         // that was replaced.
         let age_ms = now.0 - sample.time.0;

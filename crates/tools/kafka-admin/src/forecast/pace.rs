@@ -72,9 +72,8 @@ impl Pace {
         partitions: impl Iterator<Item = &'a TopicPartition>,
         history: &History,
     ) -> Option<Self> {
-        let wanted: BTreeMap<Place, &TopicPartition> =
-            partitions.map(|partition| (partition.clone(), partition)).collect();
-        let topics: BTreeSet<&str> = wanted.keys().map(|place| &*place.topic).collect();
+        let wanted: BTreeSet<_> = partitions.collect();
+        let topics: BTreeSet<&str> = wanted.iter().map(|place| &*place.topic).collect();
         let jumps = jump_times(history.events_of(group));
         let grid = time_grid(history.points_of(group).flat_map(|(_, points)| points));
 
@@ -94,10 +93,10 @@ impl Pace {
                 sum.per_second += stride.per_second;
                 sum.has_backlog |= stride.has_backlog;
             }
-            if let Some(&partition) = wanted.get(place)
+            if wanted.contains(place)
                 && let Some(pace) = median_pace(&latest_with_backlog(&strides))
             {
-                by_partition.insert(partition.clone(), pace);
+                by_partition.insert(place.clone(), pace);
             }
         }
 

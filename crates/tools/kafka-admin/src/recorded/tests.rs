@@ -312,6 +312,27 @@ fn an_operation_confirms_only_the_move_that_follows_it() {
 }
 
 #[test]
+fn dropping_an_epoch_that_resets_have_added_leaves_a_loss_in_doubt() {
+    let with_epoch = |offset| {
+        Some(Position { leader_epoch: Some(milepost_model::LeaderEpoch(1)), ..Position::at(Offset(offset)) })
+    };
+    for has_own_epoch in [false, true] {
+        let overtaking = event(30, EventKind::Overtaken, Some(10), Some(50));
+        let mut events = [moved(10, 30, 20), moved(20, 20, 10), overtaking, moved(40, 10, 60)];
+        if has_own_epoch {
+            events[0].moves[0].before = with_epoch(30);
+        }
+        events[0].moves[0].after = with_epoch(20);
+        events[1].moves[0].before = with_epoch(20);
+        events[1].moves[0].after = with_epoch(10);
+        events[3].moves[0].before = with_epoch(10);
+        let history = history(events.map(|event| Event { members: Members::Never, ..event }));
+        let loss = history.skips(Timestamp(0)).into_iter().find(|skip| skip.is_deleted).unwrap();
+        assert_eq!(skips::facts(&loss).is_certain, has_own_epoch);
+    }
+}
+
+#[test]
 fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
     let history = history([
         event(1, EventKind::Start, None, Some(10)),

@@ -170,8 +170,7 @@ fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicParti
     let mut excerpts = BTreeMap::new();
     let mut errors = Vec::new();
     for facts in &group.partitions {
-        let is_selected = is_selected(query.topics, &facts.partition);
-        if !is_selected {
+        if !is_selected(query.topics, &facts.partition) {
             continue;
         }
         let is_committed = facts.position.next().is_some();

@@ -29,7 +29,7 @@ impl OwnCommits {
                     (State::Done, Some(offset)) => {
                         let commit = CommitFacts::first(offset, Timestamp(operation.time_ms));
                         let expires = lane.expires_ms.map(Timestamp);
-                        commits.insert(place.clone(), CommitFacts { expires, ..commit });
+                        commits.insert(place, CommitFacts { expires, ..commit });
                     }
                     // A deletion is logged before its snapshot, which asks for the deadlines.
                     (State::Started, _) => {}

@@ -104,7 +104,8 @@ impl Log {
         Ok(log)
     }
 
-    /// As [`Log::read`], for a caller that can do without the log. Whatever cannot be read becomes a note.
+    /// As [`Log::read`], for a caller that can do without the log. Whatever cannot be read becomes a note,
+    /// unless the session has a login.
     pub(crate) fn read_or_note(session: &Session, since: Option<Timestamp>) -> Self {
         let log = Self::read(session, since)
             .unwrap_or_else(|error| Self { operations: Vec::new(), unreadable: vec![error] });

@@ -54,7 +54,7 @@ pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Resu
     if !partitions.is_empty() {
         // The plans and checks that need a log report why it cannot be read.
         for (partition, log) in collect::logs(cluster, partitions)? {
-            history.log_ends.extend(log.ok().map(|log| (partition.clone(), log.end.offset)));
+            history.log_ends.extend(log.ok().map(|log| (partition, log.end.offset)));
         }
     }
     Ok(())

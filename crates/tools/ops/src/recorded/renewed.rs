@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_history::{Event, History, Place};
+use milepost_history::{CLOCK_SKEW_MS, Event, History, Place};
 use milepost_model::{LeaderEpoch, Offset};
 
 use crate::Session;
 use crate::log::recorded::load_snapshot;
 use crate::log::{Log, Operation, events};
-
-/// How far the clocks of a command and a recorder may differ.
-const CLOCK_SKEW_MS: i64 = 30_000;
 
 /// A group and a partition.
 type Key = (Arc<str>, Place);

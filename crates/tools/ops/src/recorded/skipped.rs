@@ -186,9 +186,9 @@ impl Skipped {
         let logs = read_logs(cluster, chosen)?;
         let mut notes = Vec::new();
         for skip in chosen {
-            let partition = skip.place.clone();
+            let partition = skip.place;
             for range in unread_ranges(skip) {
-                let log = match &logs[&partition] {
+                let log = match &logs[partition] {
                     Ok(log) => log,
                     Err(reason) => {
                         self.missing.push(reason.clone().into());

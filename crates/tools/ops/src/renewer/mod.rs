@@ -501,8 +501,7 @@ impl KeptGroups {
             return Ok(Written::Done);
         };
 
-        let has_members =
-            gather::group(cluster, name)?.known().is_some_and(|group| !group.members.is_empty());
+        let has_members = gather::group(cluster, name)?.has_members();
         if has_members { Ok(Written::LeftToMembers) } else { Err(error) }
     }
 

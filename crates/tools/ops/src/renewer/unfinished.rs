@@ -60,8 +60,7 @@ pub(super) fn check(
 /// The renewal had read its offset before it `began`. If the partition has reached that offset anew just
 /// afterwards, somebody had moved it away in between, and the renewal has moved it back.
 fn overwritten(ledger: &Ledger, group: &str, lane: &LaneChange, began: Timestamp) -> Option<Replaced> {
-    let (place, [seen, renewed]) = events::offsets(lane)?;
-    let partition = place.clone();
+    let (partition, [seen, renewed]) = events::offsets(lane)?;
     let commit = ledger.commit(group, &partition)?;
     let renewal_window = began..began.plus_ms(COMMIT_WITHIN_MS);
     let is_reached_again = Some(commit.offset) == renewed && renewal_window.contains(&commit.reached);

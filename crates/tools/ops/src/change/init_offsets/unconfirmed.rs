@@ -120,8 +120,8 @@ impl Logged {
                 let is_recorded = is_rewound(&timelines, attempts.last.plus_ms(OWN_COMMIT_MS_MAX));
                 let mut accepted =
                     history.acknowledged_at(group, attempts.first).flat_map(|noted| &noted.ranges);
-                let is_accepted = accepted
-                    .any(|range| range.place == partition.clone() && range.from == Some(Offset::ZERO));
+                let is_accepted =
+                    accepted.any(|range| range.place == *partition && range.from == Some(Offset::ZERO));
                 !(is_logged || is_recorded || is_accepted)
             });
             !partitions.is_empty()

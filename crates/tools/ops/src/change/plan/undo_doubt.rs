@@ -110,7 +110,7 @@ impl GroupPast<'_> {
         }
         let why = "its offsets were deleted or have expired since the last known change, and the undo would repeat all that it has read since";
         if !is_named {
-            return Err(self.refusal(why, chosen.event, plan));
+            return Err(self.refusal(why, chosen.event));
         }
         let message = format!("{}: {why}", shown_name(&plan.group));
         self.session.warn(Remark::manual(Code::UncertainEvent, message, "to avoid that, reset it to a time"));
@@ -150,7 +150,7 @@ impl GroupPast<'_> {
         if unknown.is_empty() {
             past::offer_stops(session, &found.history, group);
         }
-        Err(self.refusal(why, chosen.event, plan))
+        Err(self.refusal(why, chosen.event))
     }
 
     fn note_unrecorded(&self, steps: Vec<UnrecordedStep>, plan: &OffsetPlan) {
@@ -225,7 +225,7 @@ impl GroupPast<'_> {
         steps
     }
 
-    fn refusal(&self, why: &str, last: &Event, plan: &OffsetPlan) -> Error {
+    fn refusal(&self, why: &str, last: &Event) -> Error {
         // The undo of an undo skips records again, and `--event` would switch off the guard against that.
         let older = if self.causes.is_undo(last) {
             "the last known change is itself an undo; `milepost group history` lists the events".to_owned()
@@ -233,7 +233,10 @@ impl GroupPast<'_> {
             let command = past::undo_command(self.session, last, self.group.has_members());
             format!("to undo only {}, run: {command}", words::headline(last))
         };
-        Error::Failed(format!("{}: nothing was changed, because {why}; {older}", shown_name(&plan.group)))
+        Error::Failed(format!(
+            "{}: nothing was changed, because {why}; {older}",
+            shown_name(&self.group.group)
+        ))
     }
 
     /// Says where a plan takes commits for reading, although no `__consumer_offsets` shows that.

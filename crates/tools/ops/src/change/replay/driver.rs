@@ -288,12 +288,11 @@ impl<'a> ReplayDriver<'a> {
                 continue;
             }
             for moved in &event.moves {
-                let partition = moved.place.clone();
-                if !self.routes.contains_key(&partition) {
+                if !self.routes.contains_key(&moved.place) {
                     continue;
                 }
                 let is_own = match &moved.after {
-                    Some(after) => unmatched.remove(&(partition, after.offset)),
+                    Some(after) => unmatched.remove(&(moved.place.clone(), after.offset)),
                     None => false,
                 };
                 if !is_own {
