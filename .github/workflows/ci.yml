@@ -46,3 +46,4 @@ jobs:
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       # A terminal of macOS allows only 256 open files, but the runners allow more.
       - run: ulimit -Sn 256 && cargo test --locked --no-fail-fast
+      - run: ulimit -Sn 256 && cargo test --locked --no-fail-fast --package milepost-consumer

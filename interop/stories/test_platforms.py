@@ -34,8 +34,9 @@ def cargo(target, *arguments):
 
 
 @pytest.mark.parametrize("target", ["aarch64-apple-darwin", "aarch64-unknown-linux-gnu"])
-def test_what_cargo_test_builds_compiles_without_warnings(target):
-    checked = cargo(target, "check", "--all-targets", "--keep-going")
+@pytest.mark.parametrize("selection", [[], ["--package=milepost-consumer"]], ids=["default", "consumer"])
+def test_what_cargo_test_builds_compiles_without_warnings(target, selection):
+    checked = cargo(target, "check", "--all-targets", "--keep-going", *selection)
 
     assert checked.returncode == 0 and "warning" not in checked.stderr, checked.stderr
 
