@@ -106,7 +106,7 @@ macro_rules! structure {
             fn min_len(shape: $crate::field::Shape) -> usize {
                 let mut len = usize::from(shape.flexible);
                 $(
-                    if tag_of!($($tag)?).is_none() && ($versions).contains(&shape.version) {
+                    if !has_tag!($($tag)?) && ($versions).contains(&shape.version) {
                         let shape = shape.field(contains!(shape.version $(, $nullable)?));
                         len += <$type as $crate::field::Field<$life>>::min_len(shape);
                     }
@@ -121,7 +121,7 @@ macro_rules! structure {
             ) -> Result<Self, $crate::errors::DecodeError> {
                 let mut value = Self::default();
                 $(
-                    if tag_of!($($tag)?).is_none() && ($versions).contains(&shape.version) {
+                    if !has_tag!($($tag)?) && ($versions).contains(&shape.version) {
                         let shape = shape.field(contains!(shape.version $(, $nullable)?));
                         value.$field = $crate::field::Field::read(reader, shape)?;
                     }
@@ -129,7 +129,10 @@ macro_rules! structure {
                 if shape.flexible {
                     reader.tagged_fields(|_tag, _reader| {
                         $(
-                            if tag_of!($($tag)?) == Some(_tag) && ($versions).contains(&shape.version) {
+                            if has_tag!($($tag)?)
+                                && tag_of!($($tag)?) == Some(_tag)
+                                && ($versions).contains(&shape.version)
+                            {
                                 let shape = shape.field(contains!(shape.version $(, $nullable)?));
                                 value.$field = $crate::field::Field::read(_reader, shape)?;
                                 return Ok(true);
@@ -148,18 +151,19 @@ macro_rules! structure {
                 shape: $crate::field::Shape,
             ) -> Result<(), $crate::errors::EncodeError> {
                 $(
-                    if tag_of!($($tag)?).is_none() && ($versions).contains(&shape.version) {
+                    if !has_tag!($($tag)?) && ($versions).contains(&shape.version) {
                         let shape = shape.field(contains!(shape.version $(, $nullable)?));
                         $crate::field::Field::write(&self.$field, out, shape)?;
                     }
                 )*
-                if shape.flexible $(&& tag_of!($($tag)?).is_none())* {
+                if shape.flexible $(&& !has_tag!($($tag)?))* {
                     out.push(0);
                 } else if shape.flexible {
                     #[allow(unused_mut)] // A structure without tagged fields.
                     let mut tagged = $crate::field::TaggedFields::default();
                     $(
-                        if let Some(tag) = tag_of!($($tag)?)
+                        if has_tag!($($tag)?)
+                            && let Some(tag) = tag_of!($($tag)?)
                             && ($versions).contains(&shape.version)
                             && self.$field != default_of!($type $(, $default)?)
                         {
@@ -205,7 +209,7 @@ macro_rules! structure {
                 let mut value = Self::default();
                 $(
                     if ($versions).contains(&shape.version)
-                        && (tag_of!($($tag)?).is_none() || random.below(2) == 1)
+                        && (!has_tag!($($tag)?) || random.below(2) == 1)
                     {
                         let shape = shape.field(contains!(shape.version $(, $nullable)?));
                         value.$field = $crate::field::Field::arbitrary(random, shape);
@@ -348,6 +352,16 @@ macro_rules! contains {
     };
     ($version:expr, $versions:expr) => {
         ($versions).contains(&$version)
+    };
+}
+
+/// A literal, so that the compiler drops the unused branch of each field before it generates code.
+macro_rules! has_tag {
+    () => {
+        false
+    };
+    ($tag:literal) => {
+        true
     };
 }
 
