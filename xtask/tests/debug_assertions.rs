@@ -3,6 +3,7 @@
 use std::fs;
 
 const MANIFEST: &str = include_str!("../../Cargo.toml");
+const USES: [&str; 3] = ["debug_assert!", "debug_assert_", "debug_assertions"];
 
 #[test]
 fn exactly_the_crates_with_debug_assertions_turn_them_on() {
@@ -10,8 +11,10 @@ fn exactly_the_crates_with_debug_assertions_turn_them_on() {
         let mut files = Vec::new();
         crate::lengths::rust_files(&folder, &mut files);
         files.retain(|file| !file.starts_with(env!("CARGO_MANIFEST_DIR")));
-        let has_assertion =
-            files.iter().any(|file| fs::read_to_string(file).unwrap().contains("debug_assert"));
+        let has_assertion = files.iter().any(|file| {
+            let text = fs::read_to_string(file).unwrap();
+            USES.iter().any(|code| text.contains(code))
+        });
         let setting = format!("milepost-{name}.debug-assertions = true");
         assert_eq!(MANIFEST.contains(&setting), has_assertion, "add or remove `{setting}` in Cargo.toml");
     }

@@ -150,7 +150,7 @@ impl VolumeSettings {
     }
 
     fn has_collector_bug(&self, bug: CollectorBug) -> bool {
-        milepost_model::IS_DEVELOPMENT_BUILD && self.collector_bug == Some(bug)
+        cfg!(debug_assertions) && self.collector_bug == Some(bug)
     }
 
     #[cfg(test)]
