@@ -209,8 +209,8 @@ def test_the_proxy_can_suit_the_identity_provider(deploy):
         ({"clusters": {"eu": {"bootstrap": []}}}, "bootstrap"),
         ({"clusters": {"all_clusters": {"bootstrap": "a:1"}}}, "all_clusters"),
         ({"storage": None}, "missing property 'storage'"),
-        ({"ingress": {"enabled": True}}, "need a login"),
-        ({"allowChanges": True}, "need a login"),
+        ({"ingress": {"enabled": True}}, "need authentication"),
+        ({"allowChanges": True}, "need authentication"),
         ({"signOn": {"enabled": True}}, "set signOn.host"),
     ],
 )

@@ -29,7 +29,7 @@ notify: ""
 # The names of secrets whose keys become variables, for placeholders such as ${env:PLATFORM_WEBHOOK}.
 envSecrets: []
 
-# Single sign-on, with oauth2-proxy in the pod. Without it, only `kubectl port-forward` reaches the page.
+# Single sign-on, with oauth2-proxy in the pod. Without it, only `kubectl port-forward` reaches the web UI.
 signOn:
   enabled: false
   # People open https://HOST.

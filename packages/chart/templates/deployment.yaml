@@ -1,6 +1,6 @@
 {{- $signOn := .Values.signOn }}
 {{- if and (not $signOn.enabled) (or .Values.ingress.enabled .Values.allowChanges .Values.roles) }}
-  {{- fail "ingress, allowChanges and roles need a login: set signOn.enabled" }}
+  {{- fail "ingress, allowChanges and roles need authentication: set signOn.enabled" }}
 {{- end }}
 {{- if and $signOn.enabled (not (and $signOn.host $signOn.secret $signOn.emailDomains)) }}
   {{- fail "set signOn.host, signOn.secret and signOn.emailDomains" }}

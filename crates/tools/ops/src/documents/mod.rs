@@ -228,8 +228,8 @@ pub enum PositionStatus {
     /// Retention deleted the next records to read.
     #[serde(rename = "below start")]
     BelowStart,
-    /// The committed offset is beyond the log end: the log was truncated, or the topic deleted and created
-    /// again.
+    /// The committed offset is beyond the log end: the log was truncated, or the topic deleted and
+    /// recreated.
     #[serde(rename = "beyond end")]
     BeyondEnd,
     /// There is no committed offset.
