@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use milepost_client::TopicPartition;
 use milepost_history::{LogEnds, Members, NoContext, Position, Query, Reader, Recorder, Settings};
 use milepost_model::{Budget, Instant, Now, PartitionIndex};
 
@@ -58,8 +59,8 @@ impl Played {
     fn record(&mut self, members: Members) {
         let (time, indexes) = (self.now(), || (0..).map(PartitionIndex));
         let positions = indexes().zip(&self.partitions).filter(|_| members != Members::Never);
-        let positions =
-            positions.map(|(index, offsets)| (Place::new("t", index), Position::at(Offset(offsets.0))));
+        let positions = positions
+            .map(|(index, offsets)| (TopicPartition::new("t", index), Position::at(Offset(offsets.0))));
         self.recorder.observe("g", members, &positions.collect::<BTreeMap<_, _>>(), time, &mut NoContext);
         for (index, (_, end)) in indexes().zip(&self.partitions) {
             self.recorder.note_log("t", index, LogEnds { start: Offset(0), end: Offset(*end) }, time);
