@@ -22,6 +22,7 @@ jobs:
           - clusters
           - commands
           - history
+          - pinned
           - busy
           - fixes
           - monitoring

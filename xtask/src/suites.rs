@@ -24,7 +24,7 @@ const HARNESS_PATHS: [&str; 4] =
 pub(crate) struct Suite {
     pub(crate) name: String,
     pub(crate) about: String,
-    stories: Vec<String>,
+    pub(crate) stories: Vec<String>,
     #[serde(default)]
     repeats: Vec<String>,
     #[serde(default)]

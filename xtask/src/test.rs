@@ -96,7 +96,7 @@ impl Run<'_> {
         let run_stories = || stories::run(workspace, &kit, &request);
         if name == GATE {
             self.beside_rust_tests(run_stories);
-        } else {
+        } else if !suite.stories.is_empty() {
             self.count(&format!("{name}: stories"), run_stories);
         }
 

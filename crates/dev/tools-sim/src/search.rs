@@ -84,7 +84,16 @@ impl Search {
         Self::from_variables(|name| env::var(name).ok())
     }
 
-    pub(crate) fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
+    /// The search for a line of variables, as a failure prints it.
+    ///
+    /// # Errors
+    /// If a variable has an invalid value.
+    pub fn from_line(line: &str) -> Result<Self, String> {
+        let variables = || line.split(' ').filter_map(|word| word.split_once('='));
+        Self::from_variables(|wanted| Some(variables().find(|(name, _)| *name == wanted)?.1.to_owned()))
+    }
+
+    fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let mut search = Self { seeds: GATE_SEEDS, ..Self::default() };
         let mut minutes = variable("SIM_MINUTES").as_deref().map(parse_number).transpose()?;
         let is_long = variable("TEST_LENGTH").as_deref() == Some("long");

@@ -4,11 +4,8 @@ use crate::Search;
 use crate::search::{play_until, shrink};
 use crate::stories::ACTIONS;
 
-/// The search for a line of variables, as a failure prints it.
 fn search(line: &str) -> Search {
-    let variables = || line.split(' ').filter_map(|word| word.split_once('='));
-    let value = |wanted: &str| Some(variables().find(|(name, _)| *name == wanted)?.1.to_owned());
-    Search::from_variables(value).unwrap()
+    Search::from_line(line).unwrap()
 }
 
 fn pinned() -> Vec<Search> {
@@ -27,7 +24,7 @@ fn seeds_have_no_failures() {
 }
 
 #[test]
-fn stories_that_once_failed_pass() {
+fn the_pinned_stories_of_the_gate_pass() {
     assert!(!pinned().is_empty());
     for pin in pinned() {
         assert_passes(&pin);
