@@ -73,8 +73,11 @@ impl Evidence<'_> {
             });
             let is_earlier_loss =
                 |record: &Record| record.offset < *offsets.start() && record.deliveries.is_empty();
-            let is_at_edge = alert.cost.contains("with the loss to retention")
-                && ledger.records_in(partition).any(is_earlier_loss);
+            let follows_loss = alert.cost.contains("with the loss to retention")
+                || (alert.cost.contains("after the loss to retention")
+                    && has_fallen_back
+                    && !self.sees_fetches);
+            let is_at_edge = follows_loss && ledger.records_in(partition).any(is_earlier_loss);
             let named = *offsets.start()..offsets.end() + 1;
             let is_unpolled = self.changes.iter().any(|change| {
                 ledger.is_last_commit(partition, &named, change)
