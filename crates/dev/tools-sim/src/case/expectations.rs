@@ -34,8 +34,12 @@ impl Case {
             self.expect_alert_within(Harm::BeyondLimit, 0).await;
         }
         // The records that a consumer delays can pass for a backlog, in which it takes turns.
-        let may_take_turns = harm == Harm::Hang && self.app.behaviour.delay_ms > 30 * SECOND;
-        let due_ms = if self.was_slow || may_take_turns {
+        let delays = self.app.behaviour.delay_ms > 30 * SECOND;
+        let may_take_turns = harm == Harm::Hang && delays;
+        let has_other_listener = self.app.shape.listeners > 1;
+        let due_ms = if delays && has_other_listener && !self.app.has_membership() {
+            ANNOUNCEMENT_MS * 3 / 2
+        } else if self.was_slow || may_take_turns {
             ANNOUNCEMENT_MS
         } else {
             harm.announcement_ms(self.app.has_membership())
