@@ -31,6 +31,11 @@ def one(packages, pattern):
     return found
 
 
+def check_test_mode(*program, **options):
+    """The installed program is both the server and its client."""
+    assert run(*program, "test", "--", *program, "topic", "create", "orders", **options) == "created orders\n"
+
+
 def test_the_wheel_brings_a_server_for_pytest(packages, tmp_path):
     install_and_run_pytest(tmp_path, "--no-index", one(packages, "*.whl"))
 
@@ -95,7 +100,7 @@ def test_the_npm_packages_bring_a_server_for_nodes_tests(packages, pytestconfig,
     (tmp_path / "orders.test.mjs").write_text(made.example("node/README.md", "js"))
     shutil.copy(CHECKS / "function.test.mjs", tmp_path)
     run("node", "--test", "orders.test.mjs", "function.test.mjs", cwd=tmp_path)
-    assert run("npx", "milepost", "test", "--", "echo", "works", cwd=tmp_path) == "works\n"
+    check_test_mode("npx", "milepost", cwd=tmp_path)
 
 
 def test_the_jar_brings_a_server_for_junit(packages, pytestconfig, tmp_path):
@@ -119,7 +124,7 @@ def test_the_packages_for_languages_have_the_licences(packages):
 
 def test_the_installer_checks_what_it_downloads(packages, tmp_path):
     run("sh", packages / "install.sh", "bin", cwd=tmp_path)
-    assert run(tmp_path / "bin/milepost", "test", "--", "echo", "works") == "works\n"
+    check_test_mode(tmp_path / "bin/milepost")
 
     damaged = tmp_path / "damaged"
     damaged.mkdir()
@@ -165,7 +170,7 @@ def test_the_debian_package_has_manual_pages_and_licences(packages, tmp_path):
         (database / folder).mkdir(parents=True)
     (database / "status").touch()
     run("dpkg", f"--root={tmp_path}", "--install", one(packages, "*.deb"))
-    assert run(tmp_path / "usr/bin/milepost", "test", "--", "echo", "works") == "works\n"
+    check_test_mode(tmp_path / "usr/bin/milepost")
     assert (tmp_path / "usr/share/man/man1/milepost-group-reset.1.gz").exists()
     assert "Apache License" in (tmp_path / "usr/share/doc/milepost/copyright").read_text()
 
@@ -179,7 +184,7 @@ def follow_the_page(tool, packages, folder, environment):
 
 
 def check_installation(prefix, bash_folder):
-    assert run(prefix / "bin/milepost", "test", "--", "echo", "works") == "works\n"
+    check_test_mode(prefix / "bin/milepost")
     assert ".TH" in (prefix / "share/man/man1/milepost-group-reset.1").read_text()
     assert "milepost" in run("bash", "-ec", 'source "$0"; complete -p milepost', prefix / bash_folder / "milepost")
     for script in ("zsh/site-functions/_milepost", "fish/vendor_completions.d/milepost.fish"):
