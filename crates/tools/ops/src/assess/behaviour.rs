@@ -92,7 +92,8 @@ pub(super) struct TopicBehaviour {
     pub(super) flow: Option<Box<Flow>>,
     #[serde(default)]
     pub(super) growth: Growth,
-    pub(super) lanes: BTreeMap<i32, LaneState>,
+    /// The values are boxed for the same reason as those of [`Behaviour::sources`].
+    pub(super) lanes: BTreeMap<i32, Box<LaneState>>,
 }
 
 impl TopicBehaviour {
@@ -134,7 +135,7 @@ impl TopicBehaviour {
 
         let mut sample = Sample::default();
         for lane in lanes.iter().filter(|lane| lane.waiting != Waiting::HeldBack) {
-            let Some(state @ LaneState { wait: Some(_), .. }) = self.lanes.get(&lane.index()) else {
+            let Some(state) = self.lanes.get(&lane.index()).filter(|state| state.wait.is_some()) else {
                 continue;
             };
             let wait_ms = state.time_lag_ms(lane, now_ms);
@@ -216,7 +217,7 @@ impl Behaviour {
     }
 
     pub(super) fn lane(&self, topic: &str, index: i32) -> Option<&LaneState> {
-        self.sources.get(topic)?.lanes.get(&index)
+        self.sources.get(topic)?.lanes.get(&index).map(Box::as_ref)
     }
 
     /// Returns the position by which a partition without a commit is judged.
@@ -255,7 +256,7 @@ impl Behaviour {
             None => {
                 let lanes = self.sources.values().flat_map(|source| source.lanes.values());
                 let since_advance_ms = self.observed_ms? - self.advanced_ms.unwrap_or(0);
-                lanes.filter_map(stood_ms).max()?.min(since_advance_ms)
+                lanes.filter_map(|lane| stood_ms(lane)).max()?.min(since_advance_ms)
             }
         };
         (longest_ms >= PROMPT_MS).then_some(longest_ms)
@@ -425,7 +426,8 @@ impl Behaviour {
         let mut advance: Option<Advance> = None;
         for lane in lanes {
             let Some(position) = lane.position else { continue };
-            let state = source.lanes.entry(lane.index()).or_insert_with(|| LaneState::new(position));
+            let state =
+                source.lanes.entry(lane.index()).or_insert_with(|| Box::new(LaneState::new(position)));
             first_commit::follow_start(state, lane, position, self.over_limit_since_ms.is_some(), now_ms);
             let movement = state.move_to(position);
             if let (Movement::WentBack, Some(flow)) = (movement, &mut source.flow) {

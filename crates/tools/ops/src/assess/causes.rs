@@ -188,7 +188,8 @@ impl Judge<'_> {
 
         let mut overdue = Vec::new();
         for lane in lanes.iter().filter(|lane| lane.position.is_some()) {
-            let Some(LaneState { wait: Some(wait), .. }) = source.lanes.get(&lane.index()) else { continue };
+            let Some(state) = source.lanes.get(&lane.index()) else { continue };
+            let Some(wait) = &state.wait else { continue };
             if wait.held_ms < STANDSTILL_MS {
                 continue;
             }
@@ -254,9 +255,8 @@ impl Judge<'_> {
             .collect();
         for lane in with_commits.into_iter().flatten() {
             let Some(source) = behaviour.sources.get_mut(lane.source) else { continue };
-            let Some(LaneState { wait: Some(wait), .. }) = source.lanes.get_mut(&lane.index()) else {
-                continue;
-            };
+            let Some(state) = source.lanes.get_mut(&lane.index()) else { continue };
+            let Some(wait) = &mut state.wait else { continue };
             // A reader that somebody has stopped because it is stuck is one incident.
             if wait.is_stuck() || (is_stuck && lane.holder != Holder::Nobody && !source.is_dropped) {
                 continue;

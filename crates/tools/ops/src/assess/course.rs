@@ -205,9 +205,8 @@ impl Behaviour {
             && self.member_ids.is_empty();
         for lane in &observation.lanes {
             let Some(source) = self.sources.get_mut(lane.source) else { continue };
-            let Some(LaneState { mark, wait: Some(wait), .. }) = source.lanes.get_mut(&lane.index()) else {
-                continue;
-            };
+            let Some(state) = source.lanes.get_mut(&lane.index()) else { continue };
+            let LaneState { mark, wait: Some(wait), .. } = state.as_mut() else { continue };
             let Some(number) = lane.number().filter(|number| wait.is_stuck() && number > mark) else {
                 continue;
             };

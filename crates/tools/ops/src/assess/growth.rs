@@ -73,7 +73,7 @@ impl Growth {
         &mut self,
         observation: &Observation<'_>,
         lanes: &[LaneObservation<'_>],
-        states: &BTreeMap<i32, LaneState>,
+        states: &BTreeMap<i32, Box<LaneState>>,
     ) {
         let now_ms = observation.time_ms;
         // If the topic could not be described, the look lacks the partitions without a commit.
@@ -225,7 +225,7 @@ fn has_lag(lane: &LaneObservation<'_>) -> bool {
 }
 
 /// Whether a log has become shorter, or all offsets are gone, as after the deletion of the topic.
-fn is_recreated(lanes: &[LaneObservation<'_>], states: &BTreeMap<i32, LaneState>) -> bool {
+fn is_recreated(lanes: &[LaneObservation<'_>], states: &BTreeMap<i32, Box<LaneState>>) -> bool {
     let has_shrunk = |lane: &LaneObservation<'_>| {
         let Some(state) = states.get(&lane.index()) else { return false };
         // An offset that was beyond the end already says nothing about the log.

@@ -161,7 +161,7 @@ impl TopicBehaviour {
             if watched_lane.is_uncommitted {
                 lane.late_start = watched_lane.late_start;
             } else {
-                lane.add_watched(watched_lane);
+                lane.add_watched(*watched_lane);
             }
         }
     }

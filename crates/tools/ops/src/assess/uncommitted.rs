@@ -101,7 +101,7 @@ fn place_lane(lane: &mut LaneObservation<'_>, source: &mut TopicBehaviour, now_m
     let has_begun = source.assigned_ms.is_some();
     let is_added = source.lanes.last_key_value().is_some_and(|(last, _)| *last < lane.index());
 
-    let state = source.lanes.entry(lane.index()).or_default();
+    let state = source.lanes.entry(lane.index()).or_default().as_mut();
     if !state.is_uncommitted || !has_begun || state.mark > end {
         // All records of a partition that was added later have arrived since the group began.
         let first = if has_begun && is_added { lane.start.unwrap_or(end).min(end) } else { end };

@@ -62,7 +62,8 @@ pub struct Memory {
     limits: LagLimits,
     /// Whether a reader without one of `limits` keeps the limit with which it was saved.
     uses_saved_limits: bool,
-    readers: BTreeMap<String, Remembered>,
+    /// The values are boxed, because names arrive in order, which leaves the map's nodes half empty.
+    readers: BTreeMap<String, Box<Remembered>>,
     /// The number of lanes in all of `readers`.
     lane_count: usize,
     /// The number of readers in this poll for which there was no room.
@@ -185,7 +186,7 @@ impl Memory {
         for (name, behaviour) in saved {
             let known = self.readers.entry(name).or_default();
             if behaviour.is_observed_later_than(&known.behaviour) {
-                *known = Remembered { behaviour, is_from_file: true, ..Remembered::default() };
+                **known = Remembered { behaviour, is_from_file: true, ..Remembered::default() };
             }
         }
         self.count_lanes();
@@ -210,7 +211,7 @@ impl Memory {
         let limit_ms = self.lag_limit_ms(short_name, observation.reader);
         // `entry` would copy the name at every observation.
         if !self.readers.contains_key(observation.reader) {
-            self.readers.insert(observation.reader.to_owned(), Remembered::default());
+            self.readers.insert(observation.reader.to_owned(), Box::default());
         }
         let known = self.readers.get_mut(observation.reader).expect("it is there or was put there");
         let lanes_before = known.behaviour.lane_count();
@@ -325,7 +326,7 @@ impl Memory {
     /// Returns the worst warning about records that wait for a reader, or in one of its partitions.
     /// Without one, it returns for how long the position has stood before a record.
     pub(crate) fn headline(&self, reader: &str, partition: Option<&TopicPartition>) -> Option<Headline> {
-        let Remembered { behaviour, last, .. } = self.readers.get(reader)?;
+        let Remembered { behaviour, last, .. } = self.readers.get(reader)?.as_ref();
         let now_ms = behaviour.observed_ms()?;
         for Finding { rule, severity, subject, extent, .. } in &last.findings {
             let is_wanted = partition.is_none_or(|wanted| {
