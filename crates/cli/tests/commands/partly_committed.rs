@@ -151,3 +151,20 @@ fn a_copy_reads_every_unread_record_once_its_missing_offsets_are_set() {
     values.sort();
     assert_eq!(values.join(" "), "0 1 2 3 4 5 6 7 8 8 9 9 late");
 }
+
+#[test]
+fn a_copy_names_an_empty_partition_without_an_offset_and_its_command_saves_later_records() {
+    let server = Server::start();
+    let run = |line: &str| server.run(&line.split(' ').collect::<Vec<_>>());
+    run("topic create orders --partitions 2").ok();
+    run("group create g latest --topic orders:0 --yes").ok();
+
+    let copied = run("group copy g copy --yes --strict");
+    assert_eq!(copied.code, 0, "{copied:?}");
+    let note = copied.stderr.lines().find(|line| line.contains("no usable offset in orders:1")).unwrap();
+    let (_, command) = note.split_once("run: milepost ").unwrap();
+    run(&format!("{command} --yes")).ok();
+    server.run_with(&["produce", "orders", "--partition", "1"], "late").ok();
+
+    assert_eq!(run("consume orders --group copy --from latest --until-end").lines(), ["late"]);
+}

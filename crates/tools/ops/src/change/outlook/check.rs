@@ -119,6 +119,7 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
         }
         outlook.warnings.extend(deleted_offsets(facts, in_topic));
         outlook.warnings.extend(unusable_offsets(facts, topic, in_topic));
+        outlook.notes.extend(empty_without_offset(facts, topic, in_topic));
         outlook.warnings.extend(expiring_offsets(facts, in_topic));
         outlook.warnings.extend(expiring_targets(facts, topic, in_topic));
         check_expiring_records(facts, topic, in_topic, &mut outlook);
@@ -256,24 +257,12 @@ fn deleted_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
     Some(Remark::manual(Code::NoOffset, message, "check that none returns"))
 }
 
-/// Warns of the partitions that the change leaves to `auto.offset.reset`.
-fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
-    let is_left_out = |start: &&Start<'_>| !start.is_usable() && start.planned.is_none() && !start.is_deleted;
-    let mut unusable: Vec<&Start<'_>> = starts.iter().filter(is_left_out).collect();
-    let name = facts.group.group.as_str();
-    let group = shown_name(name);
-
+/// Returns the partitions that the change leaves to `auto.offset.reset`.
+fn left_to_policy<'a>(facts: &Facts<'_>, starts: &'a [Start<'a>]) -> Vec<&'a Start<'a>> {
+    let unusable =
+        starts.iter().filter(|start| !start.is_usable() && start.planned.is_none() && !start.is_deleted);
     if let Some(interruption) = &facts.interruption {
-        unusable.retain(|start| !interruption.committed.contains(&start.before.partition));
-        let place = place(&unusable)?;
-        let message = format!(
-            "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips the records that wait or arrive there"
-        );
-        if interruption.can_choose_begin && unusable.iter().all(|start| start.offset().is_none()) {
-            return Some(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
-        }
-        let remedy = "give it an offset there with `milepost group reset --if-at invalid --live`";
-        return Some(Remark::manual(Code::NoOffset, message, remedy));
+        return unusable.filter(|start| !interruption.committed.contains(&start.before.partition)).collect();
     }
 
     // Members that nobody interrupts keep their positions, and a deletion claims nothing about other
@@ -288,14 +277,34 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
         || facts.kind == Kind::DeleteOffsets
         || facts.group.elsewhere().is_some()
     {
-        return None;
+        return Vec::new();
     }
     // The plan fails for the partitions that it leaves out, and their right offset may be far from the start.
     let failed: BTreeSet<_> =
         facts.plan.iter().flat_map(|plan| &plan.left_out).map(|left_out| &left_out.partition).collect();
+    unusable.filter(|start| !failed.contains(&start.before.partition)).collect()
+}
+
+/// Warns of the records that the change leaves to `auto.offset.reset`.
+fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
+    let mut unusable = left_to_policy(facts, starts);
+    let group = shown_name(&facts.group.group);
+
+    if let Some(interruption) = &facts.interruption {
+        let place = place(&unusable)?;
+        let message = format!(
+            "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips the records that wait or arrive there"
+        );
+        if interruption.can_choose_begin && unusable.iter().all(|start| start.offset().is_none()) {
+            return Some(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
+        }
+        let remedy = "give it an offset there with `milepost group reset --if-at invalid --live`";
+        return Some(Remark::manual(Code::NoOffset, message, remedy));
+    }
+
     // A retention also claims to keep the group's place for the records that are still to come.
     let is_promise = facts.kind == Kind::Retention && facts.promised_ms.is_some();
-    unusable.retain(|start| (is_promise || start.waiting() > 0) && !failed.contains(&start.before.partition));
+    unusable.retain(|start| is_promise || start.waiting() > 0);
     let place = place(&unusable)?;
     let records = match waiting_in(unusable.iter().copied()) {
         0 => "the records that arrive".to_owned(),
@@ -305,11 +314,38 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
     let message = format!(
         "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips {records} there; to read them all, {step}"
     );
-    let filter = if unusable.len() > PARTITIONS_SHOWN_MAX { topic } else { &place };
-    let live = if has_members { " --live" } else { "" };
-    let flags = format!("{} --if-at invalid{live}{}", quote::flag("--topic", filter), facts.cluster_flags);
-    let command = quote::command("group reset", [name, "earliest"], &flags);
+    let command = reset_to_earliest(facts, topic, &unusable)?;
     Some(Remark::new(Code::NoOffset, message, Remedy::Command(command)))
+}
+
+/// Names the empty partitions for which a copy, a restore or an undo has no offset. No record is in danger
+/// yet, so this is no warning.
+fn empty_without_offset(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<String> {
+    let reuses_offsets =
+        matches!(facts.kind, Kind::Copy | Kind::Import | Kind::Restore | Kind::Undo | Kind::Undelete);
+    // The warning of an interruption includes the empty partitions.
+    if !reuses_offsets || facts.interruption.is_some() {
+        return None;
+    }
+
+    let mut empty = left_to_policy(facts, starts);
+    empty.retain(|start| start.waiting() == 0);
+    Some(format!(
+        "{} has no usable offset in {}; with auto.offset.reset=latest, it skips the records that arrive there \
+         before it starts; to read them all, then run: {}",
+        shown_name(&facts.group.group),
+        place(&empty)?,
+        reset_to_earliest(facts, topic, &empty)?
+    ))
+}
+
+/// Returns the command that gives the group an offset in these partitions, or `None` if there are none.
+fn reset_to_earliest(facts: &Facts<'_>, topic: &str, starts: &[&Start<'_>]) -> Option<String> {
+    let place = place(starts)?;
+    let filter = if starts.len() > PARTITIONS_SHOWN_MAX { topic } else { &place };
+    let live = if facts.group.has_members() { " --live" } else { "" };
+    let flags = format!("{} --if-at invalid{live}{}", quote::flag("--topic", filter), facts.cluster_flags);
+    Some(quote::command("group reset", [facts.group.group.as_str(), "earliest"], &flags))
 }
 
 /// Warns if an offset expires so soon after the change that `doctor` would warn of it.
