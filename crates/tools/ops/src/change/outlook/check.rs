@@ -157,9 +157,13 @@ fn place(starts: &[&Start<'_>]) -> Option<String> {
     if starts.len() > PARTITIONS_SHOWN_MAX {
         return Some(format!("{} partitions of {topic}", starts.len()));
     }
+    Some(topic_filter(topic, starts))
+}
+
+fn topic_filter(topic: &str, starts: &[&Start<'_>]) -> String {
     let indexes: Vec<String> =
         starts.iter().map(|start| start.before.partition.partition.to_string()).collect();
-    Some(format!("{topic}:{}", indexes.join(",")))
+    format!("{topic}:{}", indexes.join(","))
 }
 
 fn waiting_in<'a>(starts: impl IntoIterator<Item = &'a Start<'a>>) -> i64 {
@@ -314,12 +318,12 @@ fn unusable_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
     let message = format!(
         "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips {records} there; to read them all, {step}"
     );
-    let command = reset_to_earliest(facts, topic, &unusable)?;
+    let command = reset_to_earliest(facts, topic, &unusable);
     Some(Remark::new(Code::NoOffset, message, Remedy::Command(command)))
 }
 
-/// Names the empty partitions for which a copy, a restore or an undo has no offset. No record is in danger
-/// yet, so this is no warning.
+/// Names the partitions without waiting records for which a copy, a restore or an undo has no offset. No
+/// record is in danger yet, so this is no warning.
 fn empty_without_offset(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<String> {
     let reuses_offsets =
         matches!(facts.kind, Kind::Copy | Kind::Import | Kind::Restore | Kind::Undo | Kind::Undelete);
@@ -330,22 +334,30 @@ fn empty_without_offset(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) ->
 
     let mut empty = left_to_policy(facts, starts);
     empty.retain(|start| start.waiting() == 0);
+    // A restore also deletes the offsets that its snapshot lacks.
+    let keeps_topic = starts.iter().any(|start| start.offset().is_some());
+    if keeps_topic && deleted_offsets(facts, starts).is_none() {
+        empty.extend(starts.iter().filter(|start| start.is_deleted));
+    }
+
     Some(format!(
         "{} has no usable offset in {}; with auto.offset.reset=latest, it skips the records that arrive there \
          before it starts; to read them all, then run: {}",
         shown_name(&facts.group.group),
         place(&empty)?,
-        reset_to_earliest(facts, topic, &empty)?
+        reset_to_earliest(facts, topic, &empty)
     ))
 }
 
-/// Returns the command that gives the group an offset in these partitions, or `None` if there are none.
-fn reset_to_earliest(facts: &Facts<'_>, topic: &str, starts: &[&Start<'_>]) -> Option<String> {
-    let place = place(starts)?;
-    let filter = if starts.len() > PARTITIONS_SHOWN_MAX { topic } else { &place };
+/// Returns the command that gives the group an offset in these partitions.
+fn reset_to_earliest(facts: &Facts<'_>, topic: &str, starts: &[&Start<'_>]) -> String {
+    // A command for the whole topic would also move the partitions for which the plan has failed.
+    let has_failures = facts.plan.is_some_and(|plan| !plan.left_out.is_empty());
+    let listed = topic_filter(topic, starts);
+    let filter = if starts.len() > PARTITIONS_SHOWN_MAX && !has_failures { topic } else { &listed };
     let live = if facts.group.has_members() { " --live" } else { "" };
     let flags = format!("{} --if-at invalid{live}{}", quote::flag("--topic", filter), facts.cluster_flags);
-    Some(quote::command("group reset", [facts.group.group.as_str(), "earliest"], &flags))
+    quote::command("group reset", [facts.group.group.as_str(), "earliest"], &flags)
 }
 
 /// Warns if an offset expires so soon after the change that `doctor` would warn of it.

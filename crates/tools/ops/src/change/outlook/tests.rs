@@ -2,8 +2,8 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_client::offsets::{Bounds, Found};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::plan::{OffsetPlan, Presence};
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, gather};
+use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, gather};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use super::facts::Shortened;
@@ -108,6 +108,27 @@ fn an_undo_that_deletes_an_offset_at_the_end_warns_of_the_whole_log() {
     plan.forgets.extend(gather::committed(&group).pop_last());
     let outlook = check(&facts(Kind::Undo, &group, &plan));
     assert!(outlook.warnings[0].message.contains("skips up to 8 waiting records"), "{outlook:?}");
+}
+
+#[test]
+fn a_restore_that_deletes_an_offset_without_waiting_records_gives_a_note() {
+    let group = group(&[Some(10), Some(10)], "");
+    let mut plan = move_first_partition(&group, 5);
+    plan.forgets.extend(gather::committed(&group).pop_last());
+    let outlook = check(&facts(Kind::Restore, &group, &plan));
+    assert!(outlook.warnings.is_empty(), "{outlook:?}");
+    assert!(outlook.notes[0].ends_with("earliest --topic t:1 --if-at invalid"), "{outlook:?}");
+}
+
+#[test]
+fn the_command_for_many_partitions_leaves_out_one_that_has_failed() {
+    let group = group(&[None; 13], "");
+    let mut plan = move_first_partition(&group, 2);
+    let warning = |plan: &OffsetPlan| check(&facts(Kind::Copy, &group, plan)).warnings[0].to_string();
+    assert!(warning(&plan).contains("--topic t --if-at"), "{}", warning(&plan));
+
+    plan.left_out.push(LeftOut { partition: partition(12), why: Reason::other("no leader") });
+    assert!(warning(&plan).contains("--topic t:1,2,3,4,5,6,7,8,9,10,11 --if-at"), "{}", warning(&plan));
 }
 
 #[test]
