@@ -33,6 +33,7 @@ mod offsets_history;
 mod other_brokers;
 mod other_tools;
 mod partly_committed;
+mod pending_commits;
 mod placeholders;
 mod plans;
 mod produce;

@@ -25,11 +25,11 @@ use crate::commands::support::{Running, Server, eventually};
 /// A group, and its offset before and after an event.
 type Change = (String, Option<i64>, Option<i64>);
 
-fn connect(server: &Server) -> Cluster {
+pub(crate) fn connect(server: &Server) -> Cluster {
     Cluster::connect(vec![server.bootstrap.parse().unwrap()], Options::default()).unwrap()
 }
 
-fn flag(location: &Location) -> String {
+pub(crate) fn flag(location: &Location) -> String {
     match location {
         Location::Folder(path) => format!("--recorded={}", path.display()),
         Location::Topic(name) => format!("--recorded=topic:{name}"),
@@ -60,7 +60,7 @@ fn stop(server: &Server, location: &Location, recorder: Running) {
     recorder.end().ok();
 }
 
-fn read(server: &Server, location: &Location, mut reader: Reader) -> History {
+pub(crate) fn read(server: &Server, location: &Location, mut reader: Reader) -> History {
     visit(server, location, &Tier::ALL, &mut |chunk| reader.take(chunk).unwrap());
     reader.finish()
 }

@@ -84,7 +84,11 @@ fn record(offset: usize, key: &str, value: &str) -> String {
     format!("{offset} 1700000000000 {key} {value} h={key}")
 }
 
-fn ask<'a, R: Response<'a>>(cluster: &'a mut Cluster, request: &impl Request<'a>, version: i16) -> R {
+pub(crate) fn ask<'a, R: Response<'a>>(
+    cluster: &'a mut Cluster,
+    request: &impl Request<'a>,
+    version: i16,
+) -> R {
     let deadline = cluster.deadline();
     let connection = cluster.connection(Target::Any, deadline).unwrap();
     connection.call(request, version, deadline).unwrap().decode().unwrap()

@@ -104,6 +104,12 @@ impl<T> Open<T> {
         transactions.filter_map(|(_, records)| records.first())
     }
 
+    /// All records of the open transactions in a partition of the log.
+    pub fn records(&self, log: PartitionIndex) -> impl Iterator<Item = &T> {
+        let transactions = self.by_producer.range((log, ProducerId(i64::MIN))..=(log, ProducerId(i64::MAX)));
+        transactions.flat_map(|(_, records)| records)
+    }
+
     /// Forgets the open transactions in a partition of the log.
     pub fn forget(&mut self, log: PartitionIndex) {
         let forgotten = self.by_producer.extract_if(.., |(partition, _), _| *partition == log);

@@ -5,6 +5,7 @@ mod crashes;
 mod events;
 mod format;
 mod losses;
+mod pending;
 mod polls;
 mod rebalances;
 mod rig;

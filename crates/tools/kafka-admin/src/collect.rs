@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, Commits, GroupDescription, GroupKind, Pending, PerGroup, ShareOffsets};
 use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
-use milepost_model::Timestamp;
+use milepost_model::{Offset, Timestamp};
 
 use crate::facts::{GroupFacts, Logs, PartitionFacts, Position};
 use crate::reason::Reason;
@@ -58,6 +58,7 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
         }
         drop_nonexistent_streams_partitions(group);
     }
+    note_covering_commits(cluster, &mut gathered)?;
 
     if let Detail::Times(now) = detail {
         // The caller has asked for the times, so the number of lookups has no limit.
@@ -65,6 +66,60 @@ pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<V
         RecordTimes::new(is_asked).add_to(cluster, &mut gathered, now)?;
     }
     Ok(gathered)
+}
+
+/// Asks again for the offsets of the groups that are below the start of a log. Kafka Streams deletes the
+/// records of a repartition topic as soon as it has committed them, before the commit shows.
+fn note_covering_commits(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
+    let below_start = gathered.iter().filter(|group| !starts_beyond_offsets(group).is_empty());
+    let names: Vec<&str> = below_start.map(|group| group.group.as_str()).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+
+    let answers = groups::committed(cluster, &names, Pending::Refused)?;
+    for group in gathered {
+        let Some(answer) = answers.get(&group.group) else { continue };
+        let covered = covered_by_commits(answer.as_ref(), &starts_beyond_offsets(group));
+        for facts in &mut group.partitions {
+            facts.is_covered_by_commit = covered.contains(&facts.partition);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the starts of the logs that have passed the committed offsets of a group.
+fn starts_beyond_offsets(group: &GroupFacts) -> BTreeMap<TopicPartition, Offset> {
+    let mut starts = BTreeMap::new();
+    for facts in &group.partitions {
+        if let (Some(committed), Ok(log)) = (facts.position.committed(), &facts.log)
+            && committed.offset < log.start.offset
+        {
+            starts.insert(facts.partition.clone(), log.start.offset);
+        }
+    }
+    starts
+}
+
+/// Returns the partitions in which a group has reached these `starts`, or in which that is still open.
+/// `stable` is the answer to a request with [`Pending::Refused`].
+pub(crate) fn covered_by_commits(
+    stable: Result<&Commits, &ClientError>,
+    starts: &BTreeMap<TopicPartition, Offset>,
+) -> BTreeSet<TopicPartition> {
+    let mut covered = BTreeSet::new();
+    for (partition, start) in starts {
+        let is_covered = match stable.map(|commits| commits.get(partition)) {
+            Ok(Some(Ok(Some(committed)))) => committed.offset >= *start,
+            Ok(Some(Ok(None)) | None) => false,
+            // UNSTABLE_OFFSET_COMMIT is transient, and does not tell the pending offset.
+            Ok(Some(Err(error))) | Err(error) => error.is_transient(),
+        };
+        if is_covered {
+            covered.insert(partition.clone());
+        }
+    }
+    covered
 }
 
 /// Fetches the start offsets of the share groups among these groups, and adds them to their facts.

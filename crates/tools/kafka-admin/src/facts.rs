@@ -30,6 +30,9 @@ pub struct PartitionFacts {
     pub member: Option<usize>,
     /// The next record to read, if it was looked up and found.
     pub next_record: Option<NextRecord>,
+    /// Whether the position is below the start of the log, but a pending or newer commit may cover the
+    /// deleted offsets. Until a later look shows the outcome, nothing counts as lost.
+    pub is_covered_by_commit: bool,
 }
 
 /// The next record that a group reads in a partition.
@@ -51,6 +54,7 @@ impl PartitionFacts {
             log: Err(Reason::other(format!("no data about {partition}"))),
             member: None,
             next_record: None,
+            is_covered_by_commit: false,
             partition,
         }
     }
@@ -128,6 +132,9 @@ impl PartitionFacts {
     /// The state of the position.
     #[must_use]
     pub fn standing(&self) -> PositionStatus {
+        if self.is_covered_by_commit {
+            return PositionStatus::Inside;
+        }
         PositionStatus::classify(&self.position, self.log.as_ref())
     }
 }

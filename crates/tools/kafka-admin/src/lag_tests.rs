@@ -27,6 +27,7 @@ fn partition(position: Position, log: Result<(i64, i64, i64), Reason>) -> Partit
         log,
         member: None,
         next_record: None,
+        is_covered_by_commit: false,
     }
 }
 

@@ -166,6 +166,7 @@ mod tests {
             log: Err(reason.clone()),
             member: None,
             next_record: None,
+            is_covered_by_commit: false,
         };
         let partitions = (0..partitions).map(partition).collect();
         GroupFacts { group: name.to_owned(), description: None, unknown: None, partitions }

@@ -32,9 +32,9 @@ const CONSUMERS_MAX: usize = 100_000;
 pub(super) struct Pending {
     /// The offset of its record in `__consumer_offsets`.
     pub(super) written: Offset,
-    group: String,
-    place: Place,
-    position: Position,
+    pub(super) group: String,
+    pub(super) place: Place,
+    pub(super) position: Position,
 }
 
 crate::save_fields!(Pending { written, group, place, position });

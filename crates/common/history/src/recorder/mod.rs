@@ -39,6 +39,7 @@ mod sampling;
 mod source;
 mod stops;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -175,6 +176,12 @@ pub trait Context {
     /// Whether the first record of a partition is known to be newer than this time.
     fn is_newer(&mut self, _place: &Place, _time: Timestamp) -> bool {
         false
+    }
+
+    /// The partitions in which a commit that no poll has shown yet may take the group to the start of the
+    /// log. Only a recorder that polls asks, when it finds a group below these `starts`.
+    fn covered_by_commits(&mut self, _group: &str, _starts: &BTreeMap<Place, Offset>) -> BTreeSet<Place> {
+        BTreeSet::new()
     }
 
     /// What the coordinator knows about the rebalance behind a record of this time. Only the record of a

@@ -5,6 +5,7 @@
 //! There are two *rates* of samples, coarse and fine, each with its own passes. A group is *gone* when it has
 //! neither offsets nor a record about its members.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex, Timestamp};
@@ -14,7 +15,7 @@ use super::{Context, Recorder};
 use crate::event::{Event, EventKind, Move};
 use crate::format::cursor::{Cursor, SourceCursor};
 use crate::format::{Kind, samples};
-use crate::position::Position;
+use crate::position::{Place, Position};
 use crate::series::Series;
 use crate::tier::Rate;
 
@@ -254,13 +255,49 @@ impl Recorder {
 
     /// Writes an event for the positions of a group that the start of their log has passed.
     fn compare_with_starts(&mut self, index: usize, budget: &mut Budget<'_>, context: &mut dyn Context) {
-        let group = self.groups.at(index);
-        budget.spend(group.series.slot_count());
+        budget.spend(self.groups.at(index).series.slot_count());
+        let mut starts = self.starts_beyond_positions(index);
+        if starts.is_empty() {
+            return;
+        }
 
+        // Kafka Streams deletes the records of a repartition topic as soon as it has committed them, and the
+        // marker of that transaction comes later. They are lost only if it aborts, so a later pass tries
+        // again.
+        for place in self.covered_by_commits(index, &starts, budget, context) {
+            starts.remove(&place);
+            self.logs.has_new_starts = true;
+        }
+
+        let group = self.groups.at(index);
         // The last commit may have set such a position, and the event of that commit must sort first.
         let mut time = group.series.time.plus_ms(1);
         let mut moves = Vec::new();
-        for list in &mut group.series.lists {
+        for (place, start) in starts {
+            let Some((list_index, slot)) = group.series.find_slot(&place.topic, place.partition) else {
+                continue;
+            };
+            let list = &mut group.series.lists[list_index];
+            list.slots.note_overtaken(slot);
+            if let Some((_, starts_since)) = self.logs.starts(&place.topic) {
+                time = time.max(starts_since);
+            }
+            moves.push(Move::new(place, Some(list.position(slot)), Some(Position::at(start))));
+        }
+        if moves.is_empty() {
+            return;
+        }
+
+        let members = group.series.membership.members();
+        let loss = Event::new(&group.name, EventKind::Overtaken, time, members, moves);
+        let loss = Event { previous: Some(group.series.time), is_exact: true, ..loss };
+        self.write_consumer_event(index, &loss, context);
+    }
+
+    /// Returns the starts of the logs that have passed the positions of a group, unless an event says so.
+    fn starts_beyond_positions(&mut self, index: usize) -> BTreeMap<Place, Offset> {
+        let mut passed = BTreeMap::new();
+        for list in &self.groups.at(index).series.lists {
             let Some((starts, starts_since)) = self.logs.starts(&list.name) else { continue };
             // A commit that the recorder has not read yet may have moved the group on in time. A later pass
             // tries again.
@@ -275,24 +312,41 @@ impl Recorder {
                 // A negative offset means none, so retention cannot pass it.
                 let is_before_start = (Offset::ZERO..start).contains(&list.slots.offset(slot));
                 if is_before_start && !list.slots.is_overtaken(slot) {
-                    moves.push(Move::new(
-                        list.place(slot),
-                        Some(list.position(slot)),
-                        Some(Position::at(start)),
-                    ));
-                    list.slots.note_overtaken(slot);
-                    time = time.max(starts_since);
+                    passed.insert(list.place(slot), start);
                 }
             }
         }
-        if moves.is_empty() {
-            return;
+        passed
+    }
+
+    /// Returns the partitions in which a commit that does not count yet may take a group to these `starts`.
+    fn covered_by_commits(
+        &mut self,
+        index: usize,
+        starts: &BTreeMap<Place, Offset>,
+        budget: &mut Budget<'_>,
+        context: &mut dyn Context,
+    ) -> BTreeSet<Place> {
+        let group = self.groups.at(index);
+        if self.settings.is_polling {
+            return context.covered_by_commits(&group.name, starts);
         }
 
-        let members = group.series.membership.members();
-        let loss = Event::new(&group.name, EventKind::Overtaken, time, members, moves);
-        let loss = Event { previous: Some(group.series.time), is_exact: true, ..loss };
-        self.write_consumer_event(index, &loss, context);
+        let mut covered = BTreeSet::new();
+        for (source, _) in self.sources.iter() {
+            // A group has all its records in one source, which is unknown if its offsets come from polls.
+            if group.series.record.is_some_and(|record| record.source != *source) {
+                continue;
+            }
+            for pending in self.open.records(*source) {
+                budget.spend(1);
+                let reaches_start = |start: &Offset| pending.position.offset >= *start;
+                if pending.group == *group.name && starts.get(&pending.place).is_some_and(reaches_start) {
+                    covered.insert(pending.place.clone());
+                }
+            }
+        }
+        covered
     }
 }
 

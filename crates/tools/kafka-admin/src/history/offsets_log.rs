@@ -3,12 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{self, Retention};
+use milepost_client::groups::{self, Pending, Retention};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, history, topics};
 use milepost_history::{Context, Event, Place, Recorder};
 use milepost_model::{Offset, Timestamp};
 
+use crate::collect;
 use crate::offsets_topic::OffsetsTopic;
 use crate::reason::Reason;
 
@@ -197,6 +198,12 @@ impl Context for ClusterContext<'_> {
             self.cache.first_records.extend(first_records(self.cluster, &place.topic).unwrap_or_default());
         }
         self.cache.first_records.entry(place.clone()).or_default().is_some_and(|first| first > time)
+    }
+
+    fn covered_by_commits(&mut self, group: &str, starts: &BTreeMap<Place, Offset>) -> BTreeSet<Place> {
+        let answers = groups::committed(self.cluster, &[group], Pending::Refused);
+        let stable = answers.and_then(|mut answers| answers.remove(group).unwrap_or(Ok(BTreeMap::new())));
+        collect::covered_by_commits(stable.as_ref(), starts)
     }
 
     fn on_event(&mut self, event: &Event) {

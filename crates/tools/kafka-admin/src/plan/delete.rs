@@ -102,6 +102,7 @@ mod tests {
             log: Err(Reason::other("not asked")),
             member: None,
             next_record: None,
+            is_covered_by_commit: false,
         });
         GroupFacts {
             group: name.to_owned(),

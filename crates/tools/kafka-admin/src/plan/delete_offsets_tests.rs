@@ -14,6 +14,7 @@ fn partition(topic: &str, log: Option<&'static str>) -> PartitionFacts {
         log: Err(Reason { message: "x".to_owned(), cause }),
         member: None,
         next_record: None,
+        is_covered_by_commit: false,
     }
 }
 

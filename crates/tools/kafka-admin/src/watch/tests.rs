@@ -26,7 +26,14 @@ fn unknown() -> Reason {
 }
 
 fn partition(index: i32, position: Position, log: Result<Bounds, Reason>) -> PartitionFacts {
-    PartitionFacts { partition: at(index), position, log, member: None, next_record: None }
+    PartitionFacts {
+        partition: at(index),
+        position,
+        log,
+        member: None,
+        next_record: None,
+        is_covered_by_commit: false,
+    }
 }
 
 fn facts(partitions: Vec<PartitionFacts>) -> GroupFacts {

@@ -75,8 +75,9 @@ pub(super) fn observe_group<'a>(
         matches!(partition.standing(), PositionStatus::BelowStart | PositionStatus::BeyondEnd)
     };
     if facts.partitions.iter().any(is_outside) {
-        observation.misplaced =
-            milepost_doctor::examine_positions(checkup::group_facts(facts, &Default::default()));
+        let covered = facts.partitions.iter().filter(|partition| partition.is_covered_by_commit);
+        let pending = covered.map(|partition| partition.partition.clone()).collect();
+        observation.misplaced = milepost_doctor::examine_positions(checkup::group_facts(facts, &pending));
     }
     observation
 }

@@ -41,6 +41,7 @@ fn facts(position: i64, start: i64, end: i64) -> GroupFacts {
         log: Ok(Bounds { start: found(start), end: found(end), stable_end: None }),
         member: None,
         next_record: None,
+        is_covered_by_commit: false,
     };
     GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![partition] }
 }

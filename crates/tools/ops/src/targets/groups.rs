@@ -298,6 +298,7 @@ mod tests {
             log: Err(Reason::other("not asked")),
             member: None,
             next_record: None,
+            is_covered_by_commit: false,
         });
         let partitions = partitions.collect();
         GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions }

@@ -193,6 +193,9 @@ fn build_lane(facts: &PartitionFacts, metadata: &milepost_client::Metadata) -> L
         ..logs::lane(&facts.partition, position)
     };
     logs::compare_with_log(&mut lane, facts.log.as_ref());
+    if facts.is_covered_by_commit {
+        lane.standing = milepost_positions::PositionStatus::Within;
+    }
     lane
 }
 

@@ -94,6 +94,7 @@ pub(super) fn partition(index: i32, committed: Option<i64>, end: i64) -> Partiti
         log: Ok(Bounds { start: found(0), end: found(end), stable_end: Some(Offset(end)) }),
         member: None,
         next_record: None,
+        is_covered_by_commit: false,
     }
 }
 

@@ -64,6 +64,7 @@ fn add_new_topics(
             log,
             member: None,
             next_record: None,
+            is_covered_by_commit: false,
         });
     }
     group.partitions.sort_by(|left, right| left.partition.cmp(&right.partition));

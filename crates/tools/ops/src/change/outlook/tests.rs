@@ -29,6 +29,7 @@ fn group(offsets: &[Option<i64>], metadata: &str) -> GroupFacts {
         log: Ok(Bounds { start: found(2), end: found(10), stable_end: Some(Offset(8)) }),
         member: None,
         next_record: None,
+        is_covered_by_commit: false,
     });
     GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: partitions.collect() }
 }
