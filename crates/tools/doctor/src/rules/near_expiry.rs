@@ -20,7 +20,10 @@ pub(super) const RULE: Rule = Rule {
         severity: Severity::Warning,
         exceptions: &[
             (Severity::Critical, "on the last day, if the group is stopped and records wait"),
-            (Severity::Notice, "for a [throw-away group](../expiry.md#throw-away-groups)"),
+            (
+                Severity::Notice,
+                "for a [throw-away group](../expiry.md#throw-away-groups), or if no record waits and the group has other offsets that last",
+            ),
         ],
         needs: Some(Need::OffsetsTopic),
         finds: "committed offsets are in the last quarter of their retention time",
@@ -37,19 +40,24 @@ fn check(facts: &Facts) -> Vec<Hit> {
 fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
     let now = facts.now?;
     let mut near: Vec<(&PartitionFacts, Timestamp)> = Vec::new();
+    let mut has_lasting_offset = false;
     for partition in group.partitions.iter().filter(|partition| partition.log != Log::Gone) {
         if let Some(end) = expires(facts, group, partition)
             && is_near(facts, group, partition, end)
         {
             near.push((partition, end));
+        } else if partition.committed().is_some() {
+            has_lasting_offset = true;
         }
     }
     let first_end = near.iter().map(|(_, end)| *end).min()?;
 
+    let committed_count =
+        group.partitions.iter().filter(|partition| partition.position != Position::Never).count();
+
     let mut message = format!(
-        "the offsets of {} of {} partitions start to expire at {}, in {}",
+        "the offsets of {} of {committed_count} partitions start to expire at {}, in {}",
         near.len(),
-        group.partitions.iter().filter(|partition| partition.position != Position::Never).count(),
         moment(first_end),
         format_ms((first_end.0 - now.0).max(0))
     );
@@ -75,7 +83,10 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
     let needs_offsets = group.members == Some(0) && group.elsewhere.is_none();
     let is_urgent =
         near.iter().any(|(partition, end)| end.0 - now.0 < DAY_MS && partition.waiting().is_some());
-    let severity = if GroupFacts::is_throw_away_name(&group.group) {
+    // Many consumers commit only where they read. So the offset of a quiet partition grows old in a healthy
+    // group, and a warning would come back with each deployment.
+    let is_quiet_part = waiting == 0 && has_lasting_offset;
+    let severity = if is_quiet_part || GroupFacts::is_throw_away_name(&group.group) {
         Severity::Notice
     } else if needs_offsets && is_urgent && !is_assumed {
         Severity::Critical
@@ -138,6 +149,24 @@ mod tests {
         assert_eq!(severity("g", 5, 23), Some(Severity::Critical));
         assert_eq!(severity("g", 10, 23), Some(Severity::Warning));
         assert_eq!(severity("anonymous.3f2504e0-4f89-11d3-9a0c-0305e82c3301", 5, 23), Some(Severity::Notice));
+    }
+
+    #[test]
+    fn a_quiet_partition_of_an_active_group_is_only_a_notice_until_records_wait() {
+        let severity = |quiet_offset: i64, other_age_days: i64| {
+            let mut facts = well();
+            let group = &mut facts.groups[0];
+            group.kind = Some(GroupKind::Consumer);
+            group.members = Some(0);
+            group.partitions = vec![partition(0, quiet_offset), partition(1, 10)];
+            for (partition, age_days) in group.partitions.iter_mut().zip([6, other_age_days]) {
+                partition.commits.as_mut().unwrap().last = Timestamp(NOW.0 - age_days * DAY_MS);
+            }
+            RULE.find(&facts).remove(0).severity
+        };
+        assert_eq!(severity(10, 0), Severity::Notice);
+        assert_eq!(severity(5, 0), Severity::Warning);
+        assert_eq!(severity(10, 6), Severity::Warning);
     }
 
     /// Findings for a group without members whose last commit has this age; the retention time is seven days.
