@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use milepost_client::{Cluster, Stop};
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::snapshot::Store;
+use milepost_kafka_admin::time::parse_span_ms;
 use milepost_ops::assess::LagLimit;
 use milepost_ops::environment::{
     BOOTSTRAP_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
@@ -219,21 +220,29 @@ impl StoreFlags {
     }
 }
 
-/// The longest time that a flag accepts.
-const LONGEST_SECONDS: f64 = 86_400.0;
+/// The longest time that [`parse_seconds`] accepts.
+const LONGEST_SECONDS: u64 = 86_400;
+
+/// Parses a time to wait: a number of seconds, or a duration with units such as `1m30s`.
+pub(crate) fn parse_wait(text: &str) -> Option<Duration> {
+    if let Ok(seconds) = text.strip_suffix('s').unwrap_or(text).parse() {
+        return Duration::try_from_secs_f64(seconds).ok();
+    }
+    parse_span_ms(text).map(|ms| Duration::from_millis(ms.unsigned_abs()))
+}
 
 /// As [`parse_seconds`], and also 0.
 pub(crate) fn parse_seconds_or_none(text: &str) -> Result<Duration, String> {
-    if text.strip_suffix('s').unwrap_or(text).parse() == Ok(0.0) {
-        return Ok(Duration::ZERO);
-    }
-    parse_seconds(text).map_err(|_| format!("expected a number of seconds from 0 to {LONGEST_SECONDS}"))
+    let wait = parse_wait(text).filter(|wait| *wait <= Duration::from_secs(LONGEST_SECONDS));
+    wait.ok_or_else(|| {
+        format!("expected a number of seconds from 0 to {LONGEST_SECONDS}, or a duration such as 2m")
+    })
 }
 
-/// Parses seconds, with or without the unit.
+/// Parses a time to wait that is neither 0 nor longer than a day.
 pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
-    match text.strip_suffix('s').unwrap_or(text).parse::<f64>() {
-        Ok(seconds) if seconds > 0.0 && seconds <= LONGEST_SECONDS => Ok(Duration::from_secs_f64(seconds)),
-        _ => Err(format!("expected a number of seconds above 0 and up to {LONGEST_SECONDS}")),
-    }
+    let wait = parse_seconds_or_none(text).ok().filter(|wait| !wait.is_zero());
+    wait.ok_or_else(|| {
+        format!("expected a number of seconds above 0 and up to {LONGEST_SECONDS}, or a duration such as 2m")
+    })
 }

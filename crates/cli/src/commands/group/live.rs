@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use clap::{Arg, Args, ValueEnum};
 use milepost_kafka_admin::TopicFilter;
-use milepost_kafka_admin::time::parse_span_ms;
 use milepost_ops::Session;
 use milepost_ops::change::{Begin, Live, MissingMembers, Options, Request};
 
 use super::change::ChangeFlags;
 use super::readers::MoveFlags;
 use crate::cluster_flags::SAFETY_HEADING;
+use crate::cluster_flags::parse_wait;
 use crate::failure::Failure;
 
 /// How long a command at a terminal waits for members: Kafka's default for `max.poll.interval.ms`.
@@ -121,6 +121,8 @@ pub(super) fn always_live(live: Arg) -> Arg {
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
-    let ms = parse_span_ms(text).and_then(|ms| u64::try_from(ms).ok());
-    ms.map(Duration::from_millis).ok_or("expected a duration, such as 30s or 10m")
+    // A plain number can be far larger than any duration with a unit, and would overflow a deadline.
+    const LONGEST: Duration = Duration::from_millis(i64::MAX.unsigned_abs());
+    let wait = parse_wait(text).filter(|wait| *wait <= LONGEST);
+    wait.ok_or("expected a number of seconds, or a duration such as 30s or 10m")
 }
