@@ -19,7 +19,7 @@ from harness.systems.flink import KINDS, Flink, FlinkRig, State, append
 
 pytestmark = pytest.mark.own_binary
 
-WARNING = "its commits look like Flink's"
+WARNING = "may keep its own position"
 DAY_MS = 86_400_000
 
 

@@ -38,9 +38,11 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
         Err(_) => Vec::new(),
     };
     for group in groups.iter().filter(|group| !new.contains(group)) {
-        let message =
-            format!("{}: the group never had members, and its commits look like Flink's", shown_name(group));
-        let remedy = "a reset has no effect on a job that is restored from a checkpoint or savepoint, so start such a job without one";
+        let message = format!(
+            "{}: the group never had members, so its reader may keep its own position",
+            shown_name(group)
+        );
+        let remedy = "a plain consumer with assign() follows the reset; start a Flink job without its checkpoint or savepoint";
         session.warn(Remark::manual(Code::PositionElsewhere, message, remedy));
     }
     Ok(())
