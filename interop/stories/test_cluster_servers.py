@@ -95,7 +95,7 @@ def test_admin_clients_work_while_producers_are_told_of_an_absent_server(started
         assert name in operator.cli.run("group", "list").ok()
         doctor = operator.cli.run("doctor")
         assert f":{a.port}" not in doctor.out + doctor.err, doctor
-        assert doctor.code == 10 and [line.split()[1] for line in doctor.out.splitlines()[1:]] == ["server-absent"], doctor
+        assert doctor.code == 10 and [line for line in doctor.out.splitlines() if line[:1].isalpha()] == ["notice: server-absent"], doctor
 
 
 def test_a_forgotten_server_is_gone_for_every_owner_until_it_joins_again(started: Started, name: str) -> None:

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use milepost_doctor::{Finding, Fix, Severity, is_about_setup, repeats};
-use milepost_kafka_admin::{Cause, counted, shown_name};
-use milepost_ops::doctor::{Examination, Ignored, Judge, LogTime, Query, examine};
+use milepost_kafka_admin::{Cause, Reason, counted, shown_name};
+use milepost_ops::doctor::{Examination, Examined, Ignored, Judge, LogTime, Query, examine};
 use milepost_ops::unmatched::warn_of_unused_limits;
 use milepost_systems::rules;
 
@@ -20,7 +20,7 @@ use crate::help_topics::ADDRESS_POINTER;
 use crate::output;
 use crate::palette::Tone;
 use crate::report::{IfEmpty, ReportFlags};
-use crate::table::{Cell, Column, Surface};
+use crate::table::{Cell, Column, Headings, Surface};
 use crate::visible::Notation;
 
 /// The number of similar findings from which a table shows one line for all.
@@ -136,20 +136,19 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         if let Some(checks_off) = checks_off {
             say_wrapped(&checks_off);
         }
-        for reason in &part.unseen {
-            if missed.as_ref() != Some(reason) && !part.coverage.explains(reason) {
-                say_wrapped(&format!("not checked: {reason}"));
-            }
+        for reason in not_checked(part).filter(|reason| missed.as_ref() != Some(reason)) {
+            say_wrapped(&format!("not checked: {reason}"));
         }
     }
 
     let rows = examination.findings(|found| table_findings(doctor, found));
     let has_rows = !rows.is_empty();
     let surface = Surface::for_stdout();
-    if doctor.report.is_default_table() && surface.is_terminal() {
-        let paragraphs: String =
-            rows.chunk_by(share_paragraph).map(|alike| paragraph(alike, surface)).collect();
-        output::print_in(Notation::Coloured, &paragraphs)?;
+    // A script that passes --no-headers expects rows.
+    let expects_rows = doctor.report.headings() == Headings::Hidden && !surface.is_terminal();
+    if doctor.report.is_default_table() && !expects_rows {
+        let text: String = paragraphs(&rows).iter().map(|alike| paragraph(alike, surface)).collect();
+        output::print_in(Notation::Coloured, &text)?;
     } else {
         doctor.report.show(&examination.document(), COLUMNS, rows, IfEmpty::Reported)?;
     }
@@ -193,6 +192,11 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
         say_wrapped(&summary_without_findings(&examination, &query, no_findings));
     }
     Ok(())
+}
+
+/// What gets a line "not checked": all that is unseen, except what the line about the checks that are off covers.
+fn not_checked(part: &Examined) -> impl Iterator<Item = &Reason> {
+    part.unseen.iter().filter(|reason| !part.coverage.explains(reason))
 }
 
 /// Counts the notices that the default table leaves out. If it has no rows, they explain the exit code.
@@ -240,8 +244,16 @@ fn summary_without_findings(examination: &Examination, query: &Query, no_finding
     } else {
         query.selection.why_empty().to_owned()
     };
-    let do_records_wait = examination.waiting_sentence().is_some() || !examination.undecided().is_empty();
-    if do_records_wait { format!("{summary}, but records wait") } else { summary }
+
+    let mut reservations = Vec::new();
+    if examination.waiting_sentence().is_some() || !examination.undecided().is_empty() {
+        reservations.push("records wait");
+    }
+    // Such a line may name records that the group has missed.
+    if checked > 0 && examination.parts.iter().flat_map(not_checked).next().is_some() {
+        reservations.push("see above for what was not checked");
+    }
+    if reservations.is_empty() { summary } else { format!("{summary}, but {}", reservations.join(", and ")) }
 }
 
 /// Leaves out the notices that restate a warning, or that are advice on a lasting setup.
@@ -264,14 +276,15 @@ fn without_minor_notices(found: &[Finding]) -> Vec<&Finding> {
     found.iter().filter(|finding| finding.severity > Severity::Notice || !is_minor(finding)).collect()
 }
 
-/// Returns the findings as a table shows them. For people, many findings of a rule in one group become a
-/// single line, and so do all notices of a rule.
+/// Returns the findings as a table shows them. For people, the findings of one event become a single line.
+/// So do many findings of a rule in one group, and all notices of a rule.
 fn table_findings(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
     if !doctor.report.is_for_people() {
         return found.to_vec();
     }
 
-    let serious: Vec<&Finding> = found.iter().filter(|finding| finding.severity > Severity::Notice).collect();
+    let serious = folded_events(found.iter().filter(|finding| finding.severity > Severity::Notice));
+    let serious: Vec<&Finding> = serious.iter().collect();
     let alike = serious
         .chunk_by(|finding, next| finding.rule == next.rule && finding.subject.group == next.subject.group);
     let mut lines: Vec<Finding> = alike.flat_map(folded).collect();
@@ -284,6 +297,36 @@ fn table_findings(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
     }
     lines.extend(notices.values().map(|same_rule| folded_notices(same_rule)));
     lines
+}
+
+/// Replaces the findings of each event by their summary, in the place of the first. An event has several
+/// lines only if no single fix covers its partitions.
+fn folded_events<'a>(found: impl Iterator<Item = &'a Finding>) -> Vec<Finding> {
+    let mut lines: Vec<Vec<&Finding>> = Vec::new();
+    let mut lines_by_summary: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for finding in found {
+        if let Some(summary) = &finding.summary {
+            let indexes = lines_by_summary.entry(summary).or_default();
+            let shares_fix = |index: &&usize| Fix::merged(&[&lines[**index][0].fix, &finding.fix]).is_some();
+            if let Some(&index) = indexes.iter().find(shares_fix) {
+                lines[index].push(finding);
+                continue;
+            }
+            indexes.push(lines.len());
+        }
+        lines.push(vec![finding]);
+    }
+
+    let fold = |alike: &Vec<&Finding>| {
+        let mut line = alike[0].clone();
+        let fixes: Vec<&Fix> = alike.iter().map(|finding| &finding.fix).collect();
+        if let (Some(summary), Some(fix)) = (&line.summary, Fix::merged(&fixes)) {
+            line.message = format!("{summary} (--format csv shows each partition)");
+            line.fix = fix;
+        }
+        line
+    };
+    lines.iter().map(fold).collect()
 }
 
 /// Returns the lines for the findings of one rule about one group: a single line if they are many and one fix
@@ -317,31 +360,61 @@ fn folded_notices(notices: &[&Finding]) -> Finding {
     Finding { message, fix: Fix::merged(&fixes).unwrap_or_else(|| first.fix.clone()), ..first.clone() }
 }
 
-/// Whether two findings have the same title and the same advice.
-fn share_paragraph(finding: &documents::Finding, next: &documents::Finding) -> bool {
-    let has_same_title =
-        finding.rule == next.rule && finding.group == next.group && severity(finding) == severity(next);
-    has_same_title && finding.read == next.read && finding.fix == next.fix
+/// Sorts findings into paragraphs, in the order of the first finding of each.
+fn paragraphs(rows: &[documents::Finding]) -> Vec<Vec<&documents::Finding>> {
+    let mut paragraphs: Vec<Vec<&documents::Finding>> = Vec::new();
+    let mut indexes_by_group: BTreeMap<&Option<String>, Vec<usize>> = BTreeMap::new();
+    for row in rows {
+        let indexes = indexes_by_group.entry(&row.group).or_default();
+        if let Some(&index) = indexes.iter().find(|index| share_paragraph(paragraphs[**index][0], row)) {
+            paragraphs[index].push(row);
+        } else {
+            indexes.push(paragraphs.len());
+            paragraphs.push(vec![row]);
+        }
+    }
+    paragraphs
 }
 
-/// Returns findings that share a paragraph in a terminal: a title, what was found, and what to do.
-fn paragraph(alike: &[documents::Finding], surface: Surface) -> String {
-    let finding = &alike[0];
-    let mut title = severity(finding);
-    title.text += &format!(": {}", finding.rule);
-    if let Some(group) = &finding.group {
+/// Whether two findings about a group describe the same event, or need the same step.
+fn share_paragraph(first: &documents::Finding, other: &documents::Finding) -> bool {
+    if first.message == other.message {
+        return true;
+    }
+    // An expiry can leave one partition without an offset, and make another skip. One undo repairs both.
+    if first.is_command && first.fix == other.fix {
+        return true;
+    }
+    let has_same_title = first.rule == other.rule && first.severity == other.severity;
+    has_same_title && first.read == other.read && first.fix == other.fix
+}
+
+/// Writes a title, what was found, and what to do. The first finding is the most severe one.
+fn paragraph(alike: &[&documents::Finding], surface: Surface) -> String {
+    let first = alike[0];
+    let mut title = severity(first);
+    title.text += &format!(": {}", distinct(alike.iter().map(|finding| finding.rule)).join(", "));
+    if let Some(group) = &first.group {
         title.text += &format!(" in {}", shown_name(group));
     }
 
     let mut text = surface.paragraph(0, None, &title);
-    for finding in alike {
-        text += &surface.paragraph(2, None, &finding.message.as_str().into());
+    for message in distinct(alike.iter().map(|finding| finding.message.as_str())) {
+        text += &surface.paragraph(2, None, &message.into());
     }
-    if let Some(read) = &finding.read {
-        text += &surface.paragraph(2, Some("read:"), &read.as_str().into());
+    for read in distinct(alike.iter().filter_map(|finding| finding.read.as_deref())) {
+        text += &surface.paragraph(2, Some("read:"), &read.into());
     }
-    text += &surface.paragraph(2, Some("fix:"), &finding.fix.as_str().into());
+    for fix in distinct(alike.iter().map(|finding| finding.fix.as_str())) {
+        text += &surface.paragraph(2, Some("fix:"), &fix.into());
+    }
     text + "\n"
+}
+
+/// Leaves out repetitions, and keeps the order.
+fn distinct<'a>(texts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut seen = BTreeSet::new();
+    texts.filter(|text| seen.insert(*text)).collect()
 }
 
 fn severity(finding: &documents::Finding) -> Cell {

@@ -129,7 +129,10 @@ fn undo_a_deletion(server: &Server) {
         found.len() == 1 && says.contains(" 5 records of t:0 (offsets 3 to 7) with the deletion"),
         "{found:?}"
     );
-    assert!(says.ends_with("they still exist"), "{says}");
+    assert!(
+        says.ends_with("; the undo repeats up to 2 other records") && says.contains("; they still exist; "),
+        "{says}"
+    );
     assert_eq!(
         run_printed(server, found[0]["read"].as_str().unwrap(), &[]).lines(),
         ["3", "4", "5", "6", "7"]

@@ -11,6 +11,7 @@ mod damaged_partition;
 mod demo;
 mod doctor;
 mod doctor_history;
+mod doctor_words;
 mod exporter;
 mod group_changes;
 mod group_describe;

@@ -415,6 +415,8 @@ pub struct SkipFacts {
     pub event: String,
     /// A description of the event, for messages.
     pub cause: String,
+    /// If the skip is not certain: what else leaves the same evidence, as a clause that follows "if".
+    pub harmless_reading: &'static str,
 }
 
 /// A partition of a group.

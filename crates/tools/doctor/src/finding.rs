@@ -80,6 +80,11 @@ impl Command {
         self
     }
 
+    /// The values that the command has for this flag.
+    pub fn values<'a>(&'a self, flag: &'a str) -> impl Iterator<Item = &'a str> {
+        self.flags.iter().filter(move |(name, _)| *name == flag).filter_map(|(_, value)| value.as_deref())
+    }
+
     /// Limits the command to this topic or partition.
     #[must_use]
     pub fn with_topic(self, topic: impl Into<String>) -> Self {
@@ -185,6 +190,8 @@ pub struct Finding {
     pub subject: Subject,
     /// A description of the problem.
     pub message: String,
+    /// If one event has caused several findings of the rule: a description of them all, which each of them has.
+    pub summary: Option<String>,
     /// Why it is a problem.
     pub why: &'static str,
     /// How to solve it.

@@ -34,6 +34,7 @@ impl RuleInfo {
             severity: self.severity,
             subject,
             message,
+            summary: None,
             why: self.why,
             fix: Fix::ByHand(self.fix.to_owned()),
             read: None,

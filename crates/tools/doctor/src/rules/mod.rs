@@ -257,6 +257,7 @@ impl Rule {
                 severity: if is_for_one_run { Severity::Notice } else { severity },
                 subject: hit.subject,
                 message: hit.message,
+                summary: hit.summary,
                 why: self.info.why,
                 fix,
                 read: hit.read,
@@ -271,6 +272,7 @@ impl Rule {
 pub(crate) struct Hit {
     subject: Subject,
     message: String,
+    summary: Option<String>,
     fix: Fix,
     read: Option<Command>,
     /// The severity, if it differs from that of the rule.
@@ -280,7 +282,7 @@ pub(crate) struct Hit {
 
 impl Hit {
     fn new(subject: Subject, message: String, fix: Fix) -> Self {
-        Self { subject, message, fix, read: None, severity: None, extent: Extent::default() }
+        Self { subject, message, summary: None, fix, read: None, severity: None, extent: Extent::default() }
     }
 
     fn cluster(message: String, fix: Fix) -> Self {

@@ -20,7 +20,7 @@ pub(super) const RULE: Rule = Rule {
         needs: Some(Need::History),
         finds: "the group [skipped records](../history.md#skipped-records), or may have, after a reset, a deletion, an expiry, retention or a jump of its consumer; [some skips leave no finding](../history.md#skips-that-milepost-does-not-notice)",
         why: "the group continues after these records and will not read them; its lag does not show that",
-        fix: "if the records still exist, go back with the command in the finding; otherwise produce them again from their source; `milepost group acknowledge` accepts the loss",
+        fix: "if the records still exist, go back with the command in the finding, or print a single record and process it by hand; otherwise produce them again from their source; `milepost group acknowledge` accepts the loss",
     },
     check,
 };
@@ -32,13 +32,28 @@ struct Skip<'a> {
     partition: Option<&'a PartitionFacts>,
     /// Where the log began, if a loss to retention goes on with offsets that the consumer may have read.
     doubtful_from: Option<Offset>,
+    /// Whether the event has moved the group beyond the end of the log.
+    leaves_log: bool,
 }
 
 /// What one event has made a group skip in all partitions together.
-#[derive(Clone, Copy, Default)]
 struct EventTotal {
     partitions: usize,
     records: i64,
+    /// A description of all its skips, if there are several.
+    summary: Option<String>,
+}
+
+impl EventTotal {
+    fn new(skips: &[&Skip<'_>]) -> Self {
+        let partitions: BTreeSet<_> = skips.iter().map(|skip| skip.partition_key()).collect();
+        let records = skips.iter().map(|skip| skip.record_count()).fold(0, i64::saturating_add);
+        let mut total = Self { partitions: partitions.len(), records, summary: None };
+        if skips.len() > 1 {
+            total.summary = Some(summary(skips, &total));
+        }
+        total
+    }
 }
 
 impl<'a> Skip<'a> {
@@ -49,7 +64,8 @@ impl<'a> Skip<'a> {
         if let Some((_, log_end)) = partition.and_then(PartitionFacts::ends) {
             facts.offsets.end = facts.offsets.end.min(log_end);
         }
-        Self { facts, partition, doubtful_from: None }
+        let leaves_log = facts.offsets.end < recorded.offsets.end;
+        Self { facts, partition, doubtful_from: None, leaves_log }
     }
 
     /// Extends a loss to retention by the offsets up to the next commit, if it is unknown whether the
@@ -103,6 +119,20 @@ impl<'a> Skip<'a> {
         records_in_log + deleted_offsets
     }
 
+    /// Whether the count is exact: the records were counted in the log, none was deleted, and the group has
+    /// read none of them.
+    fn is_exact(&self) -> bool {
+        let has_deleted_offsets =
+            self.first_remaining().is_some_and(|first| first != self.facts.offsets.start);
+        self.facts.records_left.is_some() && !has_deleted_offsets && !self.facts.is_bound
+    }
+
+    /// Whether the event has only skipped a single record. Most likely somebody has freed a stuck consumer,
+    /// and an undo would block it again. A group beyond the end of its log needs the undo all the same.
+    fn is_single_record(&self, total: &EventTotal) -> bool {
+        total.records == 1 && !self.leaves_log
+    }
+
     /// Whether the skip is still worth a finding.
     fn is_open(&self, group: &GroupFacts) -> bool {
         let Some(partition) = self.partition else {
@@ -129,13 +159,13 @@ fn hits_in_group(group: &GroupFacts) -> Vec<Hit> {
         all_skips.filter(|skip| skip.record_count() > 0 && skip.is_open(group)).collect();
     skips.dedup_by(|later, earlier| earlier.absorb(later));
 
-    let mut totals: BTreeMap<(&str, bool), EventTotal> = BTreeMap::new();
+    let mut by_event: BTreeMap<(&str, bool), Vec<&Skip<'_>>> = BTreeMap::new();
     for skip in &skips {
-        let total = totals.entry(skip.total_key()).or_default();
-        total.partitions += 1;
-        total.records = total.records.saturating_add(skip.record_count());
+        by_event.entry(skip.total_key()).or_default().push(skip);
     }
-    let fixes = fixes(&group.group, &skips);
+    let totals: BTreeMap<_, _> = by_event.iter().map(|(key, skips)| (*key, EventTotal::new(skips))).collect();
+    let worth_undoing = skips.iter().filter(|skip| !skip.is_single_record(&totals[&skip.total_key()]));
+    let fixes = fixes(&group.group, worth_undoing);
 
     let mut hits = Vec::new();
     for partition_skips in skips.chunk_by(|skip, next| skip.partition_key() == next.partition_key()) {
@@ -145,7 +175,7 @@ fn hits_in_group(group: &GroupFacts) -> Vec<Hit> {
         let mut repeated_losses = Vec::new();
         let mut other_hits = Vec::new();
         for skip in partition_skips {
-            let hit = hit(group, skip, totals[&skip.total_key()], fixes.get(&skip.partition_key()));
+            let hit = hit(group, skip, &totals[&skip.total_key()], fixes.get(&skip.partition_key()));
             if retention_events.len() > 1 && retention_events.contains(skip.facts.event.as_str()) {
                 repeated_losses.push(hit);
             } else {
@@ -189,6 +219,7 @@ fn continuing_loss(mut steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
     Some(Hit {
         subject: last.subject,
         message,
+        summary: None,
         fix: fix.unwrap_or(last.fix),
         read: last.read,
         severity: if is_certain { None } else { Some(Severity::Warning) },
@@ -199,7 +230,10 @@ fn continuing_loss(mut steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
 /// Returns for each partition the command that goes back to the oldest skip whose records may still exist.
 /// That command brings back the later skips too, whereas the undo of a later skip would pass over the oldest
 /// again.
-fn fixes<'a>(group: &str, skips: &'a [Skip<'_>]) -> BTreeMap<(&'a str, PartitionIndex), Command> {
+fn fixes<'a>(
+    group: &str,
+    skips: impl Iterator<Item = &'a Skip<'a>>,
+) -> BTreeMap<(&'a str, PartitionIndex), Command> {
     let mut recoverable: Vec<&SkipFacts> = Vec::new();
     for skip in skips {
         let first = skip.first_remaining().unwrap_or(skip.facts.offsets.start);
@@ -228,18 +262,22 @@ fn fixes<'a>(group: &str, skips: &'a [Skip<'_>]) -> BTreeMap<(&'a str, Partition
 
 /// Describes one skip. `go_back` is the command that returns to the oldest remaining records of its
 /// partition.
-fn hit(group: &GroupFacts, skip: &Skip<'_>, total: EventTotal, go_back: Option<&Command>) -> Hit {
+fn hit(group: &GroupFacts, skip: &Skip<'_>, total: &EventTotal, go_back: Option<&Command>) -> Hit {
     let facts = &skip.facts;
     let read = read_command(skip);
-    let fix = match go_back {
-        Some(command) if read.is_some() => command.clone().into(),
-        _ => {
-            let advice = "produce the records again from their source, if the group needs them; then run milepost group acknowledge";
-            Fix::ByHand(advice.to_owned())
-        }
+    let acknowledge_after = |step: &str| Fix::ByHand(format!("{step}; then run milepost group acknowledge"));
+    let fix = if read.is_none() {
+        acknowledge_after("produce the records again from their source, if the group needs them")
+    } else if let Some(command) = go_back
+        && !skip.is_single_record(total)
+    {
+        command.clone().into()
+    } else {
+        acknowledge_after("print the record, and process it by hand if the group needs it")
     };
 
     Hit {
+        summary: total.summary.clone(),
         read,
         severity: if facts.is_certain { None } else { Some(Severity::Warning) },
         extent: Extent {
@@ -266,7 +304,7 @@ fn read_command(skip: &Skip<'_>) -> Option<Command> {
     Some(command)
 }
 
-fn message(skip: &Skip<'_>, total: EventTotal) -> String {
+fn message(skip: &Skip<'_>, total: &EventTotal) -> String {
     let facts = &skip.facts;
     let first = facts.offsets.start;
     let end = facts.offsets.end;
@@ -284,20 +322,12 @@ fn message(skip: &Skip<'_>, total: EventTotal) -> String {
             state += "; an undo brings back no deleted record";
         }
     }
+    if !facts.is_certain {
+        state += &format!("; this is harmless if {}", facts.harmless_reading);
+    }
 
-    // The count is exact only if the records were counted in the log, none was deleted, and the group has
-    // read none of them.
-    let has_deleted_offsets = first_remaining.is_some_and(|remaining| remaining != first);
-    let is_exact = facts.records_left.is_some() && !has_deleted_offsets && !facts.is_bound;
-    let verb = if !facts.is_certain {
-        "may have skipped up to"
-    } else if is_exact {
-        "skipped"
-    } else {
-        "skipped up to"
-    };
-
-    let EventTotal { partitions, records } = total;
+    let verb = verb(&[skip]);
+    let EventTotal { partitions, records, .. } = *total;
     let in_all =
         if partitions == 1 { String::new() } else { format!("; {records} in all {partitions} partitions") };
     format!(
@@ -308,6 +338,45 @@ fn message(skip: &Skip<'_>, total: EventTotal) -> String {
         end.plus(-1),
         facts.cause
     )
+}
+
+/// Describes all skips of one event, of which there is at least one.
+fn summary(skips: &[&Skip<'_>], total: &EventTotal) -> String {
+    let topics: BTreeSet<&str> = skips.iter().map(|skip| skip.facts.topic.as_str()).collect();
+    let first = &skips[0].facts;
+    let source = if topics.len() == 1 { first.topic.clone() } else { counted(topics.len(), "topic") };
+
+    let state = if skips.iter().any(|skip| skip.first_remaining().is_none()) {
+        "whether they all still exist is unknown"
+    } else if skips.iter().all(|skip| skip.first_remaining() == Some(skip.facts.offsets.start)) {
+        "they still exist"
+    } else if skips.iter().all(|skip| skip.first_remaining() == Some(skip.facts.offsets.end)) {
+        "retention has deleted them"
+    } else {
+        "retention has deleted some of them"
+    };
+    let mut summary = format!(
+        "{} {} in {} of {source} with {}; {state}",
+        verb(skips),
+        counted(total.records, "record"),
+        counted(total.partitions, "partition"),
+        first.cause
+    );
+    if skips.iter().all(|skip| !skip.facts.is_certain) {
+        summary += &format!("; this is harmless if {}", first.harmless_reading);
+    }
+    summary
+}
+
+/// The words before the number of records in these skips.
+fn verb(skips: &[&Skip<'_>]) -> &'static str {
+    if skips.iter().all(|skip| !skip.facts.is_certain) {
+        "may have skipped up to"
+    } else if skips.iter().all(|skip| skip.facts.is_certain && skip.is_exact()) {
+        "skipped"
+    } else {
+        "skipped up to"
+    }
 }
 
 #[cfg(test)]
@@ -329,6 +398,7 @@ mod tests {
             time: NOW,
             event: "1".to_owned(),
             cause: "the reset".to_owned(),
+            harmless_reading: "a job read them",
         }
     }
 
@@ -347,7 +417,7 @@ mod tests {
         assert_eq!(
             found(SkipFacts { is_certain: false, ..skip(1, 5) }),
             [
-                "may have skipped up to 4 records of t:0 (offsets 1 to 4) with the reset; retention has deleted 1 of them"
+                "may have skipped up to 4 records of t:0 (offsets 1 to 4) with the reset; retention has deleted 1 of them; this is harmless if a job read them"
             ]
         );
         assert!(found(skip(0, 2))[0].ends_with("retention has deleted them"));
@@ -405,6 +475,49 @@ mod tests {
             [undo("1", "t:0"), undo("1", "t:0"), undo("2", "t:1")]
         );
         assert_eq!(fixes(vec![SkipFacts { is_undo_partial: true, ..later }]), [undo("2", "t:0")]);
+    }
+
+    fn findings_of(skips: Vec<SkipFacts>) -> Vec<crate::Finding> {
+        let mut facts = well();
+        facts.groups[0].partitions = vec![partition(0, 9), partition(1, 9)];
+        facts.groups[0].skips = skips;
+        RULE.find(&facts)
+    }
+
+    #[test]
+    fn a_single_record_is_printed_and_no_undo_brings_it_back() {
+        let later = SkipFacts { event: "2".to_owned(), ..skip(6, 9) };
+        let found = findings_of(vec![skip(3, 4), later]);
+        assert!(matches!(&found[0].fix, Fix::ByHand(advice) if advice.starts_with("print the record")));
+        assert!(found[0].read.is_some());
+        assert_eq!(
+            found[1].fix,
+            Command::new("group undo", &["g"]).with("--event", "2").flag("--live").into()
+        );
+    }
+
+    #[test]
+    fn a_single_record_is_undone_with_a_larger_event_or_a_move_beyond_the_end() {
+        let beside = SkipFacts { partition: PartitionIndex(1), ..skip(3, 9) };
+        for skips in [vec![skip(3, 4), beside], vec![skip(9, 5000)]] {
+            assert!(matches!(findings_of(skips)[0].fix, Fix::Milepost(_)));
+        }
+    }
+
+    #[test]
+    fn the_findings_of_one_event_have_one_summary() {
+        let doubtful = |skip| SkipFacts { is_certain: false, ..skip };
+        let beside = SkipFacts { partition: PartitionIndex(1), ..skip(1, 9) };
+        let found = findings_of(vec![doubtful(skip(2, 5)), doubtful(beside.clone())]);
+        assert_eq!(found[0].summary, found[1].summary);
+        assert_eq!(
+            found[0].summary.as_deref(),
+            Some(
+                "may have skipped up to 11 records in 2 partitions of t with the reset; retention has deleted some of them; this is harmless if a job read them"
+            )
+        );
+        let found = findings_of(vec![skip(2, 5), SkipFacts { event: "2".to_owned(), ..beside }]);
+        assert!(found.iter().all(|finding| finding.summary.is_none()));
     }
 
     #[test]

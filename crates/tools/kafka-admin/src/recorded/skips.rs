@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_doctor::{GroupFacts, Log, SkipFacts};
-use milepost_history::{EventKind, Evidence, Skip};
+use milepost_history::{Delivery, EventKind, Evidence, Members, Skip};
 use milepost_model::Offset;
 
 use super::words;
@@ -62,6 +62,26 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
         time: skip.time,
         event: skip.event.id().to_string(),
         cause: format!("{cause_prefix}{}", words::headline(skip.event)),
+        harmless_reading: harmless_reading(skip),
+    }
+}
+
+/// Names what leaves the same evidence as a skip that is not certain, and misses no record.
+fn harmless_reading(skip: &Skip<'_>) -> &'static str {
+    let moved = skip.event.move_in(skip.place);
+    let resumed = moved.and_then(|moved| moved.resumed.as_ref());
+    let delivery = resumed.map(|resumed| resumed.delivery).or(moved.map(|moved| moved.delivery));
+
+    if skip.is_deleted {
+        "a consumer had fetched them before their deletion"
+    } else if delivery == Some(Delivery::ToOthers) {
+        "the other client that got them reads for this group"
+    } else if resumed.is_some() {
+        "a consumer read from the start of the log before its first commit"
+    } else if skip.event.members == Members::Empty {
+        "a consumer committed just after losing its membership, or a job or mirror commits without joining"
+    } else {
+        "a job or mirror has read them, and commits without joining"
     }
 }
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{
-    AddedPartition, EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity, examine,
-    has_better_fix, is_about_position,
+    AddedPartition, EXPIRES_AT_STOP, Finding, Fix, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity,
+    examine, has_better_fix, is_about_position,
 };
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
 use milepost_kafka_admin::{Reason, counted, few, truncation};
@@ -20,7 +20,9 @@ use super::history::{note_history_problems, note_lost_offsets, note_skips, note_
 use super::logs::{LogRequest, LogTime, Logs};
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
-use super::{Coverage, Examined, FixFlags, Judge, Query, Scope, expiries, growth, markers, unlisted};
+use super::{
+    Coverage, Examined, FixFlags, Judge, Query, Scope, expiries, growth, markers, repeats, unlisted,
+};
 use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
@@ -145,6 +147,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
     let lacks_history = lacks_history(scope, &logs, &checkup);
 
     let mut found = findings(session, &checkup, watch.as_ref(), outages, growth.findings);
+    repeats::add_to(&mut found, &checkup.facts, &recorded.history);
     if query.is_for_people {
         note_rebalances(session, &checkup);
     }
@@ -164,6 +167,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         ));
     }
     checkup.or_missed("markers of transactions", cleared)?;
+    let unseen = unseen(&checkup, &found);
     Ok(Examined {
         missed: first_unknown_group(groups, &checkup, &found).map(|name| Reason::no_such_group(name)),
         found,
@@ -172,7 +176,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         pasts,
         settled: growth.settled,
         poll: None,
-        unseen: checkup.unseen(),
+        unseen,
         coverage: Coverage::new(
             &checkup,
             &cluster.options().stated,
@@ -259,14 +263,25 @@ fn note_late_groups(
 
 /// Returns the first of the user's names that no group has.
 fn first_unknown_group<'a>(names: &'a [String], checkup: &Checkup, found: &[Finding]) -> Option<&'a String> {
-    // A group that has lost all its offsets does not exist either, but its finding shows that the name is
-    // right.
-    let has_lost_offsets = |name: &String| {
-        found
-            .iter()
-            .any(|finding| finding.rule == LOST_OFFSETS && finding.subject.group.as_ref() == Some(name))
-    };
-    names.iter().find(|name| checkup.absent.contains(*name) && !has_lost_offsets(name))
+    names.iter().find(|name| checkup.absent.contains(*name) && !has_lost_offsets(name, found))
+}
+
+/// Returns what could not be checked.
+fn unseen(checkup: &Checkup, found: &[Finding]) -> Vec<Reason> {
+    let mut unseen = checkup.unseen();
+    for name in checkup.absent.iter().filter(|name| has_lost_offsets(name, found)) {
+        let absence = Reason::no_such_group(name);
+        unseen.retain(|reason| *reason != absence);
+    }
+    unseen
+}
+
+/// A group that has lost all its offsets does not exist, but its finding shows that the name is right, and
+/// that the group was checked.
+fn has_lost_offsets(group: &str, found: &[Finding]) -> bool {
+    found
+        .iter()
+        .any(|finding| finding.rule == LOST_OFFSETS && finding.subject.group.as_deref() == Some(group))
 }
 
 /// Begins to watch the groups, with what a monitor on this machine has saved about them. Returns `None` if
@@ -321,6 +336,7 @@ fn findings(
             has_better_fix(finding.rule, other.rule)
                 && other.subject == finding.subject
                 && other.read.is_some()
+                && matches!(other.fix, Fix::Milepost(_))
         };
         if let Some(skip) = rule_findings.iter().find(is_better) {
             finding.fix = skip.fix.clone();

@@ -14,6 +14,7 @@ mod kafka;
 mod logs;
 mod markers;
 mod pipeline;
+mod repeats;
 mod suspects;
 mod unlisted;
 mod watch;

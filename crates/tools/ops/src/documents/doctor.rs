@@ -98,7 +98,7 @@ pub struct Finding {
     /// How to fix it: a command, or what to do.
     pub fix: String,
     /// Whether `fix` is a command.
-    is_command: bool,
+    pub is_command: bool,
     /// Command that prints the records in question; null if the finding is about none that exist.
     pub read: Option<String>,
     /// Since when it holds, in milliseconds since 1970; null if one check cannot tell.

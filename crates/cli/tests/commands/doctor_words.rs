@@ -1,0 +1,124 @@
+//! What people read in `milepost doctor` after a skip or a lost offset.
+
+use serde_json::Value;
+
+use crate::commands::group_describe::{commit, server};
+use crate::commands::group_undo::{consume, delete, reset, run_printed, server_without_history};
+use crate::commands::support::Server;
+
+/// The lines of the text output for the group `g`.
+fn lines(server: &Server) -> Vec<String> {
+    let ran = server.run(&["doctor", "g"]);
+    ran.stdout.trim_end().lines().map(str::to_owned).collect()
+}
+
+fn skips(server: &Server) -> Vec<Value> {
+    let document: Value =
+        serde_json::from_str(&server.run(&["doctor", "g", "--format=json"]).stdout).unwrap();
+    let findings = document["findings"].as_array().unwrap().iter();
+    findings.filter(|finding| finding["rule"] == "skipped-records").cloned().collect()
+}
+
+fn fill_second_partition(server: &Server) {
+    server.run_with(&["produce", "t", "--partition", "1"], &"x\n".repeat(10)).ok();
+}
+
+#[test]
+fn one_event_is_one_finding_for_people_and_its_undo_says_what_it_repeats() {
+    let server = server_without_history();
+    fill_second_partition(&server);
+    consume(&server, &[(0, 3), (1, 2)]);
+    reset(&server, &[(0, 7), (1, 7)]);
+    assert!(lines(&server)[1].contains("; the undo repeats no other record"), "{:?}", lines(&server));
+    consume(&server, &[(0, 10), (1, 9)]);
+
+    let shown = lines(&server);
+    let [title, message, read, fix] = &shown[..] else { panic!("{shown:?}") };
+    assert_eq!(title, "critical: skipped-records in g");
+    assert!(message.starts_with("  skipped 9 records in 2 partitions of t with the reset"), "{message}");
+    assert!(message.contains("; they still exist; the undo repeats up to 5 other records"), "{message}");
+    assert!(read.starts_with("  read: milepost consume t --partition 0 --from 3 --until 7"), "{read}");
+    assert!(fix.starts_with("  fix: milepost group undo g --event"), "{fix}");
+
+    let entries = skips(&server);
+    let has_count =
+        |entry: &Value| entry["says"].as_str().unwrap().ends_with("repeats up to 5 other records");
+    assert!(entries.len() == 2 && entries.iter().all(has_count), "{entries:?}");
+    // The plan passes the 9 skipped records and the 5 others.
+    let undone = run_printed(&server, fix, &["--yes"]).ok();
+    assert!(undone.contains("total: replays 14 records"), "{undone}");
+}
+
+#[test]
+fn a_lost_offset_and_a_skip_of_one_deletion_have_one_fix() {
+    let server = server_without_history();
+    fill_second_partition(&server);
+    consume(&server, &[(0, 3), (1, 2)]);
+    delete(&server);
+    let ran = server.run(&["doctor", "g"]);
+    assert!(ran.stdout.contains("; the undo repeats no record\n"), "{ran:?}");
+    assert!(!ran.stderr.contains("not checked"), "{ran:?}");
+
+    consume(&server, &[(0, 8)]);
+    let shown = lines(&server);
+    assert!(shown[0].contains("lost-offsets") && shown[0].contains("skipped-records"), "{shown:?}");
+    assert_eq!(shown.iter().filter(|line| line.contains("milepost group undo")).count(), 1, "{shown:?}");
+    let harmless = "; this is harmless if a consumer read from the start of the log before its first commit";
+    assert!(
+        shown.iter().any(|line| line.contains("may have skipped") && line.contains(harmless)),
+        "{shown:?}"
+    );
+}
+
+#[test]
+fn no_fix_brings_back_a_single_skipped_record() {
+    let server = server_without_history();
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 4)]);
+    consume(&server, &[(0, 10)]);
+
+    let shown = lines(&server);
+    let [_, message, read, fix] = &shown[..] else { panic!("{shown:?}") };
+    assert!(!message.contains("undo") && !fix.contains("undo"), "{shown:?}");
+    assert_eq!(run_printed(&server, read, &[]).lines(), ["3"]);
+    run_printed(&server, fix, &["g", "--reason=poison"]).ok();
+    assert_eq!(skips(&server), Vec::<Value>::new());
+}
+
+#[test]
+fn the_last_line_points_to_a_range_that_was_not_checked() {
+    // The second server has a minor notice too.
+    for (retention, verdict) in [("604800000", "no findings"), ("-1", "no warnings")] {
+        let server = server_without_history();
+        server.run(&["topic", "config", "t", "--set", &format!("retention.ms={retention}"), "--yes"]).ok();
+        commit(&server, "g", &[(0, 3, None, ""), (1, 0, None, "")]);
+        commit(&server, "g", &[(0, 10, None, "")]);
+
+        let ran = server.run(&["doctor", "g"]);
+        assert!(ran.stderr.contains("not checked: whether g has read the offsets 3 to 9"), "{ran:?}");
+        let last_line = ran.stderr.lines().last().unwrap();
+        assert!(
+            last_line.contains(&format!("{verdict} in 1 group, but see above for what was not")),
+            "{ran:?}"
+        );
+    }
+}
+
+#[test]
+fn each_time_to_wait_is_in_seconds_or_has_a_unit() {
+    let server = server();
+    commit(&server, "g", &[(0, 5, Some(0), "")]);
+    for time in ["10", "0.5", "10s", "500ms", "1m30s"] {
+        for command in [
+            "group reset g 0 --all-topics --dry-run --live --watch",
+            "group reset g 0 --all-topics --dry-run --live --wait-for-members",
+            "group list --timeout",
+            "doctor g --history",
+        ] {
+            let ran = server.run(&Vec::from_iter(command.split(' ').chain([time])));
+            assert_ne!(ran.code, 2, "{command} {time}: {ran:?}");
+        }
+    }
+    // An age is usually meant in days, so seconds would select far too much.
+    assert_eq!(server.run(&["group", "list", "--unused-for", "7"]).code, 2);
+}
