@@ -10,6 +10,9 @@ mod api_of_0_1_4;
 #[path = "../../../tests/released/0.1.5/testing.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_0_1_5;
+#[path = "../../../tests/released/0.1.6/testing.rs"]
+#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
+mod api_of_0_1_6;
 #[path = "../../../tests/released/34f7b88d/testing.rs"]
 #[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
 mod api_of_34f7b88d;

@@ -68,6 +68,11 @@ fn commands_and_flags_stay() {
     }
     let of_others = sources::literals(&["crates/cli/src/other_tools/table.rs"], "--?[A-Za-z][A-Za-z-]*");
     today.extend(of_others.into_iter().map(|flag| (format!("of other tools: {flag}"), Vec::new())));
+    if record::is_recording() {
+        record::record("commands.txt", &today);
+        return;
+    }
+
     // These two defaults gave wrong results on a busy cluster. The changelog of 0.1.6 names them.
     for (flag, default) in
         [("doctor --history", "default 10"), ("exporter --expiry-interval", "default 3600")]

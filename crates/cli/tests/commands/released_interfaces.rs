@@ -48,6 +48,11 @@ pub(crate) fn missing(wanted: &Facts, offered: &Facts) -> Vec<String> {
     wanted.iter().flat_map(of_subject).collect()
 }
 
+/// Whether the tests write the records of a new release.
+pub(crate) fn is_recording() -> bool {
+    std::env::var_os(RECORD_VARIABLE).is_some()
+}
+
 /// Writes the record of a new release, if one is named.
 pub(crate) fn record(file: &str, today: &Facts) {
     let Some(release) = std::env::var_os(RECORD_VARIABLE) else { return };
