@@ -9,10 +9,11 @@ import subprocess
 import tarfile
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
 from harness import wire
 from harness.database import programs
-from harness.patience import wait_until
+from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.systems.postgres import postgres
 from stories.test_cluster_moving import Stores, asked, stores  # noqa: F401
 
@@ -83,6 +84,33 @@ def test_a_store_of_0_1_4_opens_whole(stores: Stores, monkeypatch: pytest.Monkey
         keeps_the_content_of_level_6(stores, address)
         keeps_the_content_of_level_5(stores, address)
         opens_whole(stores, address, 6)
+
+
+@pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+def test_a_store_of_0_1_6_opens_whole(stores):  # noqa: F811
+    with restored_dump("0.1.6", 7) as address:
+        keeps_the_content_of_level_7(stores, address)
+        keeps_the_content_of_level_5(stores, address)
+        opens_whole(stores, address, 7)
+
+
+def keeps_the_content_of_level_7(stores, address):  # noqa: F811
+    """With two servers, a topic that asked for one replica differs from a topic that asked for nothing."""
+    servers = [stores.single("--store", address, "--node", name) for name in "ab"]
+    for server in servers:
+        server.settings |= {"offsets.topic.num.partitions": 1, "log.retention.check.interval.ms": 86_400_000, **NOTHING_EXPIRES}
+        server.join()
+    admin = AdminClient({"bootstrap.servers": servers[0].bootstrap, "log_level": 2})
+
+    def replica_counts():
+        topics = admin.list_topics(timeout=PATIENCE_SECONDS).topics
+        return {name: len(topics[name].partitions[0].replicas) for name in ("single", "double", "orders")}
+
+    wait_until(lambda: replica_counts()["orders"] == 2, "the second server has not joined")
+    assert replica_counts() == {"single": 1, "double": 2, "orders": 2}
+    for server in reversed(servers):
+        assert server.stop() == 0
 
 
 def keeps_the_content_of_level_6(stores: Stores, address: str) -> None:  # noqa: F811

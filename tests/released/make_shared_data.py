@@ -90,13 +90,19 @@ def jump_without_commit(program: str, address: str) -> None:
     assert "jump" in run(program, "group", "history", "mailing", "--bootstrap", address)
 
 
+def add_level_7(program: str, address: str) -> None:
+    """The topic `single` asks for one replica, and `double` for two."""
+    for topic, factor in [("single", "1"), ("double", "2")]:
+        run(program, "topic", "create", topic, "--partitions", "1", "--replicas", factor, "--bootstrap", address)
+
+
 def store(program: str, target: Path, level: str) -> None:
-    """Two owners each write ten records and an offset, and are killed. From level 6 on, a chain of manifests comes first."""
+    """Two owners each write ten records and an offset, and are killed. At level 6, a chain of manifests comes first."""
     with postgres() as database:
         database.append("postgresql.conf", "fsync=on")
         database.start()
         store_address = f"{database.server}/postgres"
-        if int(level) >= 6:
+        if int(level) == 6:
             write_chain(program, store_address, level)
         for turn, offset in enumerate(["7", "17"]):
             with owner(program, store_address, level, is_killed=True) as address:
@@ -109,6 +115,8 @@ def store(program: str, target: Path, level: str) -> None:
                     add_level_5(program, address)
                 if turn == 1 and int(level) >= 6:
                     jump_without_commit(program, address)
+                if turn == 1 and int(level) >= 7:
+                    add_level_7(program, address)
         dump = subprocess.run([*database.command("pg_dump", "postgres"), "--no-owner"], stdout=subprocess.PIPE, check=True).stdout
     # Older versions of psql do not know these commands.
     lines = [line for line in dump.splitlines(keepends=True) if not line.startswith((b"\\restrict", b"\\unrestrict"))]

@@ -44,6 +44,7 @@ mod recorder;
 mod released;
 mod released_data;
 mod released_decisions;
+mod released_history;
 mod released_inputs;
 mod released_interfaces;
 mod released_monitor;

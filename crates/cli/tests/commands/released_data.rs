@@ -51,10 +51,14 @@ pub(crate) fn unpack(release: &str, archive: &str, into: &Path) {
 }
 
 pub(crate) fn open(release: &str, archive: &str) -> Server {
+    open_with(release, archive, &[])
+}
+
+pub(crate) fn open_with(release: &str, archive: &str, settings: &[&str]) -> Server {
     let folder = tempfile::tempdir().unwrap();
     unpack(release, archive, &folder.path().join("data"));
     run_alone(&["check", "data"], folder.path()).ok();
-    start(folder, &[])
+    start(folder, settings)
 }
 
 pub(crate) fn restart(mut server: Server, more: &[&str]) -> Server {
@@ -257,6 +261,13 @@ fn folders_and_backups_of_0_1_5_open_whole() {
     }
 }
 
+#[test]
+fn folders_and_backups_of_0_1_6_open_whole() {
+    for archive in ["folder", "folder-killed", "backup"] {
+        check_protection(opens_whole("0.1.6", archive));
+    }
+}
+
 /// The history has all events of the deleted group `retired`, and brings it back.
 fn check_history(server: &Server, flags: &str) {
     let events =
@@ -299,6 +310,11 @@ fn histories_of_0_1_5_open_whole() {
     check_histories("0.1.5");
 }
 
+#[test]
+fn histories_of_0_1_6_open_whole() {
+    check_histories("0.1.6");
+}
+
 fn restore_snapshot_of_address(release: &str) {
     let server = open(release, "folder");
     let saved = std::fs::read_to_string(releases().join(release).join("snapshot-kafka.jsonl")).unwrap();
@@ -317,11 +333,12 @@ fn a_snapshot_of_an_address_is_restored() {
     restore_snapshot_of_address("0.1.3");
     restore_snapshot_of_address("0.1.4");
     restore_snapshot_of_address("0.1.5");
+    restore_snapshot_of_address("0.1.6");
 }
 
 #[test]
 fn snapshots_and_exports_are_restored() {
-    for release in ["28f9633", "34f7b88d", "66985419", "0.1.3", "0.1.4", "0.1.5"] {
+    for release in ["28f9633", "34f7b88d", "66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6"] {
         let server = open(release, "folder");
         let (files, snapshots) = (releases().join(release), server.folder.path().join("snapshots"));
         std::fs::create_dir(&snapshots).unwrap();

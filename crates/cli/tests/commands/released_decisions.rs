@@ -4,13 +4,13 @@
 //! `tests/released/make_team_data.py` says what the data contains.
 
 use milepost_kafka_admin::snapshot::Store;
-use milepost_ops::log::{Log, State};
+use milepost_ops::log::{Kind, Log, State};
 
 use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_interfaces::releases;
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 3] = ["0.1.3", "0.1.4", "0.1.5"];
+const RELEASES: [&str; 4] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6"];
 const FOLDER: &str = "folder-level-5";
 /// A time before all releases, so that commands show their events at any age.
 const SINCE: &str = "--since 2020-01-01T00:00:00Z";
@@ -152,4 +152,25 @@ fn operations_of_version_2_keep_their_deadlines_and_known_results() {
     let partial = &reset.subjects[0];
     assert_eq!(partial.state, State::Incomplete);
     assert_eq!(Vec::from_iter(partial.lanes.iter().map(|lane| lane.has_known_result)), [true, true]);
+}
+
+/// `tests/released/make_history_data.py` says what this operation did.
+#[test]
+fn an_operation_that_added_partitions_keeps_its_topic_and_offsets() {
+    let folder = tempfile::tempdir().unwrap();
+    let operations = folder.path().join("operations");
+    unpack("0.1.6", "operations-growth", &operations);
+    let log = Log::read_folder(&Store::at(operations), None).unwrap();
+    assert!(log.unreadable.is_empty(), "{log:?}");
+    let [growth] = &log.operations[..] else { panic!("{log:?}") };
+    assert_eq!((growth.kind, growth.state), (Kind::InitOffsets, State::Done));
+
+    let topic = growth.topic.as_ref().unwrap();
+    assert_eq!((topic.name.as_str(), topic.old_partitions, topic.new_partitions), ("orders", 1, 3));
+    assert!(topic.id.is_some());
+
+    let billing = &growth.subjects[0];
+    assert_eq!(billing.name, "billing");
+    let targets = billing.lanes.iter().map(|lane| (lane.lane.as_str(), lane.to.as_deref()));
+    assert_eq!(Vec::from_iter(targets), [("orders:1", Some("0")), ("orders:2", Some("0"))]);
 }

@@ -16,7 +16,7 @@ use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_page::{Page, request};
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 2] = ["0.1.4", "0.1.5"];
+const RELEASES: [&str; 3] = ["0.1.4", "0.1.5", "0.1.6"];
 const DAY_MS: i64 = 86_400_000;
 
 /// The server that the released page has watched, with the state of that page beside it.

@@ -20,7 +20,7 @@ use crate::commands::released_data::unpack;
 use crate::commands::released_interfaces::{self, Facts, releases};
 use crate::commands::support::{PATIENCE, Running, Server, eventually};
 
-const RELEASES: [&str; 3] = ["0.1.3", "0.1.4", "0.1.5"];
+const RELEASES: [&str; 4] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6"];
 /// An offset beyond the end of `orders`. A group that commits it has the finding `beyond-log-end`.
 pub(crate) const BEYOND_END: i64 = 99;
 /// The fields of a message or alert whose values depend on the time, a port or the wording.

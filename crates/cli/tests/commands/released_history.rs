@@ -1,0 +1,217 @@
+//! The histories of releases keep their rebalances, and the undo of each stored event leads to the same
+//! offsets.
+//!
+//! `tests/released/make_history_data.py` says what the polled history contains.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
+
+use regex::Regex;
+use serde_json::Value;
+
+use crate::commands::released_data::{open_with, rows, unpack};
+use crate::commands::released_interfaces::{self, Facts};
+use crate::commands::support::{Ran, Server};
+
+/// A time before all releases, so that commands show their events at any age.
+const SINCE: &str = "--since=2020-01-01T00:00:00Z";
+const UNDO_RECORD: &str = "undo-offsets.txt";
+
+/// Retention moves no log start, and an ACL can hide a topic from the commands.
+const SETTINGS: &[&str] = &[
+    "log.retention.check.interval.ms=86400000",
+    "super.users=User:nobody",
+    "allow.everyone.if.no.acl.found=true",
+];
+
+/// The word in a source which says that the commands may not read `__consumer_offsets`.
+const HIDDEN_LOG: &str = "hidden-log";
+
+/// The releases, and their sources of events. A source names a data folder, and then what the commands use
+/// beside it: the folder of a recorder, and a log of operations. The killed folder and the backup have the
+/// same events as `folder`.
+const SOURCES: &[(&[&str], &[&str])] = &[
+    (&["66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6"], &["folder", "folder recorded"]),
+    (
+        &["0.1.3", "0.1.4", "0.1.5", "0.1.6"],
+        &["folder-level-5", "folder-level-5 operations", "folder-level-5 recorded-acknowledged"],
+    ),
+    (&["0.1.4", "0.1.5", "0.1.6"], &["folder-monitored", "folder-expired"]),
+    (
+        &["0.1.6"],
+        &[
+            "folder-polled",
+            "folder-polled recorded-polled",
+            "folder-polled recorded-polled hidden-log",
+            "folder-polled recorded-polled operations-polled hidden-log",
+        ],
+    ),
+];
+
+/// A server with the data of a source.
+struct OpenSource {
+    server: Server,
+    /// The flag `--recorded`, if the source has the folder of a recorder.
+    recorded_flag: Option<String>,
+}
+
+impl OpenSource {
+    fn open(release: &str, source: &str) -> Self {
+        let mut words = source.split(' ');
+        let server = open_with(release, words.next().unwrap(), SETTINGS);
+        // Some folders have an ACL of another user.
+        server.run(&["acl", "create", "--allow=ANONYMOUS", "--operation=All", "--topic=*", "--yes"]).ok();
+
+        let mut recorded_flag = None;
+        for word in words {
+            if word == HIDDEN_LOG {
+                let acl = "acl create --deny ANONYMOUS --operation Read --topic __consumer_offsets --yes";
+                server.run(&Vec::from_iter(acl.split(' '))).ok();
+            } else if word.starts_with("operations") {
+                unpack(release, word, &server.folder.path().join("snapshots"));
+            } else {
+                let folder = server.folder.path().join("recorded");
+                unpack(release, word, &folder);
+                recorded_flag = Some(format!("--recorded={}", folder.display()));
+            }
+        }
+        Self { server, recorded_flag }
+    }
+
+    fn run(&self, words: &[&str]) -> Ran {
+        let mut words = words.to_vec();
+        words.extend(self.recorded_flag.as_deref());
+        self.server.run(&words)
+    }
+
+    /// Returns the groups that exist, and those that have events.
+    fn groups(&self) -> BTreeSet<String> {
+        let mut groups = BTreeSet::from_iter(rows(&self.server, "group list", "GROUP"));
+        let history = self.run(&["group", "history", SINCE, "--format=json"]).json();
+        for event in history["events"].as_array().unwrap() {
+            groups.insert(event["group"].as_str().unwrap().to_owned());
+        }
+        groups
+    }
+
+    /// Returns `GROUP ID KIND` for each event, and for each polled stop whose undo `group history` offers.
+    fn events(&self) -> Vec<String> {
+        let offered_id = Regex::new("--event ([0-9a-f]{8})").unwrap();
+        let mut events = Vec::new();
+        for group in self.groups() {
+            let history = self.run(&["group", "history", &group, SINCE, "--format=json"]).json();
+            let notes = self.run(&["group", "history", &group, SINCE]).stderr;
+
+            let mut kinds = BTreeMap::new();
+            for offer in offered_id.captures_iter(&notes) {
+                kinds.insert(offer[1].to_owned(), "stop");
+            }
+            for event in history["events"].as_array().unwrap() {
+                kinds.insert(event["id"].as_str().unwrap().to_owned(), event["kind"].as_str().unwrap());
+            }
+            events.extend(kinds.iter().map(|(id, kind)| format!("{group} {id} {kind}")));
+        }
+        events
+    }
+
+    /// Returns the changes that the undo of an event plans. The event has the form `GROUP ID KIND`.
+    fn planned_moves(&self, event: &str) -> Vec<String> {
+        let words: Vec<&str> = event.split(' ').collect();
+        let ran = self.run(&["group", "undo", words[0], "--event", words[1], "--dry-run", "--format=json"]);
+        let plan: Value = serde_json::from_str(&ran.stdout).unwrap_or_default();
+        let Some(groups) = plan["groups"].as_array() else {
+            return vec![format!("no plan, exit code {}", ran.code)];
+        };
+
+        let mut moves = Vec::new();
+        for planned in groups.iter().flat_map(|group| group["partitions"].as_array().unwrap()) {
+            let [partition, old, new, epoch] =
+                ["partition", "old_offset", "new_offset", "new_leader_epoch"].map(|field| &planned[field]);
+            if old != new {
+                let topic = planned["topic"].as_str().unwrap();
+                moves.push(format!("{topic}:{partition} from {old} to {new}, epoch {epoch}"));
+            }
+        }
+        moves
+    }
+}
+
+/// Plans the undo of the recorded events in one source. For a new release, it plans that of all events.
+fn plan_undos(release: &str, source: &str, recorded: Option<&Facts>) -> Facts {
+    let opened = OpenSource::open(release, source);
+    let prefix = format!("{release} {source}: ");
+    let events = match recorded {
+        Some(recorded) => {
+            recorded.keys().filter_map(|subject| subject.strip_prefix(&prefix)).map(str::to_owned).collect()
+        }
+        None => opened.events(),
+    };
+    assert!(!events.is_empty(), "{prefix}no events");
+    events.iter().map(|event| (format!("{prefix}{event}"), opened.planned_moves(event))).collect()
+}
+
+/// Plans the undos in all sources, with a thread for each source of a release.
+fn plan_all_undos(recorded: Option<&Facts>) -> Facts {
+    let mut plans = Facts::new();
+    for (releases, sources) in SOURCES {
+        for release in *releases {
+            thread::scope(|scope| {
+                let start = |source| scope.spawn(move || plan_undos(release, source, recorded));
+                for planning in Vec::from_iter(sources.iter().copied().map(start)) {
+                    plans.extend(planning.join().unwrap());
+                }
+            });
+        }
+    }
+    plans
+}
+
+#[test]
+fn the_undo_of_each_stored_event_leads_to_the_same_offsets() {
+    if released_interfaces::is_recording() {
+        released_interfaces::record(UNDO_RECORD, &plan_all_undos(None));
+        return;
+    }
+    let recorded = released_interfaces::released(UNDO_RECORD);
+    let today = plan_all_undos(Some(&recorded));
+
+    let mut differences = Vec::new();
+    for (event, recorded_moves) in &recorded {
+        // Several releases can have recorded the same event.
+        let recorded_moves = BTreeSet::from_iter(recorded_moves);
+        let moves = BTreeSet::from_iter(&today[event]);
+        if moves != recorded_moves {
+            differences.push(format!("{event}\n  released: {recorded_moves:?}\n  today:    {moves:?}"));
+        }
+    }
+    assert!(differences.is_empty(), "these undos have changed:\n{}", differences.join("\n"));
+}
+
+/// Returns who joined or left in each rebalance of a group, and the reason if the source has one.
+fn member_changes(source: &OpenSource, group: &str) -> Vec<String> {
+    let history = source.run(&["group", "history", group, SINCE, "--rebalances", "--format=json"]).json();
+    let mut changes = Vec::new();
+    for series in history["rebalances"].as_array().unwrap() {
+        for step in series["steps"].as_array().unwrap() {
+            for change in step["changes"].as_array().unwrap() {
+                let fields = ["client_id", "host", "action", "reason"];
+                changes
+                    .push(Vec::from_iter(fields.iter().filter_map(|field| change[field].as_str())).join(" "));
+            }
+        }
+    }
+    changes
+}
+
+#[test]
+fn the_rebalances_of_0_1_6_name_their_members() {
+    let server = OpenSource::open("0.1.6", "folder-polled hidden-log");
+    let recorder = OpenSource::open("0.1.6", "folder-polled recorded-polled hidden-log");
+    // The first group has the classic protocol, and the second one the consumer protocol.
+    for (group, client_id) in [("two-resets", "two-resets"), ("modern", "modern-1")] {
+        let joined = format!("{client_id} 127.0.0.1 joined");
+        let left = format!("{client_id} 127.0.0.1 left");
+        assert_eq!(member_changes(&server, group), [joined.clone(), format!("{left} requested")]);
+        assert_eq!(member_changes(&recorder, group), [joined, left]);
+    }
+}
