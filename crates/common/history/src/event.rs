@@ -9,9 +9,6 @@ use milepost_model::{Offset, PartitionIndex, Timestamp};
 use crate::delivery::Delivery;
 use crate::position::{Members, Place, Position, RecordId};
 
-/// The most offsets that a consumer of unknown pace is believed to read in a run between two polls.
-pub(crate) const SHORT_RUN_OFFSETS_MAX: i64 = 100_000;
-
 /// The client id with which the commands commit, unless the user sets another.
 pub const OWN_CLIENT_ID: &str = "milepost";
 /// The client id with which the web page reads.
@@ -40,7 +37,8 @@ pub struct Event {
     pub kind: EventKind,
     /// When, by the clock of the coordinator. If the recorder polls, when it noticed.
     pub time: Timestamp,
-    /// An earlier time at which the group had the positions [`Move::before`].
+    /// An earlier time at which the group had the positions [`Move::before`]. If the recorder polls, that is
+    /// its poll before; until 0.1.6 it was the group's last change.
     pub previous: Option<Timestamp>,
     /// The first record of the event. `None` if the recorder has not seen it in `__consumer_offsets`.
     pub record: Option<RecordId>,
@@ -53,6 +51,8 @@ pub struct Event {
     pub is_group_gone: bool,
     /// Who caused the event. Only milepost's server knows that.
     pub actor: Option<Actor>,
+    /// When the operation of ours began that has made the event. The reader sets it.
+    pub operation: Option<Timestamp>,
     /// One move for each partition, sorted by partition.
     pub moves: Vec<Move>,
 }
@@ -83,8 +83,8 @@ pub enum EventKind {
     SelfAssigned,
     /// A consumer's commit passed offsets that the server had not given to the group. Without
     /// [`Event::record`], a consumer that had no committed offset began later than where it had waited, and
-    /// the move has these two offsets. If the event is not exact either, polls have seen a suspect advance at
-    /// a stop.
+    /// the move has these two offsets. If the event is not exact either, polls have seen an advance at a stop
+    /// that drops a leader epoch.
     Jump,
 }
 
@@ -129,8 +129,11 @@ pub struct Move {
     /// For a first commit: whether all records of the partition were written after the group began. If the
     /// group was not given some of them, it counts as having begun with its first commit in this topic.
     pub is_new_log: bool,
-    /// For a reset: whether the same committer went on steadily from there. The reader sets it.
-    pub is_continued: bool,
+    /// Whether an operation of ours has exactly these offsets. The reader sets it.
+    pub is_ours: bool,
+    /// Whether a command of ours has replaced the later commit before a poll could see its leader epoch. The
+    /// reader sets it.
+    pub precedes_ours: bool,
     /// For a removal, an overtaking or a negative offset: the first commit after it. The reader sets it.
     pub resumed: Option<Resumed>,
 }
@@ -149,7 +152,8 @@ impl Move {
             began: None,
             delivery: Delivery::Unknown,
             is_new_log: false,
-            is_continued: false,
+            is_ours: false,
+            precedes_ours: false,
             resumed: None,
         }
     }
@@ -195,11 +199,6 @@ impl Move {
         }
     }
 
-    /// Whether a consumer of unknown pace can have read this far between two polls.
-    pub(crate) fn fits_short_run(&self) -> bool {
-        self.offsets().is_none_or(|(before, after)| after.0.saturating_sub(before.0) <= SHORT_RUN_OFFSETS_MAX)
-    }
-
     pub(crate) fn is_in_place(&self) -> bool {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return false };
         before.offset == after.offset && before.metadata == after.metadata
@@ -241,6 +240,8 @@ pub struct Resumed {
     pub delivery: Delivery,
     /// Whether the group had members.
     pub members: Members,
+    /// Whether a command of milepost has made the commit.
+    pub is_ours: bool,
 }
 
 /// The client that caused an event.
@@ -272,6 +273,7 @@ impl Event {
             is_exact: false,
             is_group_gone: false,
             actor: None,
+            operation: None,
             moves,
         }
     }
@@ -309,6 +311,41 @@ impl Event {
     pub fn is_from_operation(&self) -> bool {
         let is_command = |actor: &Actor| actor.client_id == OWN_CLIENT_ID && actor.host.is_empty();
         self.record.is_none() && self.actor.as_ref().is_some_and(is_command)
+    }
+
+    /// Whether the event is a live move, or the last commit of a member during a live move.
+    #[must_use]
+    pub fn is_in_live_move(&self) -> bool {
+        self.kind == EventKind::Reset && self.members == Members::Active
+    }
+
+    /// Whether the server has seen that a command of milepost changed the offsets in any way.
+    /// `milepost consume` has the same client id, but commits as a member.
+    #[must_use]
+    pub fn has_own_client(&self) -> bool {
+        let is_command = self.is_own() || self.is_in_live_move() || self.kind.is_removal();
+        is_command && self.actor.as_ref().is_some_and(|actor| actor.client_id == OWN_CLIENT_ID)
+    }
+
+    /// Whether the server has seen that a command of milepost committed these offsets.
+    #[must_use]
+    pub fn is_own(&self) -> bool {
+        matches!(self.kind, EventKind::Reset | EventKind::Start)
+            && self.members != Members::Active
+            && self.actor.as_ref().is_some_and(|actor| actor.client_id == OWN_CLIENT_ID)
+    }
+
+    /// Whether a command of milepost has made the event, on any machine.
+    #[must_use]
+    pub fn is_ours(&self) -> bool {
+        self.operation.is_some() || self.has_own_client()
+    }
+
+    /// The move of a partition in this event.
+    #[must_use]
+    pub fn move_in(&self, place: &Place) -> Option<&Move> {
+        let index = self.index_of_move(place)?;
+        Some(&self.moves[index])
     }
 
     /// The index of a partition in [`Event::moves`].

@@ -27,7 +27,6 @@ mod tier;
 mod timeline;
 
 pub use acknowledgement::{AcknowledgedRange, Acknowledgement};
-pub use confirmed::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, Confirmation};
 pub use delivery::{Advance, Delivery};
 pub use event::{
     Actor, Event, EventId, EventKind, Gap, GapReason, Move, OWN_CLIENT_ID, PAGE_CLIENT_ID, Resumed,
@@ -38,11 +37,17 @@ pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
 pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};
-pub use reader::{History, LogPoint, PARTS_WITHIN_MS, PastPosition, Point, Query, Reader, RemovedOffset};
+pub use reader::{
+    CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, History, LogPoint, OwnChange, PARTS_WITHIN_MS, PastPosition, Point,
+    Query, Reader, RemovedOffset,
+};
 pub use rebalance::{
     MemberAction, MemberChange, MemberClient, MemberReason, PolledMembers, Rebalance, RebalanceCauses,
     SeenMember, Took,
 };
-pub use recorder::{Cause, Context, NoContext, PolledGroup, Recorder, Restore, Settings, Stored};
+pub use recorder::{Cause, Context, NoContext, Poll, PolledGroup, Recorder, Restore, Settings, Stored};
 pub use tier::Tier;
-pub use timeline::{Author, Epochs, Evidence, Hint, Ranges, SKIP_LASTS_MS, Skip, Step, Timeline, Timelines};
+pub use timeline::{
+    Change, Claim, Client, Epoch, Evidence, Facts, Fate, PlainUndo, Presence, Ranges, SKIP_LASTS_MS, Skip,
+    Source, Step, Timeline, Timelines, Verdict, claim,
+};

@@ -10,4 +10,6 @@ mod polls;
 mod rebalances;
 mod rig;
 mod samples;
+mod sequences;
 mod skips;
+mod table;

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use milepost_history::Evidence::{self, Certain, Possible};
-use milepost_history::{Actor, Context, Event, EventKind, LogEnds, Move, Place, Position, Query, Reader};
+use milepost_history::{
+    Actor, Context, Event, EventKind, Fate, LogEnds, Move, Place, Position, Query, Reader,
+};
 use milepost_model::{Offset, PartitionIndex, Timestamp, TransactionEnd};
 
 use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, place};
@@ -109,29 +111,6 @@ fn retention_that_overtakes_a_group_stays_visible_after_it_has_moved_on() {
 }
 
 #[test]
-fn a_consumer_with_assign_that_commits_soon_after_a_loss_may_have_fetched_the_records() {
-    for (pause_minutes, evidence) in [(1, Possible), (30, Certain)] {
-        let mut rig = Rig::new();
-        rig.commit("g", &[(0, 100)]);
-        note_start(&mut rig, 100);
-        note_start(&mut rig, 150);
-        rig.wait(pause_minutes * MINUTE_MS);
-        rig.commit("g", &[(0, 160)]);
-        assert_eq!(skips(&mut rig), [(100, 150, evidence), (150, 160, Possible)]);
-    }
-}
-
-#[test]
-fn a_reset_soon_after_a_loss_leaves_it_certain() {
-    let mut rig = Rig::new();
-    rig.commit("g", &[(0, 100)]);
-    note_start(&mut rig, 100);
-    note_start(&mut rig, 150);
-    reset(&mut rig, 160);
-    assert_eq!(skips(&mut rig)[0], (100, 150, Certain));
-}
-
-#[test]
 fn a_start_that_follows_the_commits_is_no_skip_while_the_recorder_is_behind() {
     let mut rig = Rig::new();
     rig.join("g");
@@ -172,28 +151,25 @@ fn a_day_of_ordinary_load_gives_no_false_alarm() {
         }
         rig.wait(MINUTE_MS);
     }
-    assert_eq!(skips(&mut rig), []);
+    let alarms = |rig: &mut Rig| skips(rig).iter().filter(|skip| skip.2 != Evidence::Unverified).count();
+    assert_eq!(alarms(&mut rig), 0);
     rig.wait(2 * HOUR_MS);
     rig.commit("assigns-since-noon", &[(0, 3_000_000)]);
-    assert_eq!(skips(&mut rig).len(), 1);
+    assert_eq!(alarms(&mut rig), 1);
 }
 
 #[test]
-fn a_row_of_resets_proves_less_the_longer_it_gets() {
+fn steady_commits_from_outside_leave_only_the_first_that_has_dropped_the_epoch() {
     let mut rig = Rig::new();
     rig.consume("g", &[(0, 100)]);
     for step in 1..=30 {
         reset(&mut rig, 100 + 20 * step);
         let history = rig.history();
-        let found: Vec<_> = history
-            .unconfirmed_skips(rig.now, &[])
-            .iter()
-            .map(|skip| (skip.count(), skip.evidence))
-            .collect();
+        let skips = history.unconfirmed_skips(rig.now);
+        let found: Vec<_> = skips.iter().map(|skip| (skip.count(), skip.evidence)).collect();
         match step {
-            2 => assert_eq!(found, [(20, Certain); 2]),
-            7 => assert_eq!(found, [(140, Possible)]),
-            30 => assert_eq!(found, [(20, Evidence::Unverified)]),
+            7 => assert_eq!(found, [(20, Certain), (120, Possible)]),
+            30 => assert_eq!(found, [(20, Certain)]),
             _ => {}
         }
     }
@@ -221,15 +197,6 @@ fn a_replay_from_before_the_start_of_the_log_loses_nothing_that_was_read() {
     assert_eq!(skips(&mut rig), [(40, 45, Possible)]);
 }
 
-#[test]
-fn a_consumer_without_epochs_is_no_tool_after_a_reset_that_added_one() {
-    let mut rig = Rig::new();
-    reset(&mut rig, 10);
-    rig.commit("g", &[(0, 5)]);
-    reset(&mut rig, 30);
-    assert_eq!(skips(&mut rig), [(10, 30, Evidence::Unverified)]);
-}
-
 /// Tries each sequence of five moves among five offsets, and compares the ranges with the single records.
 #[test]
 fn the_ranges_have_exactly_the_records_that_were_never_read() {
@@ -251,9 +218,9 @@ fn the_ranges_have_exactly_the_records_that_were_never_read() {
         }
 
         let history = reader.finish();
-        let mut timeline = history.timelines("g", &|_| None).into_values().next().unwrap_or_default();
+        let mut timeline = history.timelines("g").into_values().next().unwrap_or_default();
         timeline.read_to(Offset(position));
-        let ranges = timeline.ranges().unread(&(Offset(0)..Offset(4)));
+        let ranges = timeline.ranges().select(&(Offset(0)..Offset(4)), Fate::is_missed);
         let found: BTreeSet<i64> = ranges.iter().flat_map(|range| range.start.0..range.end.0).collect();
         assert_eq!(found, unread, "{number}");
         let first_skipped = timeline.skips().first().map(|skip| skip.offsets.start.0);
@@ -268,10 +235,9 @@ fn the_offsets_before_a_first_commit_are_neither_read_nor_skipped() {
     reset(&mut rig, 10);
     reset(&mut rig, 20);
     let history = rig.history();
-    let timeline = &history.timelines("g", &|_| None)[&place(0)];
+    let timeline = &history.timelines("g")[&place(0)];
     let offsets = Offset(10)..Offset(20);
-    assert_eq!(timeline.ranges().read(&offsets), []);
-    assert_eq!(timeline.ranges().unread(&offsets), []);
+    assert_eq!(timeline.ranges().select(&offsets, |fate| fate != Fate::BeforeFirstCommit), []);
 }
 
 #[test]

@@ -546,7 +546,7 @@ impl GroupFacts {
     }
 
     /// Whether the group is known to have members.
-    pub(crate) fn has_members(&self) -> bool {
+    pub fn has_members(&self) -> bool {
         self.members.is_some_and(|members| members > 0)
     }
 

@@ -91,6 +91,8 @@ pub enum Code {
     CorruptBatch,
     /// The move passes records that the reader has not committed.
     SkipsRecords,
+    /// An undo takes back an undo, and so makes an earlier change again.
+    RepeatsChange,
 }
 
 /// What a person can do about a remark.
@@ -145,6 +147,7 @@ impl Code {
                 | Self::MembersGone
                 | Self::CorruptBatch
                 | Self::SkipsRecords
+                | Self::RepeatsChange
         )
     }
 }

@@ -275,7 +275,7 @@ fn find_skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Ackno
 
     // At time 0 no skip is too old. The result is kept for long, so each user checks the ages.
     let mut open = Skips::default();
-    for skip in history.unconfirmed_skips(Timestamp(0), &[]) {
+    for skip in history.unconfirmed_skips(Timestamp(0)) {
         // Ordinary use looks the same as an unverified skip, so such a skip changes no metric (ADR 62).
         if skip.evidence == Evidence::Unverified {
             continue;

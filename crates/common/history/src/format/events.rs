@@ -136,8 +136,7 @@ pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes what an event did to one partition. `is_continued` and `resumed` are not stored, because the reader
-/// derives them.
+/// Writes what an event did to one partition. The fields that the reader sets are not stored.
 fn put_move(out: &mut Vec<u8>, moved: &Move) {
     out.push(KAFKA_NOTATION);
     put_bytes(out, moved.place.topic.as_bytes());
@@ -182,7 +181,19 @@ pub(crate) fn decode_event(entry: Entry<'_>) -> Result<Event, FormatError> {
     }
 
     let group = entry.name.into();
-    Ok(Event { group, kind, time, previous, record, members, is_exact, is_group_gone, actor, moves })
+    Ok(Event {
+        group,
+        kind,
+        time,
+        previous,
+        record,
+        members,
+        is_exact,
+        is_group_gone,
+        actor,
+        operation: None,
+        moves,
+    })
 }
 
 /// Reads a move. If it has the topic of the `previous` move, the two share the memory of that name.

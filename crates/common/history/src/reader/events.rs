@@ -13,7 +13,7 @@ use milepost_model::{Offset, Timestamp};
 
 use crate::delivery::Delivery;
 use crate::event::{Event, EventKind, Move, Resumed};
-use crate::position::{Place, Position, RecordId};
+use crate::position::{Place, RecordId};
 
 /// Events of one kind and actor for different partitions are joined if they are this close. A request may
 /// fill several batches.
@@ -51,12 +51,9 @@ impl SortKey {
 }
 
 /// Sorts events, and drops the copies that several recorders wrote. Among copies it prefers an exact one, and
-/// then one with an actor. A recorder also writes a stop again when it has cleared its doubt.
+/// then one with an actor.
 pub(super) fn sorted_without_copies(mut events: Vec<Event>) -> Vec<Event> {
-    let is_in_doubt = |event: &Event| event.is_stop() && event.moves.iter().any(Move::is_in_doubt);
-    events.sort_by_cached_key(|event| {
-        (SortKey::new(event), !event.is_exact, event.actor.is_none(), is_in_doubt(event))
-    });
+    events.sort_by_cached_key(|event| (SortKey::new(event), !event.is_exact, event.actor.is_none()));
     events.dedup_by(|later, earlier| SortKey::new(later) == SortKey::new(earlier));
     events
 }
@@ -135,6 +132,7 @@ pub(super) fn join(events: Vec<Event>) -> Vec<Event> {
 fn append_part(whole: &mut Event, mut part: Event) {
     whole.is_exact &= part.is_exact;
     whole.is_group_gone = part.is_group_gone;
+    whole.operation = whole.operation.max(part.operation);
     whole.moves.append(&mut part.moves);
     whole.moves.sort_by(|left, right| left.place.cmp(&right.place));
 }
@@ -170,6 +168,7 @@ fn is_later_part(earlier: &Event, later: &Event) -> bool {
 /// so stays an event of its own.
 fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]) {
     let Event { kind, time, members, .. } = *event;
+    let has_own_client = event.has_own_client();
     event.moves.retain_mut(|moved| {
         let Some(position) = &moved.after else { return true };
         let is_removed = open.removed.contains_key(&moved.place);
@@ -183,6 +182,7 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
             began: moved.began,
             delivery: moved.delivery,
             members,
+            is_ours: moved.is_ours || has_own_client,
         };
         let unset = open.unset.remove(&moved.place);
         let overtaken = open.overtaken.remove(&moved.place);
@@ -257,36 +257,20 @@ fn retract_resets(self_assigned: &Event, open: &Open, joined: &mut [Event]) {
     // another cluster.
     let is_mirror = self_assigned.moves.iter().any(|moved| moved.delivery.is_miss());
     let may_have_skipped = |moved: &Move| {
-        moved.is_jump()
+        moved.is_ours
+            || moved.is_jump()
             || moved.is_new_log
             || (moved.delivery.is_miss() && !is_mirror)
             || overtaken.contains(&(moved.place.clone(), moved.offset_before()))
     };
 
-    // For each partition: the position from which the earliest retracted move went on.
-    let mut continued_from: BTreeMap<Place, Option<Position>> = BTreeMap::new();
     for index in open.events.iter().rev() {
         let event = &mut joined[*index];
-        let is_by_consumer = may_be_progress_of_same_client(event, self_assigned);
-
-        let is_before_steady_commits = self_assigned.previous.is_some_and(|began| event.time < began);
-        if is_before_steady_commits {
-            // The first commit of a mirror drops the leader epoch, as that of a tool does, so the recorder
-            // has not counted it among the steady commits. It stays a reset, with a mark that the same
-            // committer went on from there.
-            if is_by_consumer {
-                let has_epoch = self_assigned.moves.iter().any(Move::has_epoch_after);
-                for moved in event.moves.iter_mut().filter(|moved| moved.has_epoch_after() == has_epoch) {
-                    moved.is_continued |= continued_from.get(&moved.place) == Some(&moved.after);
-                }
-            }
+        if self_assigned.previous.is_some_and(|began| event.time < began) {
             break;
         }
-
-        if is_by_consumer {
-            for retracted in event.moves.extract_if(.., |moved| !may_have_skipped(moved)) {
-                continued_from.insert(retracted.place, retracted.before);
-            }
+        if may_be_progress_of_same_client(event, self_assigned) {
+            event.moves.retain(may_have_skipped);
         }
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::Reader;
 use crate::event::{Event, EventKind, Gap, GapReason};
-use crate::position::{Members, Place};
+use crate::position::Place;
 
 impl Reader {
     /// Whether the history lacks events that `__consumer_offsets` may still have.
@@ -68,33 +68,31 @@ impl Reader {
 
     /// Replaces polled events since the last gap of `log`, which has all of `__consumer_offsets`.
     pub fn replace_polls(&mut self, mut log: Self) {
-        // For each group: the end of its last gap, and the times of its events after that.
+        // For each group: the end of its last gap, and the time of its first event after that.
         let mut bounds = BTreeMap::new();
         for event in log.events {
             log.history.note_source(&event.group, event.record);
             let gap_ends = log.history.gaps_of(&event.group).map(|gap| gap.until);
-            let (gap_end, times) =
-                bounds.entry(event.group.clone()).or_insert_with(|| (gap_ends.max(), BTreeSet::new()));
+            let (gap_end, first) =
+                bounds.entry(event.group.clone()).or_insert_with(|| (gap_ends.max(), None));
             if gap_end.is_none_or(|end| end < event.time) {
-                times.insert(event.time);
+                first.get_or_insert(event.time);
                 self.take_event(event);
             }
         }
 
         self.events.retain(|event| {
-            let Some((gap_end, times)) = bounds.get(&event.group) else { return true };
+            let Some((gap_end, first)) = bounds.get(&event.group) else { return true };
             let follows_gap = gap_end.zip(event.previous).is_some_and(|(end, previous)| end < previous);
-            let last = times.range(..=event.time).next_back();
-            let is_explained = last.zip(event.previous).is_some_and(|(last, previous)| previous <= *last);
-            !event.is_polled() || (!follows_gap && last.is_none()) || needs_recorder(event, is_explained)
+            let is_logged = follows_gap || first.is_some_and(|first| first <= event.time);
+            !event.is_polled() || !is_logged || ends_loss(event)
         });
     }
 }
 
-/// Whether a polled event rests on what no commit shows: the start of a log, or an unexplained pace.
-fn needs_recorder(event: &Event, is_explained: bool) -> bool {
-    let ends_loss = event.kind == EventKind::Start && !event.is_stop() && known_positions_before(event) > 0;
-    ends_loss || (event.kind == EventKind::Jump && (event.members == Members::Never || !is_explained))
+/// Whether a polled event is the first commit after a loss to retention, which no commit shows.
+fn ends_loss(event: &Event) -> bool {
+    event.kind == EventKind::Start && !event.is_stop() && known_positions_before(event) > 0
 }
 
 /// Whether the gap arose in the history only, so that `__consumer_offsets` may still have the records.

@@ -10,7 +10,7 @@ mod operations;
 mod past;
 mod rebalances;
 mod removed;
-mod renewals;
+mod split;
 mod stops;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::acknowledgement::Acknowledgement;
-use crate::event::{Event, EventKind, Gap, GapReason, Move};
+use crate::event::{Event, EventKind, Gap, GapReason};
 use crate::format::cursor::Cursor;
 use crate::format::damage::Damage;
 use crate::format::{self, ChunkHeader, Entry, FormatError, Kind, Opened, samples};
@@ -29,6 +29,7 @@ use crate::series::{ENDS, STARTS, Series};
 use crate::tier::Tier;
 
 pub use events::PARTS_WITHIN_MS;
+pub use operations::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, OwnChange};
 pub use past::{LogPoint, PastPosition, Point};
 pub use removed::RemovedOffset;
 
@@ -129,8 +130,6 @@ pub struct History {
     positions: BTreeMap<Arc<str>, BTreeMap<Place, Vec<Point>>>,
     logs: BTreeMap<Place, Vec<LogPoint>>,
     stops: BTreeMap<Arc<str>, Vec<Event>>,
-    /// The groups that never had members, and whose last steady commits had no leader epoch.
-    pub(crate) steady_without_epochs: BTreeSet<Arc<str>>,
     /// The last sample in which each group had members.
     seen_running: BTreeMap<Arc<str>, Timestamp>,
     /// The partition of `__consumer_offsets` of each group.
@@ -336,15 +335,6 @@ impl Reader {
         // The points come from the events as they were written, because joining drops some commits.
         for event in &events {
             history.add_points_of(event);
-            let is_steady = event.kind == EventKind::SelfAssigned && event.members == Members::Never;
-            // The commit that completes a steady row may be a tool's, so the one before it must agree.
-            let has_epochs = |moved: &Move| moved.has_epoch_before() && moved.has_epoch_after();
-            let lacks_epoch = |moved: &Move| moved.is_forward() && !moved.has_epoch_after();
-            if event.members == Members::Active || (is_steady && event.moves.iter().any(has_epochs)) {
-                history.steady_without_epochs.remove(&event.group);
-            } else if is_steady && event.moves.iter().any(lacks_epoch) {
-                history.steady_without_epochs.insert(Arc::clone(&event.group));
-            }
         }
         for stop in events.extract_if(.., |event| event.is_stop()) {
             let stops = history.stops.entry(Arc::clone(&stop.group)).or_default();

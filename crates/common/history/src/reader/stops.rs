@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 
 use super::History;
-use crate::event::{Event, EventKind, Move};
+use crate::event::{Event, EventKind};
 use crate::position::Members;
 
 /// A poll of all groups ends within this time.
@@ -17,24 +17,17 @@ impl Event {
             && self.moves.iter().any(|moved| moved.began.is_some())
     }
 
-    /// Whether this only marks the last poll before the consumers of a stopped group returned.
+    /// Whether a recorder until 0.1.6 has only marked the last poll before a stopped group returned.
     pub(super) fn is_end_of_stop(&self) -> bool {
         self.is_stop() && self.previous.is_none()
     }
-}
 
-impl Move {
-    /// Whether the pace leaves a polled advance open: it is unusual for a stop, or plausible for the run of a
-    /// job in an empty group.
-    pub(crate) fn is_in_doubt(&self) -> bool {
-        self.is_forward() && self.began == self.offset_after()
-    }
-
-    /// Judges a polled advance by its size alone, because the recorder has not seen it as it was.
-    pub(super) fn forget_pace(&mut self) {
-        if self.is_forward() && self.fits_short_run() {
-            self.began = self.offset_after();
-        }
+    /// Whether a recorder until 0.1.6 has written this polled jump for its size. Such a jump counts like one
+    /// that drops a leader epoch, so that its finding outlasts an upgrade.
+    pub(crate) fn is_jump_by_pace(&self) -> bool {
+        self.kind == EventKind::Jump
+            && self.is_polled()
+            && !self.moves.iter().any(|moved| moved.drops_epoch())
     }
 }
 
@@ -58,13 +51,5 @@ impl History {
     pub fn earliest_time(&self, group: &str, polled_at: Timestamp) -> Timestamp {
         let gap = self.gaps_of(group).find(|gap| gap.overlaps(polled_at.plus_ms(-POLL_MS_MAX), polled_at));
         gap.and_then(|gap| gap.from).unwrap_or(polled_at)
-    }
-
-    /// The last unusual advance around a stop, unless more than first commits have followed it.
-    #[must_use]
-    pub fn doubtful_stop(&self, group: &str) -> Option<&Event> {
-        let stop = self.stops_of(group).rfind(|stop| stop.moves.iter().any(Move::is_in_doubt))?;
-        let mut later = self.events_of(group).filter(|event| event.time >= stop.time);
-        later.all(|event| event.kind == EventKind::Start).then_some(stop)
     }
 }

@@ -314,16 +314,22 @@ impl Applier<'_> {
         let is_in_live_move = kind == EventKind::Reset && self.run.committer == Committer::GuestOrMember;
         // A move without any position is the removal of an offset that the recorder had missed.
         let knows_positions = moves.iter().all(|moved| moved.before.is_some() || moved.after.is_some());
+        // Readers tell close polls from distant ones by this time.
+        let previous = match self.source.previous_poll {
+            Some(poll) if self.run.previous.is_some() && kind != EventKind::SelfAssigned => Some(poll),
+            _ => self.run.previous,
+        };
         let mut event = Event {
             group: Arc::clone(&group.name),
             kind,
             time: self.run.at.time,
-            previous: self.run.previous,
+            previous,
             record: self.run.at.record,
             members: if is_in_live_move { Members::Active } else { group.series.membership.members() },
             is_exact: !self.source.is_uncertain && self.run.at.record.is_some() && knows_positions,
             is_group_gone: group.series.lists.is_empty(),
             actor: None,
+            operation: None,
             moves,
         };
         if self.source.has_recorded(&event) {

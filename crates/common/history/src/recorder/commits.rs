@@ -416,9 +416,6 @@ impl Applier<'_> {
         if commit.offset <= from {
             return;
         }
-        if self.source.may_be_short_run && moved.before.is_some() {
-            moved.began = Some(commit.offset);
-        }
         // The driver finds the committer by its record, and a poll has none.
         let Some(record) = at.record else { return };
 

@@ -82,11 +82,6 @@ impl Logs {
         Some(starts.slots.offset(slot))
     }
 
-    pub(super) fn end(&self, name: &str, partition: PartitionIndex) -> Option<Offset> {
-        let ends = &self.topics.get(name)?.series.lists[ENDS_LIST].slots;
-        Some(ends.offset(ends.find(partition).ok()?))
-    }
-
     /// Returns the topic whose name follows `last`, or without `last` the first topic.
     pub(super) fn next_after(&mut self, last: Option<&str>) -> Option<(&Arc<str>, &mut Topic)> {
         let after = last.map_or(Bound::Unbounded, Bound::Excluded);

@@ -66,7 +66,7 @@ use sampling::Sampler;
 use source::{Source, Sources};
 
 pub use restore::{Restore, Stored};
-pub use stops::PolledGroup;
+pub use stops::{Poll, PolledGroup};
 
 /// The settings of a recorder.
 #[derive(Clone, Debug)]

@@ -23,8 +23,8 @@ pub(super) struct Source {
     /// A time until which nothing is missing.
     pub(super) last_time: Option<Timestamp>,
     pub(super) is_uncertain: bool,
-    /// Whether a consumer that no poll has seen may have made the commits.
-    pub(super) may_be_short_run: bool,
+    /// When the poll before this one has seen the group.
+    pub(super) previous_poll: Option<Timestamp>,
     /// How often the recorder has become uncertain. A slot notes this number, which tells whether its commit
     /// came after the last gap.
     pub(super) gap_number: u16,
@@ -115,18 +115,13 @@ impl Source {
             next: Offset::ZERO,
             last_time: None,
             is_uncertain: false,
-            may_be_short_run: false,
+            previous_poll: None,
             gap_number: 0,
             unwritten_gap: None,
             recorded_until: Offset::ZERO,
             recorded_there: BTreeSet::new(),
             restarted: None,
         }
-    }
-
-    /// A source for polled positions that a consumer may have committed between two polls.
-    pub(super) fn short_run() -> Self {
-        Self { may_be_short_run: true, ..Self::polled() }
     }
 
     /// A source that is read again from its start. The records before `now` make no events.

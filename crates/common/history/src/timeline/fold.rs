@@ -1,249 +1,294 @@
-//! Folds the steps of a partition into [`Ranges`]. Our server adds where a consumer *began* to read before a
-//! commit, and which offsets it has given to the group's clients ([`Delivery`]).
+//! Follows the offset of one partition through its steps. It tells the table what each step has done to the
+//! offset, and notes the table's claim in the [`Ranges`].
+//!
+//! Our server adds where a consumer *began* to read before a commit. A claim ends there, and the rest is read.
 
-use std::ops::Range;
+use milepost_model::Offset;
 
-use milepost_model::{Offset, Timestamp};
-
+use super::claim::{Change, Claim, Facts, PlainUndo, Verdict, claim};
 use super::ranges::{Evidence, Ranges, Skip};
-use super::step::{Author, Step};
+use super::step::Step;
 use crate::delivery::Delivery;
 use crate::event::{EventKind, Resumed};
-use crate::position::Members;
 
-/// A running consumer commits at least this often. It is Kafka's default of `max.poll.interval.ms`.
-const COMMIT_PAUSE_MS_MAX: i64 = 5 * 60_000;
-const LATE_MS: i64 = 60_000;
-
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Fold<'a> {
     pub(super) ranges: Ranges<'a>,
     /// The last usable offset. It begins at 0, so the offsets before the history count as read.
     pub(super) position: Offset,
-    /// Whether the offset is removed or negative, so that the next commit proves no reading.
-    lacks_offset: bool,
-    began_without_members: bool,
-    /// The offset to which a reset may have added a leader epoch. A consumer without epochs drops that one.
-    epoch_added_at: Option<Offset>,
+    /// The step that has made the offset unusable, until a commit replaces that offset.
+    cause: Option<Step<'a>>,
+    /// The start of the log at the last overtaking.
+    deleted_until: Offset,
+    /// The offset of the last commit, if that was ours.
+    own_offset: Option<Offset>,
 }
 
 impl<'a> Fold<'a> {
+    /// Adds the reading up to this offset. A group cannot read on from an unusable one.
     pub(super) fn read_to(&mut self, offset: Offset) {
-        if !self.lacks_offset && self.position < offset {
+        let is_lost = self.cause.is_some_and(|cause| cause.event.kind != EventKind::Overtaken);
+        if !is_lost && self.position < offset {
             self.ranges.pass(self.position..offset, None);
             self.position = offset;
         }
     }
 
-    pub(super) fn take(&mut self, step: &Step<'a>) {
-        // Consumers treat a negative offset as none.
-        let [from, to] = [step.from, step.to].map(|offset| offset.filter(|offset| *offset >= Offset::ZERO));
-        if step.enters_new_log() {
-            *self = Self::default();
-        } else if let Some(from) = from {
-            if step.returns_into_log() {
-                self.ranges.first = self.ranges.first.min(to.unwrap_or(from));
-                self.pass(step, self.position..from, Some(Evidence::Unverified), true);
-            } else {
-                self.read_to(from);
-            }
-            self.position = from;
-        }
+    /// Takes the next step, and sets its claims.
+    pub(super) fn take(&mut self, step: &mut Step<'a>) {
         self.ranges.log_end = step.log_end;
-        // If the consumers are members, only a tool can have committed before the first of them.
-        self.ranges.is_first_exact |= self.began_without_members && step.had_members;
-        // A group that has lost its offset skips nothing until it commits again. The step of a removal
-        // already covers a negative commit after it.
-        let Some(to) = to else {
-            self.lacks_offset |= step.from.is_some() || step.to.is_none();
-            return;
-        };
+        if self.ranges.is_empty() && self.position == Offset::ZERO {
+            self.ranges.history_start = step.from.unwrap_or_default();
+        }
+        let is_from_usable = self.arrive(step);
 
-        if step.enters_new_log() {
-            self.pass_with_delivery(step, Offset::ZERO..to, Evidence::Unverified);
-        } else if from.is_none() && !(step.event.kind.is_removal() && step.leaves_invalid_offset()) {
-            self.take_first_commit(step, to);
-        } else if step.event.kind == EventKind::Overtaken {
-            self.take_overtaking(step, to);
-        } else if let Some(resumed) = &step.moved.resumed {
-            self.take_return(step, resumed);
-        } else if to < self.position {
-            self.go_back(step, to);
+        if step.event.kind == EventKind::Overtaken {
+            self.take_overtaking(step);
+        } else if step.moved.is_renewal() {
+            // A renewal only repeats the offset.
+        } else if let Some(to) = step.moved.offset_after().filter(|to| !step.is_outside(*to)) {
+            self.take_commit(step, to, is_from_usable);
         } else {
-            self.take_advance(step, self.position..to);
+            self.take_loss(step, is_from_usable);
         }
-        let lacks_own_epoch = !step.moved.has_epoch_before() || self.epoch_added_at == from;
-        if step.event.kind == EventKind::Reset && from.is_some() && lacks_own_epoch {
-            self.epoch_added_at = Some(to);
+
+        if let Some(resumed) = &step.moved.resumed {
+            self.take_return(step, resumed);
         }
-        self.position = to;
-        self.lacks_offset = false;
+        self.note_own_commit(step);
     }
 
-    /// Notes that a step has passed these offsets. Without evidence of a skip, the group has read them.
-    fn pass(&mut self, step: &Step<'a>, offsets: Range<Offset>, evidence: Option<Evidence>, is_bound: bool) {
-        let skip = evidence.map(|evidence| Skip::new(step, offsets.clone(), evidence, is_bound));
-        self.ranges.pass(offsets, skip.as_ref());
-    }
-
-    /// Passes offsets of which the consumer has read at least those from where it began.
-    fn pass_with_delivery(&mut self, step: &Step<'a>, offsets: Range<Offset>, if_unknown: Evidence) {
-        let (delivery, began) = match &step.moved.resumed {
-            Some(resumed) => (resumed.delivery, resumed.began),
-            None => (step.moved.delivery, step.moved.began),
+    /// Brings the group to the offset before a step. Returns whether consumers could use that offset.
+    fn arrive(&mut self, step: &Step<'a>) -> bool {
+        let Some(from) = step.from else { return false };
+        // Without a topic id, an offset beyond the end may have been valid until its topic was deleted.
+        let is_outside = if step.event.kind.is_removal() {
+            step.leaves_invalid_offset() || self.cause.is_some_and(|cause| cause.to == step.from)
+        } else {
+            step.is_outside(from) && !step.enters_new_log()
         };
-        let began = began.unwrap_or(offsets.end);
-        self.pass(
-            step,
-            offsets.start..began,
-            evidence_of(delivery, if_unknown),
-            delivery != Delivery::Nothing,
-        );
-        self.ranges.pass(began..offsets.end, None);
+        let is_overtaken = self.cause.is_some_and(|cause| {
+            cause.event.kind == EventKind::Overtaken && Some(from) < cause.moved.offset_after()
+        });
+        if is_outside && !is_overtaken {
+            return false;
+        }
+
+        if !is_overtaken {
+            self.cause = None;
+        }
+        self.read_to(from);
+        self.position = from;
+        // The offset of an overtaken group is still worth restoring.
+        !is_overtaken || step.event.kind.is_removal()
     }
 
-    /// Where a group begins is its own choice, and no skip. But if a tool chooses that for an existing group,
-    /// the group has not read the earlier records.
-    fn take_first_commit(&mut self, step: &Step<'a>, to: Offset) {
-        // A pattern may have found the topic late.
-        if let Some(began) = step.moved.began
-            && step.moved.delivery.is_miss()
-        {
-            self.pass(step, self.position..began, Some(Evidence::Unverified), true);
-            self.position = self.position.max(began);
-        }
-        if step.is_change() && step.event.is_exact {
+    /// Takes a removal, or a commit outside the partition.
+    fn take_loss(&mut self, step: &mut Step<'a>, is_from_usable: bool) {
+        // A group that has never had a usable offset loses none by a negative commit.
+        if step.from.is_none() && !step.event.kind.is_removal() && !step.is_ours() {
             return;
         }
+        // After a gap, the history may lack the offset that a removal has removed.
+        let is_displaced = is_from_usable || step.from.is_none();
+        let change = if is_displaced { Change::Displaced } else { Change::Other };
+        step.claim = Some(claim(Facts { delivery: Delivery::Unknown, ..step.facts(change, false) }));
+        if is_from_usable || (self.cause.is_none() && step.from.is_some()) {
+            self.cause = Some(*step);
+        }
+    }
+
+    fn take_overtaking(&mut self, step: &mut Step<'a>) {
+        let Some((from, log_start)) = step.moved.offsets() else { return };
+        let change = if step.is_overtaken_by_one() { Change::OvertakenByOne } else { Change::Overtaken };
+        // Our server judges the deleted offsets together with the next commit.
+        let delivery = step.moved.resumed.as_ref().map_or(Delivery::Unknown, |resumed| resumed.delivery);
+        let claim = claim(Facts { delivery, ..step.facts(change, false) });
+        step.claim = Some(claim);
+
+        let loss = Skip::claimed(step, from..log_start, claim.verdict);
+        let loss = loss.map(|loss| Skip { is_deleted: true, is_bound: true, ..loss });
+        self.ranges.pass(from..log_start, loss.as_ref());
+        self.deleted_until = log_start;
+        self.cause = Some(*step);
+    }
+
+    /// Takes a commit of a usable offset.
+    fn take_commit(&mut self, step: &mut Step<'a>, to: Offset, is_from_usable: bool) {
+        let cause = self.cause.take();
+        let has_no_offset = step.from.is_none_or(|from| from < Offset::ZERO);
+        let mut delivery = step.moved.delivery;
+
+        let change = if step.enters_new_log() {
+            *self = Self::default();
+            Change::FirstInNewLog
+        } else if has_no_offset && cause.is_none() {
+            if !delivery.is_miss() {
+                return self.take_beginning(step, to);
+            }
+            // The group may have come to this topic late on purpose, so the miss proves nothing.
+            delivery = Delivery::Unknown;
+            Change::FirstInNewLog
+        } else if is_from_usable && to < self.position {
+            Change::Displaced
+        } else if is_from_usable && self.position < to {
+            Change::Advance
+        } else if let Some(cause) = cause {
+            self.change_after(&cause, to)
+        } else {
+            Change::Other
+        };
+        if cause.is_some() && !step.is_ours() {
+            self.doubt_skips_before(to);
+        }
+
+        let follows_ours = step.from.is_some() && step.from == self.own_offset;
+        let facts = Facts { delivery, ..step.facts(change, follows_ours) };
+        let claim = claim(facts);
+        step.claim = Some(claim);
+
+        // Only the undo of a removal or a reset has a usable offset to go back to.
+        let undone = cause.filter(|cause| claim.undo == PlainUndo::WithCause && cause.is_change());
+        let skip = Skip::claimed(&undone.unwrap_or(*step), self.position..to, claim.verdict);
+        let skip = skip.map(|skip| Skip { time: step.event.time, ..skip });
+        // Polls mark a stop with this field, but see no fetches.
+        let began = if step.event.is_polled() { None } else { step.moved.began };
+        self.pass(skip, delivery, began, to);
+
+        if change == Change::Displaced {
+            self.go_back(step, claim, to);
+        }
+        if step.from == step.to {
+            self.cause = cause;
+        }
+    }
+
+    /// Classifies the first commit after `cause` has made the offset unusable.
+    fn change_after(&self, cause: &Step<'a>, to: Offset) -> Change {
+        if to <= self.position {
+            return Change::Other;
+        }
+        if cause.is_overtaken_by_one() { Change::ReturnAfterOne } else { Change::Return }
+    }
+
+    /// A consumer without a usable offset may have begun at the start of the log, and so may have read the
+    /// earlier skips that still exist.
+    fn doubt_skips_before(&mut self, to: Offset) {
+        for skip in self.ranges.skips_mut(self.deleted_until..to).filter(|skip| !skip.is_deleted) {
+            skip.doubt(Evidence::Possible);
+        }
+    }
+
+    /// Where a group begins is its own choice, and no skip.
+    fn take_beginning(&mut self, step: &mut Step<'a>, to: Offset) {
+        if step.is_ours() {
+            step.claim = Some(claim(step.facts(Change::Other, false)));
+        }
+        // If our command has added the partition to a group, that group has not read the earlier records.
+        if step.is_ours() && step.event.previous.is_some() {
+            self.position = to;
+            return;
+        }
+
         if self.ranges.is_empty() && self.position == Offset::ZERO {
             self.position = step.moved.began.unwrap_or(to).min(to);
             self.ranges.first = self.position;
-            self.ranges.is_first_exact = step.moved.began.is_some() || step.by == Author::Us;
-            self.began_without_members = step.event.is_exact && !step.had_members;
+            self.ranges.is_first_exact = step.moved.began.is_some() || step.is_ours();
         }
         self.read_to(to);
+        self.position = to;
     }
 
-    fn take_advance(&mut self, step: &Step<'a>, offsets: Range<Offset>) {
-        let Step { event, moved, .. } = step;
-        if !step.is_stop && (event.kind == EventKind::Jump || step.is_seek()) {
-            // A single offset may be the marker of a transaction.
-            if moved.began == Some(offsets.start.plus(1)) {
-                self.pass(step, offsets.start..offsets.start.plus(1), Some(Evidence::Unverified), true);
-            }
-            self.pass_with_delivery(step, offsets, Evidence::Possible);
-            return;
-        }
-
-        let mut evidence = match step.by {
-            Author::Us | Author::Tool | Author::Broker => Some(Evidence::Certain),
-            Author::LikelyTool => Some(Evidence::Possible),
-            Author::Unknown | Author::LikelyConsumer => Some(Evidence::Unverified),
-            Author::Consumer => None,
-        };
-        // A consumer cannot read on from a deleted offset, and may have started again at the end of the log.
-        if let Some(loss) = self.ranges.skips_mut(offsets.clone()).find(|skip| skip.is_deleted) {
-            let after_loss = loss.evidence.max(Evidence::Possible);
-            if step.by != Author::Us && (self.epoch_added_at == step.from || !moved.drops_epoch()) {
-                doubt_if_running(loss, event.time, moved.delivery);
-            }
-            // The offsets that the group was not given may be only the deleted ones.
-            if step.may_have_read_part || evidence.is_none_or(|evidence| after_loss < evidence) {
-                evidence = Some(after_loss);
-            }
-        }
-        self.pass(step, offsets, evidence, step.may_have_read_part);
-    }
-
-    /// Notes the offsets that retention has deleted ahead of the group, and those from the start of the log
-    /// to the group's next commit.
-    fn take_overtaking(&mut self, step: &Step<'a>, to: Offset) {
-        let Step { event, moved, .. } = step;
-        let Some((from, log_start)) = moved.offsets() else { return };
-        let mut delivery = moved.resumed.as_ref().map_or(Delivery::Unknown, |resumed| resumed.delivery);
-        let follows_loss = self.ranges.skips_mut(from.plus(-1)..from).any(|skip| skip.is_deleted);
-
-        let evidence = if from.plus(1) == log_start {
-            // Many consumers stay before the marker that ends a transaction.
-            Evidence::Unverified
-        } else if event.members == Members::Active {
-            // A running consumer has fetched beyond its commit, and goes on with what it was given.
-            evidence_of(delivery, Evidence::Possible).unwrap_or(Evidence::Unverified)
-        } else if follows_loss && event.members == Members::Never {
-            // Nothing shows whether a consumer with `assign()` has started and fetched since its last loss.
-            evidence_of(delivery, Evidence::Possible).unwrap_or(Evidence::Possible)
-        } else {
-            // A consumer that has stopped drops what it was given, so even a full delivery leaves a doubt.
-            evidence_of(delivery, Evidence::Certain).unwrap_or(Evidence::Possible)
-        };
-        let mut loss =
-            Skip { is_deleted: true, time: event.time, ..Skip::new(step, from..log_start, evidence, true) };
-        if let Some(resumed) = &moved.resumed {
-            doubt_if_running(&mut loss, resumed.time, delivery);
-        }
-        self.ranges.pass(from..log_start, Some(&loss));
-
-        let Some(resumed) = &moved.resumed else { return };
-        let began = resumed.began.unwrap_or(to);
-        // The offsets that the group was not given may be only the deleted ones.
-        if delivery == Delivery::Part && began == to {
-            delivery = Delivery::Unknown;
-        }
-        let later_evidence = evidence_of(delivery, evidence.max(Evidence::Possible)).unwrap_or(evidence);
-        self.pass(step, log_start..began, Some(later_evidence), delivery != Delivery::Nothing);
-        self.ranges.pass(began..to, None);
-    }
-
-    /// Takes the first commit after the group has lost its offset. The consumer has begun at the start or at
-    /// the end of the log, and only a server that has seen its first fetch can tell which.
-    fn take_return(&mut self, step: &Step<'a>, resumed: &Resumed) {
-        let from = self.position;
+    /// Takes the first commit after the step has made the offset unusable.
+    fn take_return(&mut self, step: &mut Step<'a>, resumed: &Resumed) {
         let to = resumed.position.offset;
-        // Deliveries from before the group lost its offset do not show where it began afterwards.
-        let Some(began) = resumed.began.filter(|began| !resumed.delivery.is_miss() || *began > from) else {
-            for skip in self.ranges.skips_mut(Offset::ZERO..to).filter(|skip| !skip.is_deleted) {
-                skip.doubt(Evidence::Possible);
-            }
-            // A partition that was empty gets its first commit long after the others, as a new one does.
-            let mut others = step.event.moves.iter().filter_map(|other| other.resumed.as_ref());
-            let is_idle = self.ranges.is_empty()
-                && from == Offset::ZERO
-                && others.any(|other| other.time.plus_ms(LATE_MS) < resumed.time);
-            let evidence = if is_idle { Evidence::Unverified } else { Evidence::Possible };
-            self.pass(step, from..to, Some(evidence), true);
+        if step.is_outside(to) {
+            self.cause.get_or_insert(*step);
             return;
-        };
-        let evidence = evidence_of(resumed.delivery, Evidence::Certain).unwrap_or(Evidence::Possible);
-        self.pass(step, from..began, Some(evidence), resumed.delivery == Delivery::Part);
-        self.ranges.pass(began..to, None);
+        }
+        let cause = self.cause.take();
+        if step.enters_new_log() {
+            *self = Self::default();
+        } else if cause.is_none() {
+            // Nobody knows which offset was removed, so nothing lies between that and the commit.
+            self.read_to(to);
+            self.position = to;
+            return;
+        }
+        if step.event.kind == EventKind::Overtaken {
+            self.position = step.moved.offset_after().unwrap_or(self.position).min(to);
+        }
+
+        match resumed.began {
+            Some(began) if began < self.position && resumed.delivery == Delivery::Unknown => {
+                self.ranges.pass(began..self.position.min(to), None);
+            }
+            None if !resumed.is_ours => self.doubt_skips_before(to),
+            _ => {}
+        }
+
+        let change = if step.enters_new_log() { Change::FirstInNewLog } else { self.change_after(step, to) };
+        let delivery = self.delivery_of_return(step, resumed, change);
+        let claim = claim(step.return_facts(change, delivery, resumed.is_ours));
+        step.return_claim = Some(claim);
+
+        let skip = Skip::claimed(step, self.position..to, claim.verdict);
+        self.pass(skip.map(|skip| Skip { time: resumed.time, ..skip }), delivery, resumed.began, to);
+    }
+
+    /// Returns what our server knows about the offsets from the position to the first commit. It has judged
+    /// a wider range, or has only noted the consumer's first fetch.
+    fn delivery_of_return(&self, step: &Step<'a>, resumed: &Resumed, change: Change) -> Delivery {
+        let Resumed { position, began, delivery, .. } = resumed;
+        if change == Change::Other || !step.event.is_exact {
+            return Delivery::Unknown;
+        }
+        let Some(began) = *began else { return *delivery };
+        if began <= self.position {
+            return Delivery::All;
+        }
+        match delivery {
+            Delivery::Unknown if change != Change::FirstInNewLog => Delivery::Nothing,
+            // The offsets that the group was not given may be only the deleted ones.
+            Delivery::Part if step.event.kind == EventKind::Overtaken && began == position.offset => {
+                Delivery::Unknown
+            }
+            _ => *delivery,
+        }
+    }
+
+    /// Moves the group to `to`. Without a skip, it has read the offsets on its way.
+    fn pass(&mut self, skip: Option<Skip<'a>>, delivery: Delivery, began: Option<Offset>, to: Offset) {
+        if let Some(mut skip) = skip {
+            let began = if skip.is_acknowledged { to } else { began.unwrap_or(to).min(to) };
+            skip.is_bound |= delivery == Delivery::Part && !skip.is_acknowledged;
+            self.ranges.pass(self.position..began, Some(&skip));
+            self.position = began;
+        }
+        self.ranges.pass(self.position..to, None);
+        self.position = to;
     }
 
     /// A consumer commits after it has read. So if it goes back into a skip, it may have read the lower part
     /// too. Of a skip that is only an upper bound, the lower part may have no unread record.
-    fn go_back(&mut self, step: &Step<'a>, to: Offset) {
+    fn go_back(&mut self, step: &Step<'a>, claim: Claim, to: Offset) {
+        let may_have_read = step.event.kind == EventKind::Rewind && claim.verdict != Verdict::Acknowledged;
         for skip in self.ranges.skips_mut(to.plus(-1)..to) {
-            if to < skip.offsets.end && !skip.is_deleted && (skip.is_bound || !step.by.is_tool()) {
+            if to < skip.offsets.end && !skip.is_deleted && (skip.is_bound || may_have_read) {
                 skip.doubt(Evidence::Possible);
             }
         }
     }
-}
 
-/// Returns what a delivery proves, or `None` if the group was given all offsets.
-fn evidence_of(delivery: Delivery, if_unknown: Evidence) -> Option<Evidence> {
-    match delivery {
-        Delivery::All => None,
-        Delivery::Nothing | Delivery::Part => Some(Evidence::Certain),
-        Delivery::ToOthers => Some(Evidence::Possible),
-        Delivery::Unknown => Some(if_unknown),
-    }
-}
-
-/// A consumer with `assign()` that commits soon after a loss to retention may have been running, and so may
-/// have fetched the records before they were deleted.
-fn doubt_if_running(loss: &mut Skip<'_>, commit_time: Timestamp, delivery: Delivery) {
-    let is_soon = commit_time <= loss.event.time.plus_ms(COMMIT_PAUSE_MS_MAX);
-    if is_soon && loss.event.members == Members::Never && delivery == Delivery::Unknown {
-        loss.doubt(Evidence::Possible);
+    pub(super) fn note_own_commit(&mut self, step: &Step<'a>) {
+        let is_ours = match &step.moved.resumed {
+            Some(resumed) => resumed.is_ours,
+            None => step.is_ours() || step.moved.precedes_ours,
+        };
+        if is_ours {
+            self.own_offset = step.to;
+        } else if step.from != step.to {
+            self.own_offset = None;
+        }
     }
 }

@@ -4,8 +4,9 @@ use std::ops::Range;
 
 use milepost_model::{Offset, Timestamp};
 
+use super::claim::Verdict;
 use super::step::Step;
-use crate::event::{Event, EventKind, Move};
+use crate::event::Event;
 use crate::position::Place;
 
 /// How sure a skip is, from the most to the least.
@@ -37,30 +38,42 @@ pub struct Skip<'a> {
     /// Whether the cause is that retention deleted the records. An overtaking can also cause a skip of the
     /// records after the deleted ones.
     pub is_deleted: bool,
-    /// Whether a step that is usual for the group's consumers has passed the offsets.
-    pub(super) is_likely_read: bool,
+    /// Whether somebody has confirmed a plan of milepost that has shown the skip.
+    pub(crate) is_acknowledged: bool,
 }
 
 impl<'a> Skip<'a> {
-    /// The skip of a step. It is an upper bound unless it is certain, and its event is exact.
+    /// The skip that a verdict claims of the offsets of a step, if it claims one.
     #[must_use]
-    pub fn new(step: &Step<'a>, offsets: Range<Offset>, evidence: Evidence, is_bound: bool) -> Self {
-        let Step { event, moved: Move { place, resumed, .. }, is_usual: is_likely_read, .. } = *step;
-        // A group that had no usable offset passes over the records only with its next commit.
-        let time = resumed.as_ref().map_or(event.time, |resumed| resumed.time);
-        let mut skip =
-            Self { event, place, offsets, time, evidence, is_bound, is_deleted: false, is_likely_read };
-        // Before an event that is not exact, the group may have made commits that the recorder has not seen.
-        if evidence != Evidence::Certain || !event.is_exact {
-            skip.doubt(Evidence::Possible);
-        }
-        skip
+    pub fn claimed(step: &Step<'a>, offsets: Range<Offset>, verdict: Verdict) -> Option<Self> {
+        let evidence = match verdict {
+            Verdict::Acknowledged | Verdict::Skipped => Evidence::Certain,
+            Verdict::MayHaveSkipped => Evidence::Possible,
+            Verdict::NotChecked => Evidence::Unverified,
+            Verdict::Read | Verdict::NonePassed => return None,
+        };
+        Some(Self {
+            event: step.event,
+            place: &step.moved.place,
+            offsets,
+            time: step.event.time,
+            evidence,
+            is_bound: evidence != Evidence::Certain || !step.event.is_exact,
+            is_deleted: false,
+            is_acknowledged: verdict == Verdict::Acknowledged,
+        })
     }
 
     /// Makes the skip an upper bound, and no surer than `at_most`.
     pub(super) fn doubt(&mut self, at_most: Evidence) {
         self.evidence = self.evidence.max(at_most);
         self.is_bound = true;
+    }
+
+    fn has_same_cause(&self, other: &Self) -> bool {
+        std::ptr::eq(self.event, other.event)
+            && self.is_deleted == other.is_deleted
+            && self.is_acknowledged == other.is_acknowledged
     }
 
     /// The number of offsets.
@@ -77,8 +90,45 @@ struct Stretch<'a> {
     skip: Option<Skip<'a>>,
 }
 
+/// What became of an offset.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// The group has read it.
+    Read,
+    /// The group had passed it when the history began, and is assumed to have read it.
+    BeforeHistory,
+    /// It lies before the group's first commit, and nobody knows where the group has begun.
+    BeforeFirstCommit,
+    /// The group is known to have begun after it.
+    BeforeBeginning,
+    /// A step has passed it, which is or may be a skip.
+    Passed(Evidence),
+    /// The group has never come to it.
+    Ahead,
+}
+
+impl Fate {
+    /// Whether a consumer that goes back over the offset gets its record a second time.
+    #[must_use]
+    pub fn is_read(self) -> bool {
+        matches!(self, Self::Read | Self::BeforeHistory)
+    }
+
+    /// Whether there is evidence that the group still needs the record.
+    #[must_use]
+    pub fn is_missed(self) -> bool {
+        matches!(self, Self::Passed(Evidence::Certain | Evidence::Possible) | Self::Ahead)
+    }
+
+    /// Whether the history begins too late to say anything about the offset.
+    #[must_use]
+    pub fn is_too_early(self) -> bool {
+        matches!(self, Self::BeforeHistory | Self::BeforeFirstCommit)
+    }
+}
+
 /// What became of the offsets of a partition.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Ranges<'a> {
     /// The offsets that the group has passed, sorted and without overlaps.
     stretches: Vec<Stretch<'a>>,
@@ -86,6 +136,8 @@ pub struct Ranges<'a> {
     pub(super) first: Offset,
     /// Whether the group is known to have read nothing on its way to `first`.
     pub(super) is_first_exact: bool,
+    /// The offset before the first step.
+    pub(super) history_start: Offset,
     pub(super) log_end: Option<Offset>,
 }
 
@@ -94,50 +146,43 @@ impl<'a> Ranges<'a> {
         self.stretches.is_empty()
     }
 
-    /// The parts of `offsets` that the group has read.
+    /// The parts of `offsets` with a wanted fate, in order. They do not touch each other.
     #[must_use]
-    pub fn read(&self, offsets: &Range<Offset>) -> Vec<Range<Offset>> {
-        self.select(offsets, |stretch| stretch.skip.is_none())
+    pub fn select(&self, offsets: &Range<Offset>, is_wanted: impl Fn(Fate) -> bool) -> Vec<Range<Offset>> {
+        let mut parts: Vec<Range<Offset>> = Vec::new();
+        let mut start = offsets.start;
+        while start < offsets.end {
+            let (fate, end) = self.fate_from(start);
+            let end = end.min(offsets.end);
+            if is_wanted(fate) {
+                let touching = parts.pop_if(|last| last.end == start);
+                parts.push(touching.map_or(start, |last| last.start)..end);
+            }
+            start = end;
+        }
+        parts
     }
 
-    /// The parts of `offsets` that the group is not known to have read.
-    #[must_use]
-    pub fn maybe_unread(&self, offsets: &Range<Offset>) -> Vec<Range<Offset>> {
-        complement(offsets, &self.read(offsets))
-    }
+    /// Returns the fate of an offset, and a later offset up to which all have the same fate.
+    fn fate_from(&self, offset: Offset) -> (Fate, Offset) {
+        let index = self.stretches.partition_point(|stretch| stretch.offsets.end <= offset);
+        let next = self.stretches.get(index);
+        if let Some(Stretch { offsets, skip }) = next.filter(|next| next.offsets.start <= offset) {
+            return match skip {
+                Some(skip) => (Fate::Passed(skip.evidence), offsets.end),
+                None if offset < self.history_start => {
+                    (Fate::BeforeHistory, offsets.end.min(self.history_start))
+                }
+                None => (Fate::Read, offsets.end),
+            };
+        }
 
-    /// The same without the unknown ranges: what the group has skipped since it began, or has never come to.
-    #[must_use]
-    pub fn unread(&self, offsets: &Range<Offset>) -> Vec<Range<Offset>> {
-        let offsets = &self.since_first(offsets);
-        let is_unknown = |skip: &Skip<'_>| skip.evidence == Evidence::Unverified;
-        complement(offsets, &self.select(offsets, |stretch| stretch.skip.as_ref().is_none_or(is_unknown)))
-    }
-
-    /// The part of `offsets` from where the group has begun.
-    #[must_use]
-    pub fn since_first(&self, offsets: &Range<Offset>) -> Range<Offset> {
-        offsets.start.max(self.first)..offsets.end
-    }
-
-    /// The parts of `offsets` that a move forward must warn of. It leaves out what the group has probably
-    /// read: in its usual steps, and before a first commit unless it is known where the group began.
-    #[must_use]
-    pub fn at_risk(&self, offsets: &Range<Offset>) -> Vec<Range<Offset>> {
-        let offsets = if self.is_first_exact { offsets } else { &self.since_first(offsets) };
-        let is_harmless = |skip: &Skip<'_>| skip.is_likely_read && skip.evidence == Evidence::Unverified;
-        complement(offsets, &self.select(offsets, |stretch| stretch.skip.as_ref().is_none_or(is_harmless)))
-    }
-
-    fn select(
-        &self,
-        offsets: &Range<Offset>,
-        is_wanted: impl Fn(&Stretch<'a>) -> bool,
-    ) -> Vec<Range<Offset>> {
-        let wanted =
-            self.stretches.iter().filter(|stretch| is_wanted(stretch)).map(|stretch| &stretch.offsets);
-        let parts = wanted.map(|range| range.start.max(offsets.start)..range.end.min(offsets.end));
-        parts.filter(|part| !part.is_empty()).collect()
+        let end = next.map_or(Offset(i64::MAX), |next| next.offsets.start);
+        if self.first <= offset {
+            return (Fate::Ahead, end);
+        }
+        let fate = if self.is_first_exact { Fate::BeforeBeginning } else { Fate::BeforeFirstCommit };
+        (fate, end.min(self.first))
     }
 
     /// The skips that a group at `position` does not come to again.
@@ -146,13 +191,11 @@ impl<'a> Ranges<'a> {
         for Stretch { offsets, skip } in &self.stretches {
             let Some(skip) = skip else { continue };
             let end = if skip.is_deleted { offsets.end } else { offsets.end.min(position) };
-            // Most restarts of a polled group leave an unknown range, which `History::doubtful_stop` reports.
-            let is_at_stop = skip.event.kind == EventKind::Jump && skip.event.is_polled();
-            if end <= offsets.start || (is_at_stop && skip.evidence == Evidence::Unverified) {
+            if end <= offsets.start {
                 continue;
             }
             match skips.last_mut() {
-                Some(last) if std::ptr::eq(last.event, skip.event) && last.is_deleted == skip.is_deleted => {
+                Some(last) if last.has_same_cause(skip) => {
                     last.is_bound |= skip.is_bound || last.offsets.end < offsets.start;
                     last.evidence = last.evidence.min(skip.evidence);
                     last.offsets.end = end;
@@ -222,28 +265,23 @@ impl<'a> Ranges<'a> {
     }
 }
 
-/// Returns the skip of offsets that the group has passed twice. What was read or deleted stays so, and what
-/// may have been read cannot become a certain skip.
+/// Returns the skip of offsets that the group has passed twice. What was read or deleted stays so.
 fn passed_again<'a>(old: Option<&Skip<'a>>, new: Option<&Skip<'a>>) -> Option<Skip<'a>> {
     let old = old?;
     if old.is_deleted {
-        return Some(old.clone());
+        // A plan shows that it leaves the deleted offsets behind.
+        let is_acknowledged = old.is_acknowledged || new.is_some_and(|new| new.is_acknowledged);
+        return Some(Skip { is_acknowledged, ..old.clone() });
     }
-    let mut new = new?.clone();
-    new.is_likely_read |= old.is_likely_read;
-    if old.is_bound {
-        // An unknown commit is mostly the run of a job, so a return over it is no reason for an alarm.
-        let is_commit = matches!(old.event.kind, EventKind::Reset | EventKind::Jump)
-            && !old.event.is_in_live_move()
-            && old.event.move_in(old.place).is_some_and(Move::is_forward);
-        new.doubt(if is_commit { old.evidence.max(Evidence::Possible) } else { Evidence::Possible });
-    }
-    Some(new)
-}
+    let new = new?;
 
-/// Returns `offsets` without these sorted parts.
-fn complement(offsets: &Range<Offset>, parts: &[Range<Offset>]) -> Vec<Range<Offset>> {
-    let starts = [offsets.start].into_iter().chain(parts.iter().map(|part| part.end));
-    let ends = parts.iter().map(|part| part.start).chain([offsets.end]);
-    starts.zip(ends).map(|(start, end)| start..end).filter(|gap| !gap.is_empty()).collect()
+    // A step that is not checked proves no reading, so the finding of the earlier skip returns.
+    let had_finding = old.evidence != Evidence::Unverified && !old.is_acknowledged;
+    let is_overwritten = had_finding && new.evidence == Evidence::Unverified;
+    let mut skip = if is_overwritten { old.clone() } else { new.clone() };
+    // The group may have read the offsets in either of the two steps.
+    if old.is_bound || new.evidence != Evidence::Certain {
+        skip.doubt(Evidence::Possible);
+    }
+    Some(skip)
 }

@@ -1,37 +1,16 @@
-//! One change of a group's offset in one partition.
+//! One change of a group's offset in one partition, and the evidence that its event has for the table.
 
 use milepost_model::Offset;
 
-use crate::event::{Event, EventKind, Move, is_tool};
+use super::claim::{Change, Claim, Client, Epoch, Facts, PlainUndo, Presence, Source};
+use crate::delivery::Delivery;
+use crate::event::{Event, EventKind, Move, is_mirror};
+use crate::position::Members;
 
-/// Who has made a step. From [`Author::Tool`] on, each is less likely to have skipped records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Author {
-    /// The broker, by an expiry, by retention, or with the deletion of a topic.
-    Broker,
-    /// A command of milepost.
-    Us,
-    /// Another tool.
-    Tool,
-    /// Probably another tool, because the step would be unusual for the group's consumers.
-    LikelyTool,
-    /// Nothing tells a tool from a consumer.
-    Unknown,
-    /// Unknown too, but the commit is like a consumer's. Only some tools commit in that way.
-    LikelyConsumer,
-    /// A consumer of the group, or a mirror that commits for one.
-    Consumer,
-}
+/// A consumer rarely starts, commits and ends within this time.
+const CLOSE_POLLS_MS_MAX: i64 = 3_000;
 
-impl Author {
-    /// Whether this is milepost or, at least probably, another tool.
-    #[must_use]
-    pub fn is_tool(self) -> bool {
-        matches!(self, Self::Us | Self::Tool | Self::LikelyTool)
-    }
-}
-
-/// A change of the offset that is not known to be ordinary progress.
+/// What a stored event, a polled stop or an operation of ours has done to one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Step<'a> {
     /// The event or the stop.
@@ -42,23 +21,19 @@ pub struct Step<'a> {
     pub from: Option<Offset>,
     /// The offset with which the group went on. After a removal, that is its next commit, if there is one.
     pub to: Option<Offset>,
-    /// Who has made the step.
-    pub by: Author,
+    /// The claim of the table. A renewal has none, and neither has a group's own choice of where to begin.
+    pub claim: Option<Claim>,
+    /// The claim about [`Move::resumed`].
+    pub return_claim: Option<Claim>,
     /// Whether this is the advance around a polled stop, which is not among the events of a history.
     pub is_stop: bool,
-    /// Whether the step only goes back from an offset that the consumers could not use, or did not take.
-    pub is_fallback: bool,
-    /// Whether the committer may have read a part of the offsets, although it was not given all.
-    pub(super) may_have_read_part: bool,
-    /// Whether the author is unknown, but the step is usual for the group's consumers.
-    pub(super) is_usual: bool,
     /// Whether any event so far shows members. Kafka forgets them when a group is deleted or expires.
     pub(super) had_members: bool,
     pub(super) log_end: Option<Offset>,
 }
 
 impl<'a> Step<'a> {
-    pub(super) fn new(event: &'a Event, moved: &'a Move, is_stop: bool) -> Self {
+    pub(super) fn new(event: &'a Event, moved: &'a Move) -> Self {
         let from = moved.offset_before();
         // Retention does not change the committed offset.
         let stays = event.kind == EventKind::Overtaken && moved.resumed.is_none();
@@ -68,14 +43,30 @@ impl<'a> Step<'a> {
             moved,
             from,
             to,
-            by: Author::Unknown,
-            is_stop,
-            is_fallback: false,
-            may_have_read_part: false,
-            is_usual: false,
+            claim: None,
+            return_claim: None,
+            is_stop: false,
             had_members: false,
             log_end: None,
         }
+    }
+
+    /// Whether a command of milepost has made the step.
+    #[must_use]
+    pub fn is_ours(&self) -> bool {
+        self.moved.is_ours || self.event.has_own_client()
+    }
+
+    /// Whether an undo without `--event` takes the step back, if it is the last such step.
+    #[must_use]
+    pub fn is_change(&self) -> bool {
+        self.claim.iter().chain(&self.return_claim).any(|claim| claim.undo == PlainUndo::Yes)
+    }
+
+    /// Whether the step is an advance of the table's last row, in which a reset may hide.
+    #[must_use]
+    pub fn may_hide_reset(&self) -> bool {
+        self.moved.is_forward() && self.claim.is_some_and(|claim| claim.undo == PlainUndo::IfOnlyStep)
     }
 
     /// Whether the group went on at a higher offset.
@@ -89,30 +80,14 @@ impl<'a> Step<'a> {
     #[must_use]
     pub fn leaves_invalid_offset(&self) -> bool {
         let Some(before) = &self.moved.before else { return false };
-        let is_beyond_end = self.log_end.is_some_and(|end| end < before.offset);
-        before.offset < Offset::ZERO || (is_beyond_end && before.topic_id.is_some())
+        before.offset < Offset::ZERO || (self.is_outside(before.offset) && before.topic_id.is_some())
     }
 
     /// Whether an offset may have expired in a log that has never had a record.
     #[must_use]
     pub fn is_idle_expiry(&self) -> bool {
         let may_be_expiry = matches!(self.event.kind, EventKind::Expiry | EventKind::Removal);
-        may_be_expiry && self.by != Author::Us && self.from == Some(Offset::ZERO) && self.log_end == self.from
-    }
-
-    pub(super) fn has_tool_client(&self) -> bool {
-        self.event.actor.as_ref().is_some_and(|actor| is_tool(&actor.client_id))
-    }
-
-    /// Whether a consumer has left offsets out. A tool's reset looks alike if it ends among fetched records.
-    pub(super) fn is_seek(&self) -> bool {
-        self.moved.is_jump() && !self.has_tool_client()
-    }
-
-    /// Whether the group comes back from beyond the end of its log, where no consumer can stay.
-    pub(super) fn returns_into_log(&self) -> bool {
-        let (Some(from), Some(to), Some(end)) = (self.from, self.to, self.log_end) else { return false };
-        to <= end && end < from && !self.enters_new_log()
+        may_be_expiry && !self.is_ours() && self.from == Some(Offset::ZERO) && self.log_end == self.from
     }
 
     /// Whether the group goes on in a log that is newer than the group: the topic was deleted or created
@@ -128,31 +103,81 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Whether the step is known to be more than reading, and a commit can take it back.
+    /// Whether the group had no members around the step, as Kafka demands of a tool.
     #[must_use]
-    pub fn is_change(&self) -> bool {
-        match self.event.kind {
-            EventKind::Overtaken => false,
-            // A first commit counts only if our command has added partitions to a group that had offsets.
-            EventKind::Start => self.by == Author::Us && self.event.previous.is_some(),
-            EventKind::Reset if self.moved.is_backward() => true,
-            EventKind::Reset if self.moved.is_jump() && !self.leaves_invalid_offset() => true,
-            // Polls show it as an event of its own if our command has only updated a leader epoch.
-            EventKind::Reset
-                if self.by == Author::Us && self.event.is_polled() && self.moved.is_in_place() =>
-            {
-                false
-            }
-            EventKind::Reset => self.by.is_tool() && !self.moved.is_renewal(),
-            _ => !self.is_stop,
+    pub fn lacks_members(&self) -> bool {
+        matches!(self.presence(), Presence::Stopped | Presence::Never)
+    }
+
+    pub(super) fn is_overtaken_by_one(&self) -> bool {
+        self.event.kind == EventKind::Overtaken
+            && self.moved.offsets().is_some_and(|(offset, log_start)| offset.plus(1) == log_start)
+    }
+
+    pub(super) fn is_outside(&self, offset: Offset) -> bool {
+        offset < Offset::ZERO || self.log_end.is_some_and(|end| end < offset)
+    }
+
+    /// The evidence for the event's own change. `follows_ours` says that the commit before it was ours.
+    pub(super) fn facts(&self, change: Change, follows_ours: bool) -> Facts {
+        Facts {
+            change,
+            client: self.client(),
+            source: self.source(),
+            presence: self.presence(),
+            delivery: self.moved.delivery,
+            epoch: self.epoch(follows_ours),
         }
     }
 
-    /// Whether the step is no known change, but a tool may have passed records with it.
-    #[must_use]
-    pub fn may_hide_reset(&self) -> bool {
-        let is_unproven =
-            self.event.kind == EventKind::Reset || (self.is_stop && self.by != Author::Consumer);
-        is_unproven && self.is_forward() && !self.is_change()
+    /// The evidence for the first commit after the event.
+    pub(super) fn return_facts(&self, change: Change, delivery: Delivery, is_ours: bool) -> Facts {
+        let client = if is_ours { Client::Milepost } else { Client::Other };
+        Facts { client, delivery, epoch: Epoch::Absent, ..self.facts(change, false) }
+    }
+
+    fn client(&self) -> Client {
+        if self.is_ours() {
+            return Client::Milepost;
+        }
+        let is_mirror = self.event.actor.as_ref().is_some_and(|actor| is_mirror(&actor.client_id));
+        if is_mirror { Client::Mirror } else { Client::Other }
+    }
+
+    fn source(&self) -> Source {
+        let event = self.event;
+        if event.is_exact {
+            return Source::Log;
+        }
+        let is_close = event.previous.is_some_and(|poll| event.time <= poll.plus_ms(CLOSE_POLLS_MS_MAX));
+        if is_close { Source::ClosePolls } else { Source::DistantPolls }
+    }
+
+    fn presence(&self) -> Presence {
+        let event = self.event;
+        // A recorder writes a stop or a jump only if one of the two polls has members.
+        let is_around_stop = event.kind == EventKind::Jump && event.is_polled();
+        match event.members {
+            Members::Active if event.is_exact => Presence::Throughout,
+            Members::Active => Presence::Partly,
+            Members::Empty if is_around_stop => Presence::Partly,
+            Members::Empty => Presence::Stopped,
+            Members::Never if self.had_members => Presence::Stopped,
+            Members::Never => Presence::Never,
+        }
+    }
+
+    fn epoch(&self, follows_ours: bool) -> Epoch {
+        let moved = self.moved;
+        if !self.is_stop && self.event.is_jump_by_pace() {
+            return Epoch::Dropped;
+        }
+        if moved.has_epoch_after() && (moved.has_epoch_before() || follows_ours) {
+            return Epoch::Kept;
+        }
+        if !moved.drops_epoch() {
+            return Epoch::Absent;
+        }
+        if follows_ours || moved.precedes_ours { Epoch::DroppedBesideOurs } else { Epoch::Dropped }
     }
 }

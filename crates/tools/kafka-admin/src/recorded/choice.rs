@@ -1,11 +1,11 @@
 //! Chooses the event that an undo takes back.
 
-use milepost_history::{Author, Event, EventId, EventKind, Evidence, Step, Timeline, Timelines};
+use milepost_history::{Event, EventId, EventKind, Fate, Step, Timeline, Timelines};
 
 use crate::topic_filter::{TopicFilter, is_selected};
 
 /// Returns a step of the event with this id or, without an id, of the last change in the selected partitions.
-/// If no change is known, that is the only reset of an unknown author.
+/// If no change is known, that is the only step that is not checked and had no members.
 ///
 /// # Errors
 /// If there is no such event, or if the id names a loss to retention after which nothing was skipped.
@@ -38,7 +38,7 @@ pub fn choose<'a>(
         return Ok(last);
     }
 
-    let mut resets = unknown_steps(timelines, topics).into_iter().filter(|step| !step.is_stop);
+    let mut resets = unchecked_steps(timelines, topics).into_iter().filter(Step::lacks_members);
     let Some(only) = resets.next() else {
         let scope = if topics.is_empty() { "" } else { " of these topics" };
         return Err(format!("the history has no reset, rewind, deletion or expiry{scope} to undo"));
@@ -54,29 +54,26 @@ pub fn choose<'a>(
 
 /// Returns the steps in the selected partitions that may hide a reset, the newest first.
 #[must_use]
-pub fn unknown_steps<'a>(timelines: &Timelines<'a>, topics: &[TopicFilter]) -> Vec<Step<'a>> {
+pub fn unchecked_steps<'a>(timelines: &Timelines<'a>, topics: &[TopicFilter]) -> Vec<Step<'a>> {
     let steps = timelines.values().flat_map(|timeline| &timeline.steps);
-    let mut unknown: Vec<_> = steps
+    let mut unchecked: Vec<_> = steps
         .filter(|step| step.may_hide_reset() && is_selected(topics, &step.moved.place))
         .copied()
         .collect();
-    unknown.sort_by_key(|step| std::cmp::Reverse((step.event.time, step.event.record)));
-    unknown
+    unchecked.sort_by_key(|step| std::cmp::Reverse((step.event.time, step.event.record)));
+    unchecked
 }
 
 fn last_change<'a>(timeline: &Timeline<'a>, is_undo: impl Fn(&Event) -> bool) -> Option<Step<'a>> {
-    let mut skips = timeline.skips();
-    skips.retain(|skip| skip.evidence != Evidence::Unverified && skip.event.kind == EventKind::Reset);
-    let has_skipped = |step: &Step<'_>| skips.iter().any(|skip| std::ptr::eq(skip.event, step.event));
-    let steps = timeline.steps.iter().rev().filter(|step| !step.is_fallback);
-    let mut changes = steps.filter(|step| step.is_change() || has_skipped(step));
+    let mut changes = timeline.steps.iter().rev().filter(|step| step.is_change());
     let last = *changes.next()?;
 
     // To take back the repair of a removal would remove the offsets again. Our undo may have gone to the
     // start of the log instead of the removed offset. A rewind over read records repairs nothing.
     let Some(removal) = changes.next().filter(|step| step.event.kind.is_removal()) else { return Some(last) };
-    let only_repeats = |(from, to)| to < from && timeline.ranges().unread(&(to..from)).is_empty();
+    let only_repeats =
+        |(from, to)| to < from && timeline.ranges().select(&(to..from), Fate::is_missed).is_empty();
     let is_restore = last.to == removal.from && !last.moved.offsets().is_some_and(only_repeats);
-    let is_repair = is_undo(last.event) || (last.by != Author::Us && is_restore);
+    let is_repair = is_undo(last.event) || (!last.is_ours() && is_restore);
     Some(if is_repair && last.moved.after.is_some() { *removal } else { last })
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{Author, EventKind, History, PARTS_WITHIN_MS, Place};
+use milepost_history::{EventKind, History, PARTS_WITHIN_MS, Place, Verdict};
 use milepost_model::{Offset, Timestamp};
 
 use crate::facts::GroupFacts;
@@ -91,8 +91,11 @@ pub fn steps(
 #[must_use]
 pub fn jumps<'a>(history: &'a History, group: &str) -> BTreeSet<Jump<'a>> {
     let mut jumps = BTreeSet::new();
-    for timeline in history.timelines(group, &|_| None).values() {
-        for step in timeline.steps.iter().filter(|step| !step.is_stop || step.by != Author::Consumer) {
+    for timeline in history.timelines(group).values() {
+        for step in &timeline.steps {
+            if step.is_stop && step.claim.is_some_and(|claim| claim.verdict == Verdict::Read) {
+                continue;
+            }
             // A loss to retention does not change the committed offset. Only the commit after it does.
             if step.event.kind != EventKind::Overtaken {
                 jumps.insert((&step.moved.place, step.event.time, step.to));

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_history::{Event, EventKind, History, Move, RemovedOffset, SKIP_LASTS_MS, Skip, Step};
+use milepost_history::{Event, EventKind, Fate, History, Move, RemovedOffset, SKIP_LASTS_MS, Skip, Step};
 use milepost_model::{Offset, Timestamp};
 
 use super::{Earlier, count, topic_deletions, words};
@@ -41,7 +41,7 @@ pub fn removed_offsets<'a>(
     topics: &[TopicFilter],
 ) -> Removed<'a> {
     let mut removed = Removed::default();
-    let timelines = history.timelines(&group.group, &|_| None);
+    let timelines = history.timelines(&group.group);
     let deletions = topic_deletions(history, &group.group);
     // The history may lack the newest commits, so the current offsets have the last word.
     let has_offset =
@@ -153,7 +153,7 @@ pub fn needless_replays(history: &History, now: Timestamp) -> Vec<RemovedOffset<
             };
             // A replay that brings back an earlier skip is of use.
             let replayed = to..removed.position.offset;
-            let is_needless = timeline.ranges().unread(&replayed).is_empty();
+            let is_needless = timeline.ranges().select(&replayed, Fate::is_missed).is_empty();
             if is_needless
                 && is_replaying(step, &timeline.steps[index + 1..])
                 && !is_accepted(history, &removed)

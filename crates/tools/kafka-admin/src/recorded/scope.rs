@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{
-    Author, Event, EventKind, Evidence, History, Members, Move, Position, SKIP_LASTS_MS, Step, Timeline,
+    Event, EventKind, Evidence, Fate, History, Members, Move, Position, SKIP_LASTS_MS, Step, Timeline,
     Timelines,
 };
 use milepost_model::Offset;
@@ -45,22 +45,18 @@ impl<'a> Scope<'a> {
         let mut parts = BTreeMap::new();
         for (place, timeline) in timelines.iter().filter(|(place, _)| is_selected(topics, place)) {
             for (index, step) in timeline.steps.iter().enumerate() {
-                let is_foreign = chosen.by != Author::Us && step.by != Author::Us;
+                let is_foreign = !chosen.is_ours() && !step.is_ours();
                 let is_related = is_foreign
                     && may_expire_with(step.event, chosen.event)
                     && is_same_stop(step.event, step.moved, chosen.event);
-                if !is_related && !std::ptr::eq(step.event, chosen.event) {
+                if !is_related && !is_same_change(step, chosen) {
                     continue;
                 }
                 let log_start = if is_foreign { missed_log_start(step) } else { None };
                 let part = Part { timeline, step, later: &timeline.steps[index + 1..], log_start };
-                let has_skipped = part.has_skipped(Offset::ZERO);
-                // The history joins a tool's reset with a consumer's commit that follows within seconds.
-                if has_skipped || step.by != Author::Consumer || !chosen.by.is_tool() {
-                    parts.insert(place.clone(), part);
-                }
+                parts.insert(place.clone(), part);
                 // The oldest skip has the lowest offset, from which the group gets the later ones too.
-                if has_skipped {
+                if part.has_skipped(Offset::ZERO) {
                     break;
                 }
             }
@@ -148,8 +144,7 @@ impl Part<'_> {
     fn position_before(&self) -> Option<&Position> {
         let previous = self.timeline.steps.iter().rev().nth(self.later.len() + 1);
         // To our commands a negative offset is none, so they have set a first offset.
-        let is_first =
-            self.step.by == Author::Us && self.step.is_forward() && !self.step.event.kind.is_removal();
+        let is_first = self.step.is_ours() && self.step.is_forward() && !self.step.event.kind.is_removal();
         if let Some(Step { moved: Move { before: Some(before), after: Some(after), .. }, .. }) = previous
             && Some(after.offset) == self.step.from
             && self.step.leaves_invalid_offset()
@@ -182,7 +177,7 @@ impl Part<'_> {
         let was_negative = step.moved.after.as_ref().is_some_and(|after| after.offset < Offset::ZERO);
         if was_negative
             && committed.is_some()
-            && later.iter().any(|later| later.by == Author::Us && later.from != later.to)
+            && later.iter().any(|later| later.is_ours() && later.from != later.to)
         {
             return false;
         }
@@ -193,19 +188,22 @@ impl Part<'_> {
         }
 
         // A move is undone once the group has been taken back to its old offset.
-        let mut later_offsets = later.iter().filter(|later| later.is_change()).filter_map(|later| later.to);
+        let mut later_offsets = later
+            .iter()
+            .filter(|later| later.is_change() || later.moved.is_backward())
+            .filter_map(|later| later.to);
         if !passed.is_empty() {
             // A consumer that could not use the new offset may have begun again at the start of the log.
-            let has_fallen_back = later
-                .first()
-                .is_some_and(|next| !next.by.is_tool() && next.from == step.to && next.moved.is_backward());
+            let has_fallen_back = later.first().is_some_and(|next| {
+                next.event.kind == EventKind::Rewind && !next.is_ours() && next.from == step.to
+            });
             let is_replaying =
                 has_fallen_back && committed < Some(target) && !later[1..].iter().any(Step::is_change);
             return is_replaying || !later_offsets.any(|offset| offset <= target);
         }
         // A rewind is also over once the group has read beyond its old offset.
         let has_read_on = committed.is_some_and(|committed| {
-            target < committed && timeline.ranges().unread(&(target..committed)).is_empty()
+            target < committed && timeline.ranges().select(&(target..committed), Fate::is_missed).is_empty()
         });
         !has_read_on && !later_offsets.any(|offset| offset == target)
     }
@@ -217,6 +215,13 @@ impl Part<'_> {
             std::ptr::eq(skip.event, self.step.event) && !skip.is_deleted && from < skip.offsets.end
         })
     }
+}
+
+/// Whether a step belongs to the chosen event. A recorder can write one command of ours as several events.
+fn is_same_change(step: &Step<'_>, chosen: &Step<'_>) -> bool {
+    let is_same_operation =
+        step.is_ours() && chosen.event.operation.is_some_and(|time| step.event.operation == Some(time));
+    std::ptr::eq(step.event, chosen.event) || is_same_operation
 }
 
 /// Whether `event` may be an expiry that belongs to the undo of `chosen`.

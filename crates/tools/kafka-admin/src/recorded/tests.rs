@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{Bounds, Found};
 use milepost_history::{
-    Confirmation, Damage, Event, EventKind, Hint, History, Members, Move, Place, Position, Query, Reader,
-    RecordId, Step, Tier,
+    Damage, Event, EventKind, History, Members, Move, OwnChange, Place, Position, Query, Reader, RecordId,
+    Step, Tier,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -34,16 +34,8 @@ fn event(second: i64, kind: EventKind, before: Option<i64>, after: Option<i64>) 
         is_exact: true,
         is_group_gone: false,
         actor: None,
-        moves: vec![Move {
-            delivery: milepost_history::Delivery::Unknown,
-            is_continued: false,
-            is_new_log: false,
-            place: place(),
-            before: position(before),
-            after: position(after),
-            began: None,
-            resumed: None,
-        }],
+        operation: None,
+        moves: vec![Move::new(place(), position(before), position(after))],
     }
 }
 
@@ -69,11 +61,11 @@ fn group(now: Option<i64>) -> GroupFacts {
 }
 
 fn choose<'a>(history: &'a History, named: Option<&Event>) -> Result<Step<'a>, String> {
-    choice::choose(&history.timelines("g", &|_| None), named.map(Event::id), &[], |_| false)
+    choice::choose(&history.timelines("g"), named.map(Event::id), &[], |_| false)
 }
 
 fn earlier(history: &History, event: &Event) -> super::Earlier {
-    let timelines = history.timelines("g", &|_| None);
+    let timelines = history.timelines("g");
     Scope::new(&timelines, &choose(history, Some(event)).unwrap(), &[]).earlier(history)
 }
 
@@ -89,7 +81,7 @@ fn undone_event(
     (start, end): (i64, i64),
 ) -> (OffsetPlan, Effects) {
     let chosen = choose(history, Some(event)).unwrap();
-    let mut timelines = history.timelines("g", &|_| None);
+    let mut timelines = history.timelines("g");
     timelines.get_mut(&place()).unwrap().read_to(Offset(now));
     let scope = Scope::new(&timelines, &chosen, &[]);
     let earlier = scope.earlier(history);
@@ -135,7 +127,7 @@ fn an_undo_stays_in_the_log_so_that_no_consumer_resets_itself() {
 fn a_retry_moves_only_the_partitions_in_doubt() {
     let (plan, _) = undone(&history([moved(1, 10, 100)]), 120, (0, 200));
     let history = history([moved(1, 10, 100), moved(99, 110, 10)]);
-    let timelines = history.timelines("g", &|_| None);
+    let timelines = history.timelines("g");
     let scope = Scope::new(&timelines, &timelines[&place()].steps[0], &[]);
     let other = Place::new("t", PartitionIndex(1));
     for (in_doubt, settled_count) in [(place(), 0), (other, 1)] {
@@ -282,54 +274,30 @@ fn a_cut_history_vouches_neither_for_a_position_nor_for_its_absence() {
     assert!(earlier.left_out[&place()].message.contains("too large"));
 }
 
-fn saved(second: i64, from: Option<i64>) -> Confirmation {
-    Confirmation {
-        group: "g".to_owned(),
-        place: place(),
-        from: from.map(Offset),
-        time: Timestamp(second * 1000),
-    }
-}
-
 #[test]
-fn an_operation_confirms_only_the_move_that_follows_it() {
-    let left =
-        |history: &History, confirmation| history.unconfirmed_skips(Timestamp(0), &[confirmation]).len();
-    let twice = history([moved(10, 5, 50), moved(20, 50, 5), moved(30, 5, 50)]);
-    assert_eq!([9, 29, 999].map(|second| left(&twice, saved(second, Some(5)))), [1, 0, 1]);
-    assert_eq!(left(&twice, saved(29, Some(6))), 1);
+fn an_operation_confirms_only_the_move_with_its_offsets() {
+    let left = |events: &[Event], second: i64, from, to| {
+        let mut reader = Reader::new(Query::default());
+        for event in events {
+            reader.take_event(event.clone());
+        }
+        let moves = event(0, EventKind::Reset, from, to).moves;
+        let event = Event::from_operation("g", Timestamp(second * 1000), moves);
+        reader.add_operations(vec![OwnChange { event, may_be_added: false }], None);
+        reader.finish().unconfirmed_skips(Timestamp(0)).len()
+    };
+    let twice = [moved(10, 5, 50), moved(20, 50, 5), moved(30, 5, 50)];
+    assert_eq!([9, 29, 999].map(|second| left(&twice, second, Some(5), Some(50))), [1, 0, 1]);
+    assert_eq!([left(&twice, 29, Some(6), Some(50)), left(&twice, 29, Some(5), Some(51))], [1, 1]);
 
     // The plan of a deletion does not show where the consumer will start.
     let resumed =
-        |kind| history([event(10, EventKind::Deletion, Some(5), None), event(20, kind, None, Some(50))]);
-    assert_eq!(left(&resumed(EventKind::Start), saved(9, Some(5))), 1);
-    assert_eq!(left(&resumed(EventKind::Start), saved(19, None)), 1);
-    assert_eq!(left(&resumed(EventKind::Reset), saved(19, None)), 0);
+        [event(10, EventKind::Deletion, Some(5), None), event(20, EventKind::Reset, None, Some(50))];
+    assert_eq!([left(&resumed, 9, Some(5), None), left(&resumed, 19, None, Some(50))], [1, 0]);
 
     // The reset that `below-log-start` recommends ends the matter.
-    let overtaken = history([event(10, EventKind::Overtaken, Some(5), Some(50)), moved(9000, 5, 50)]);
-    assert_eq!([8999, 9].map(|second| left(&overtaken, saved(second, Some(5)))), [0, 1]);
-}
-
-#[test]
-fn dropping_an_epoch_that_resets_have_added_leaves_a_loss_in_doubt() {
-    let with_epoch = |offset| {
-        Some(Position { leader_epoch: Some(milepost_model::LeaderEpoch(1)), ..Position::at(Offset(offset)) })
-    };
-    for has_own_epoch in [false, true] {
-        let overtaking = event(30, EventKind::Overtaken, Some(10), Some(50));
-        let mut events = [moved(10, 30, 20), moved(20, 20, 10), overtaking, moved(40, 10, 60)];
-        if has_own_epoch {
-            events[0].moves[0].before = with_epoch(30);
-        }
-        events[0].moves[0].after = with_epoch(20);
-        events[1].moves[0].before = with_epoch(20);
-        events[1].moves[0].after = with_epoch(10);
-        events[3].moves[0].before = with_epoch(10);
-        let history = history(events.map(|event| Event { members: Members::Never, ..event }));
-        let loss = history.skips(Timestamp(0)).into_iter().find(|skip| skip.is_deleted).unwrap();
-        assert_eq!(skips::facts(&loss).is_certain, has_own_epoch);
-    }
+    let overtaken = [event(10, EventKind::Overtaken, Some(5), Some(50)), moved(9000, 5, 50)];
+    assert_eq!([8999, 9].map(|second| left(&overtaken, second, Some(5), Some(50))), [0, 1]);
 }
 
 #[test]
@@ -368,6 +336,9 @@ fn an_undo_is_done_until_the_records_are_skipped_again() {
 #[test]
 fn the_undo_of_a_reset_beyond_the_end_also_ends_the_replay_that_it_has_caused() {
     let events = [moved(1, 10, 5_000), event(9, EventKind::Rewind, Some(5_000), Some(3))];
+    let mut known = history(events.clone());
+    known.log_ends.insert(place(), Offset(200));
+    assert_eq!(choose(&known, None).unwrap().event.kind, EventKind::Reset);
     assert_eq!([5, 20].map(|now| target(&events, now)), [Some(10), None]);
 }
 
@@ -375,8 +346,7 @@ fn the_undo_of_a_reset_beyond_the_end_also_ends_the_replay_that_it_has_caused() 
 fn the_unknown_ranges_that_an_undo_has_brought_back_count_as_skipped() {
     let history = history([polled(1, 10, 10, 100), moved(20, 100, 5)]);
     let (plan, after_rewind) = undone(&history, 10, (0, 200));
-    let after_undo =
-        undo::effects(&history.timelines("g", &|_| None), &choose(&history, None).unwrap(), &plan, true);
+    let after_undo = undo::effects(&history.timelines("g"), &choose(&history, None).unwrap(), &plan, true);
     assert_eq!([after_rewind.skipped_again, after_undo.skipped_again], [0, 90]);
 }
 
@@ -422,7 +392,7 @@ fn nothing_counts_as_read_between_a_reset_and_an_undo_that_polls_have_seen_with_
     reader.take_event(polled(1, 10, 30, 100));
     reader.take_event(polled(10, 65, 100, 35));
     let undo = Event::from_operation("g", Timestamp(60_000), moved(0, 100, 30).moves);
-    reader.add_operations(vec![undo], None, None);
+    reader.add_operations(vec![OwnChange { event: undo, may_be_added: true }], None);
     assert_eq!(consumed(&reader.finish()), 0);
 }
 
@@ -435,22 +405,23 @@ fn a_reset_that_two_polls_have_seen_in_parts_is_no_reading() {
 }
 
 #[test]
-fn an_unusual_advance_around_a_stop_is_not_shown_as_reading() {
-    for (began, expected) in [(30, 70), (100, 0)] {
-        let mut stop = Event { kind: EventKind::Start, ..polled(10, 20, 30, 100) };
-        stop.moves[0].began = Some(Offset(began));
+fn only_an_advance_around_a_stop_that_keeps_an_epoch_is_shown_as_reading() {
+    for (leader_epoch, expected) in [(Some(milepost_model::LeaderEpoch(0)), 70), (None, 0)] {
+        let at = |offset| Some(Position { leader_epoch, ..Position::at(Offset(offset)) });
+        let moves = vec![Move { began: Some(Offset(100)), ..Move::new(place(), at(30), at(100)) }];
+        let stop = Event { kind: EventKind::Start, moves, ..polled(10, 20, 30, 100) };
         assert_eq!(consumed(&history([polled(1, 10, 50, 30), stop])), expected);
     }
 }
 
 #[test]
-fn the_run_of_a_job_after_a_reset_is_not_the_event_to_undo() {
-    let mut run = polled(10, 20, 500, 510);
-    run.moves[0].began = Some(Offset(510));
-    let history = history([polled(1, 10, 10, 500), run]);
-    let timelines = history.timelines("g", &|event| (event.time == Timestamp(10_000)).then_some(Hint::Ours));
-    assert_eq!(choice::choose(&timelines, None, &[], |_| false).unwrap().event.time, Timestamp(10_000));
-    assert!(choose(&history, None).unwrap_err().contains("--event"), "without the log, both are unknown");
+fn a_plain_undo_takes_a_step_that_is_not_checked_only_if_it_is_alone() {
+    let run = polled(10, 20, 500, 510);
+    let time_of_choice =
+        |events: &[Event]| choose(&history(events.to_vec()), None).map(|step| step.event.time);
+    assert_eq!(time_of_choice(&[own(10, 10, 500), run.clone()]), Ok(Timestamp(10_000)));
+    assert_eq!(time_of_choice(std::slice::from_ref(&run)), Ok(Timestamp(20_000)));
+    assert!(time_of_choice(&[polled(1, 10, 10, 500), run]).unwrap_err().contains("--event"));
 }
 
 #[test]
@@ -460,11 +431,11 @@ fn reading_in_another_topic_does_not_hide_an_expiry() {
     let expiry = Event { members: Members::Never, ..event(10, EventKind::Expiry, Some(36), None) };
     let history = history([expiry, reading]);
     assert_eq!(choose(&history, None).unwrap().event.kind, EventKind::Expiry);
-    assert_eq!(choice::unknown_steps(&history.timelines("g", &|_| None), &[]).len(), 1);
+    assert_eq!(choice::unchecked_steps(&history.timelines("g"), &[]).len(), 1);
 }
 
 #[test]
-fn an_undo_warns_of_what_an_unknown_author_has_passed() {
+fn an_undo_warns_of_what_is_not_checked() {
     for unknown in [polled(1, 10, 10, 100), Event { members: Members::Never, ..moved(1, 10, 100) }] {
         for target in [0, 10] {
             let rescue = Event::from_operation("g", Timestamp(20_000), moved(0, 100, target).moves);
@@ -484,8 +455,9 @@ fn an_undo_warns_of_what_an_unknown_author_has_passed() {
 fn the_undo_of_a_backfill_warns_if_the_beginning_of_the_group_is_known() {
     let mut start = event(1, EventKind::Start, None, Some(55));
     start.moves[0].began = Some(Offset(50));
-    let by_tool = Event { members: Members::Never, ..event(1, EventKind::Start, None, Some(50)) };
-    for start in [start, by_tool] {
+    let copied =
+        Event::from_operation("g", Timestamp(1_000), event(1, EventKind::Start, None, Some(50)).moves);
+    for start in [start, copied] {
         let (_, effects) = undone(&history([start, moved(9, 60, 0)]), 10, (0, 200));
         assert_eq!(
             effects.skips,
@@ -504,7 +476,7 @@ fn reading_that_a_poll_has_seen_beside_our_rewind_is_no_event() {
 
     let mut reader = Reader::new(Query::default());
     reader.take_event(seen);
-    reader.add_operations(vec![own], None, Some(Timestamp(10_000)));
+    reader.add_operations(vec![OwnChange { event: own, may_be_added: true }], None);
     assert!(choose(&reader.finish(), None).unwrap().event.is_from_operation());
 }
 
@@ -520,12 +492,6 @@ fn a_commit_beyond_the_end_of_the_log_is_no_reading() {
         history.log_ends.insert(place(), Offset(200));
         assert_eq!(undone(&history, 10, (0, 200)).1.skipped_again, 90, "{first_commit}");
     }
-}
-
-#[test]
-fn a_reset_that_the_consumer_did_not_take_is_the_event_to_undo_whatever_the_end_of_the_log() {
-    let history = history([polled(1, 10, 10, 150), event(20, EventKind::Rewind, Some(150), Some(105))]);
-    assert_eq!(undone(&history, 105, (0, 205)).0.moves[0].new.offset, Offset(10));
 }
 
 /// Merges polls with the events of `__consumer_offsets`, which may lack those until the second `gap_end`.
@@ -570,11 +536,9 @@ fn the_offsets_topic_clears_a_polled_run_but_not_the_commit_after_a_loss() {
 }
 
 #[test]
-fn a_polled_jump_stays_unless_the_offsets_topic_explains_it() {
+fn the_offsets_topic_replaces_a_polled_jump() {
     let polls = [Event { kind: EventKind::Jump, members: Members::Active, ..polled(10, 20, 10, 9000) }];
-    for (logged, stays) in [(moved(1, 0, 5), true), (moved(15, 10, 9000), false)] {
-        assert_eq!(merged(&polls, &[logged], None).events.iter().any(Event::is_polled), stays);
-    }
+    assert!(!merged(&polls, &[moved(15, 10, 9000)], None).events.iter().any(Event::is_polled));
 }
 
 fn own(second: i64, before: i64, after: i64) -> Event {
@@ -582,7 +546,7 @@ fn own(second: i64, before: i64, after: i64) -> Event {
 }
 
 #[test]
-fn the_undo_of_a_rewind_over_short_runs_or_a_restart_only_counts_their_records() {
+fn the_undo_of_a_rewind_over_short_runs_or_a_restart_warns() {
     let runs = vec![polled(1, 10, 10, 50), polled(10, 20, 50, 100)];
     let mut restart = Event { kind: EventKind::Start, members: Members::Active, ..polled(1, 10, 10, 100) };
     restart.moves[0].began = Some(Offset(100));
@@ -590,21 +554,11 @@ fn the_undo_of_a_rewind_over_short_runs_or_a_restart_only_counts_their_records()
     for mut events in [runs, vec![restart], undone_before] {
         events.push(own(50, 100, 20));
         let (_, effects) = undone(&history(events), 20, (0, 200));
-        assert!(effects.skips.is_empty(), "{effects:?}");
         assert_eq!(
-            effects.summary[1],
-            "g: the undo passes 80 records that the history does not show as read"
+            effects.skips,
+            ["t:0: the undo skips up to 80 records that the group may never have read (offsets 20 to 99)"]
         );
     }
-}
-
-#[test]
-fn a_skip_among_the_runs_of_a_job_keeps_its_warning() {
-    let events = [polled(1, 10, 10, 30), polled(10, 20, 30, 50), own(30, 50, 100), own(40, 100, 20)];
-    assert_eq!(
-        undone(&history(events), 20, (0, 200)).1.skips,
-        ["t:0: the undo skips up to 50 records that the group may never have read (offsets 50 to 99)"]
-    );
 }
 
 #[test]

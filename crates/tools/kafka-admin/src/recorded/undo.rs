@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{Author, Event, Step, Timeline, Timelines};
+use milepost_history::{Event, Evidence, Fate, Ranges, Step, Timelines};
 use milepost_model::Offset;
 
 use super::{count, words};
@@ -29,7 +29,7 @@ pub struct Effects {
 }
 
 /// Describes what the consumers will notice if `plan`, the undo of the `chosen` step's event, is applied. If
-/// that event `is_undo`, somebody has wanted its unknown ranges back, so they count as skipped.
+/// that event `is_undo`, somebody has wanted its unchecked ranges back, so they count as skipped.
 #[must_use]
 pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, is_undo: bool) -> Effects {
     let event = chosen.event;
@@ -46,8 +46,8 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
             Some(committed) if planned.new.offset < committed => {
                 // The offsets after the end of the log have no records to repeat.
                 let end = planned.log.map_or(committed, |log| committed.min(log.end.offset));
-                let unread = ranges.maybe_unread(&(planned.new.offset..end));
-                let read = ranges.read(&(planned.new.offset..end));
+                let unread = ranges.select(&(planned.new.offset..end), |fate| !fate.is_read());
+                let read = ranges.select(&(planned.new.offset..end), Fate::is_read);
                 effects.replays.push(replay_in_words(&planned.partition, &unread, &read));
                 brought_back.extend(unread);
                 repeated.extend(read);
@@ -55,19 +55,17 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
             }
             Some(committed) => committed,
             // Our commands remove single offsets in order to bring back all records before them.
-            None if chosen.by == Author::Us && !event.is_group_gone => {
-                let all = Offset::ZERO..planned.new.offset;
-                if is_undo { all.start } else { ranges.since_first(&all).start }
-            }
+            None if chosen.is_ours() && !event.is_group_gone => Offset::ZERO,
             None => timeline.position(),
         };
         // The records before the start of the log are gone, with or without the undo.
         let passed = planned.log.map_or(from, |log| from.max(log.start.offset))..planned.new.offset;
-        let unread = if is_undo { ranges.maybe_unread(&passed) } else { ranges.at_risk(&passed) };
-        unknown_count += unproven_count(timeline, &passed) - count(&unread);
-        effects.skips.extend(skip_in_words(&planned.partition, &unread));
-        let since_first = ranges.since_first(&passed);
-        let skipped = if is_undo { ranges.maybe_unread(&since_first) } else { ranges.unread(&since_first) };
+        let risks = Risks::new(ranges, &planned.partition, &passed);
+        unknown_count += risks.too_early_count;
+        effects.skips.extend(risks.warning);
+        let is_skipped =
+            |fate: Fate| fate.is_missed() || (is_undo && fate == Fate::Passed(Evidence::Unverified));
+        let skipped = ranges.select(&passed, is_skipped);
         effects.count_skipped_again(event, planned, &skipped);
     }
 
@@ -92,12 +90,36 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
     effects
 }
 
-/// Counts the offsets that the history does not show as read, including those from before it began.
+/// What a move forward may cost in one partition.
+#[derive(Debug)]
+pub struct Risks {
+    /// The warning of offsets that are skipped, may be, or are not checked.
+    pub warning: Option<String>,
+    /// The number of offsets from before the history, which get only a note.
+    pub too_early_count: u64,
+}
+
+impl Risks {
+    /// Judges a move forward over these offsets.
+    #[must_use]
+    pub fn new(ranges: &Ranges<'_>, partition: &TopicPartition, passed: &Range<Offset>) -> Self {
+        let unread = ranges.select(passed, |fate| fate != Fate::Read && !fate.is_too_early());
+        let too_early_count = count(&ranges.select(passed, Fate::is_too_early));
+        Self { warning: skip_in_words(partition, &unread), too_early_count }
+    }
+}
+
+/// Returns the most records that a group gets a second time after the undo of an event.
 #[must_use]
-pub fn unproven_count(timeline: &Timeline<'_>, offsets: &Range<Offset>) -> u64 {
-    let history_start = timeline.steps.first().and_then(|first| first.from).unwrap_or_default();
-    let assumed = timeline.ranges().read(&(offsets.start..offsets.end.min(history_start)));
-    count(&assumed) + count(&timeline.ranges().maybe_unread(offsets))
+pub fn repeats(timelines: &Timelines<'_>, event: &Event) -> u64 {
+    let mut repeated = Vec::new();
+    for moved in &event.moves {
+        let Some(timeline) = timelines.get(&moved.place) else { continue };
+        let target = moved.before.as_ref().map_or(Offset::ZERO, |before| before.offset);
+        let is_unread = |fate| matches!(fate, Fate::Passed(Evidence::Certain) | Fate::Ahead);
+        repeated.extend(timeline.ranges().select(&(target..timeline.position()), |fate| !is_unread(fate)));
+    }
+    count(&repeated)
 }
 
 /// Says that an undo passes this many offsets which the group has only probably read. That is no warning.
@@ -143,8 +165,7 @@ impl Effects {
 }
 
 /// Says that an undo passes these offsets, if there are any.
-#[must_use]
-pub fn skip_in_words(partition: &TopicPartition, unread: &[Range<Offset>]) -> Option<String> {
+fn skip_in_words(partition: &TopicPartition, unread: &[Range<Offset>]) -> Option<String> {
     if unread.is_empty() {
         return None;
     }

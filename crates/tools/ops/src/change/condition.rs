@@ -80,7 +80,7 @@ pub(super) fn apply_once(
 
     let mut notes = Vec::new();
     for OffsetPlan { group, moves, .. } in plans {
-        let timelines = found.history.timelines(group, &|_| None);
+        let timelines = found.history.timelines(group);
         let is_done = |planned: &mut Move| {
             // An offset that has expired since, or that lies before the target, still needs its move.
             planned.old.as_ref().is_some_and(|old| old.offset >= planned.new.offset)

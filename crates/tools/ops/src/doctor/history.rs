@@ -1,25 +1,20 @@
 //! Adds what the history knows to the check of a Kafka cluster: skips, lost offsets, and its own gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
-use milepost_doctor::{AddedPartition, Command, GroupFacts, GroupKind, Log, Position};
-use milepost_history::{EventKind, Evidence, Gap, GapReason, Members, Move, SKIP_LASTS_MS, Skip};
+use milepost_doctor::{AddedPartition, GroupFacts, GroupKind, Log, Position};
+use milepost_history::{EventKind, Evidence, Fate, Gap, GapReason, Members, Place, SKIP_LASTS_MS, Skip};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::recorded::words;
-use milepost_kafka_admin::{Reason, counted, few, shown_name};
-use milepost_model::Timestamp;
+use milepost_kafka_admin::{Reason, few, shown_name};
+use milepost_model::{Offset, Timestamp};
 
-use super::{FixFlags, Scope};
+use super::Scope;
 use crate::Error;
-use crate::log::events::{self, Causes};
 use crate::recorded::{Found, HistoryOrigin, overwritten, past, removed};
-
-/// The most groups with a line about offsets that they may not have read.
-const UNVERIFIED_MAX: usize = 5;
-/// For how long a line names the groups whose advance around a stop was unusual.
-const DOUBT_LASTS_MS: i64 = 86_400_000;
 
 /// Says what the history lacks, and what became of named groups that do not exist.
 pub(super) fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup) {
@@ -71,32 +66,27 @@ pub(super) fn note_skips(
     checkup: &mut Checkup,
 ) -> Result<(), Error> {
     let now = scope.session.clock.now();
-    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let skips = match events::unconfirmed_skips(scope.session, &found.history, cluster_id.as_deref()) {
-        Ok(skips) => skips,
-        Err(error) => {
-            // Without the log of operations, our own resets count as skips too.
-            checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
-            found.history.unconfirmed_skips(now, &[])
-        }
-    };
+    let skips = found.unconfirmed_skips(now).unwrap_or_else(|error| {
+        checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
+        found.history.unconfirmed_skips(now)
+    });
 
     let names: Vec<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     checkup.facts.cluster.blindness = found.blindness(&names, now);
     checkup.facts.cluster.is_disk_full = found.is_disk_full;
 
-    let groups: BTreeMap<_, _> = checkup.facts.groups.iter().map(|group| (&*group.group, group)).collect();
-    let is_impossible =
-        |skip: &Skip<'_>| groups.get(&*skip.event.group).is_some_and(|group| leaves_log(skip, group));
     let (mut unverified, verified): (Vec<_>, Vec<_>) =
-        skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified && !is_impossible(skip));
+        skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
     // The finding `uncertain-start` says more about the first commit in a new partition.
     let added: BTreeSet<_> =
         added.iter().map(|added| (&*added.group, &*added.topic, added.partition)).collect();
     unverified.retain(|Skip { event, place, .. }| {
         event.kind != EventKind::Start || !added.contains(&(&*event.group, &*place.topic, place.partition))
     });
-    note_unverified(found, &unverified, &FixFlags::for_cluster(scope.session), now, checkup);
+    note_gaps_of_groups(found, now, checkup);
+    if !scope.groups.is_empty() {
+        note_unchecked_ranges(scope, found, &unverified, checkup);
+    }
     let is_from_recorder =
         matches!(found.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)));
     if scope.query.is_for_people && is_from_recorder {
@@ -120,11 +110,8 @@ pub(super) fn note_skips(
         .filter(|(_, event)| event.moves.iter().any(|moved| moved.is_backward() && moved.resumed.is_none()));
     partial_events.extend(rewinds.map(|(id, _)| id.to_string()));
     // After a deletion on purpose, the other partitions may be in the middle of their replay.
-    if verified.iter().any(|skip| skip.event.kind.is_removal()) {
-        let causes = Causes::read(&scope.session.with_notes().0, cluster, &found.history)?;
-        let own = verified.iter().filter(|skip| skip.event.kind.is_removal() && causes.is_ours(skip.event));
-        partial_events.extend(own.map(|skip| skip.event.id().to_string()));
-    }
+    let own_removals = verified.iter().filter(|skip| skip.event.kind.is_removal() && skip.event.is_ours());
+    partial_events.extend(own_removals.map(|skip| skip.event.id().to_string()));
     for skip in checkup.facts.groups.iter_mut().flat_map(|group| &mut group.skips) {
         skip.is_undo_partial |= partial_events.contains(&skip.event);
     }
@@ -156,21 +143,6 @@ fn returns_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
         event.moves.iter().any(|moved| moved.is_forward() && !skipped.contains(&(*id, &moved.place)))
     });
     events.keys().map(ToString::to_string).collect()
-}
-
-/// Whether a reset has gone beyond the end of the log. No consumer can have read that far.
-fn leaves_log(skip: &Skip<'_>, group: &GroupFacts) -> bool {
-    let Skip { event, place, offsets, .. } = skip;
-    let is_reset = event.kind == EventKind::Reset && event.move_in(place).is_some_and(Move::is_forward);
-    let wanted = (&*place.topic, place.partition);
-    let Ok(index) = group.partitions.binary_search_by(|facts| (&*facts.topic, facts.partition).cmp(&wanted))
-    else {
-        return false;
-    };
-    let facts = &group.partitions[index];
-    // The history is newer than the facts, so a later commit may be beyond the end that they have.
-    let is_present = matches!(facts.position, Position::Committed { offset, .. } if offset == offsets.end);
-    is_reset && is_present && matches!(facts.log, Log::Ends { end, .. } if end < offsets.end)
 }
 
 /// A recorder stores no steady commits of a consumer with `assign()`, and so no reset that looks like one.
@@ -212,8 +184,8 @@ fn note_useful_replays(found: &Found, checkup: &mut Checkup) {
             continue;
         };
         let Some(removed) = removal.from else { continue };
-        if !removal.enters_new_log() && !timeline.ranges().unread(&(timeline.position()..removed)).is_empty()
-        {
+        let missed = timeline.ranges().select(&(timeline.position()..removed), Fate::is_missed);
+        if !removal.enters_new_log() && !missed.is_empty() {
             checkup.facts.useful_replays.insert(removal.event.group.to_string());
         }
     }
@@ -278,15 +250,8 @@ pub(super) fn note_unchecked(found: &Found, checkup: &mut Checkup) {
     checkup.miss("the history", Reason::other(message));
 }
 
-/// Reports as unchecked the moves that may be skips but look like ordinary use, and the groups with too many
-/// events to keep.
-fn note_unverified(
-    found: &Found,
-    skips: &[Skip<'_>],
-    flags: &FixFlags,
-    now: Timestamp,
-    checkup: &mut Checkup,
-) {
+/// Reports the groups with too many events to keep, and those that the recorder could not read.
+fn note_gaps_of_groups(found: &Found, now: Timestamp, checkup: &mut Checkup) {
     let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     let groups_with_own_gap = |reason: GapReason| -> BTreeSet<&str> {
         let gaps =
@@ -295,24 +260,7 @@ fn note_unverified(
     };
     let noisy_groups = groups_with_own_gap(GapReason::NoisyGroup);
     let hidden_groups = groups_with_own_gap(GapReason::NotPolled);
-    // A single offset is most likely the marker of a transaction, unless a stopped group has passed it.
-    let may_be_record = |skip: &Skip<'_>| {
-        skip.count() > 1 || (skip.event.kind == EventKind::Reset && skip.event.members == Members::Empty)
-    };
-    let skips: Vec<&Skip<'_>> =
-        skips.iter().filter(|skip| names.contains(&*skip.event.group) && may_be_record(skip)).collect();
 
-    let is_in_doubt = |group: &&str| {
-        found.history.doubtful_stop(group).is_some_and(|stop| now < stop.time.plus_ms(DOUBT_LASTS_MS))
-    };
-    let doubtful = few(names.iter().copied().filter(is_in_doubt));
-
-    if !doubtful.is_empty() {
-        let message = format!(
-            "whether {doubtful} advanced by reading, because polls have missed a stop or a start; `milepost group history GROUP` has the offsets"
-        );
-        checkup.miss("the history", Reason::other(message));
-    }
     if !noisy_groups.is_empty() {
         let reason = noise_reason(&checkup.facts.groups, &noisy_groups);
         checkup.miss("the history", reason);
@@ -321,21 +269,6 @@ fn note_unverified(
         let message = format!(
             "some events of {}: the recorder could not read the group or one of its topics; check its permissions",
             few(hidden_groups)
-        );
-        checkup.miss("the history", Reason::other(message));
-    }
-
-    let skips_by_group: Vec<_> = skips.chunk_by(|skip, next| skip.event.group == next.event.group).collect();
-    for group_skips in skips_by_group.iter().take(UNVERIFIED_MAX) {
-        // Of several skips with the largest size, this takes the first.
-        let Some(largest) = group_skips.iter().rev().max_by_key(|skip| skip.count()) else { continue };
-        let message = unverified_message(largest, group_skips.len() - 1, flags);
-        checkup.miss(&largest.event.group, Reason::other(message));
-    }
-    if skips_by_group.len() > UNVERIFIED_MAX {
-        let message = format!(
-            "the same for {}; name one to see its offsets",
-            counted(skips_by_group.len() - UNVERIFIED_MAX, "other group")
         );
         checkup.miss("the history", Reason::other(message));
     }
@@ -351,25 +284,44 @@ fn noise_reason(groups: &[GroupFacts], noisy: &BTreeSet<&str>) -> Reason {
     if groups.iter().any(may_hide_skip) { Reason::incomplete(message) } else { Reason::other(message) }
 }
 
-/// Describes offsets that a group may not have read, with the command that prints them.
-fn unverified_message(skip: &Skip<'_>, other_ranges: usize, flags: &FixFlags) -> String {
-    let Skip { event, place, offsets, .. } = skip;
-    let group = shown_name(&event.group);
-    let first = offsets.start;
-    let last = offsets.end.plus(-1);
-    let more = if other_ranges == 0 {
-        String::new()
-    } else {
-        format!(" and {}", counted(other_ranges, "other range"))
-    };
-    let consume = Command::new("consume", &[&place.topic])
-        .with("--partition", place.partition.to_string())
-        .with("--from", first.to_string())
-        .with("--until", offsets.end.to_string());
+/// Names, for each group, the newest range that is not checked and that its log still has, with its undo.
+fn note_unchecked_ranges(scope: &Scope<'_>, found: &Found, skips: &[Skip<'_>], checkup: &mut Checkup) {
+    let mut lines = Vec::new();
+    for group in &checkup.facts.groups {
+        let own = skips.iter().filter(|skip| *skip.event.group == *group.group && !skip.is_deleted);
+        let existing = own.filter_map(|skip| Some((skip, existing_offsets(skip, group)?)));
+        let newest = existing.max_by_key(|(skip, offsets)| (skip.time, offsets.end.0 - offsets.start.0));
+        let Some((skip, offsets)) = newest else { continue };
 
-    format!(
-        "whether {group} has read the offsets {first} to {last} of {place}{more}; see {}; `{}` prints them",
-        words::headline(event),
-        flags.command(&consume)
-    )
+        let mut timelines = found.history.timelines(&group.group);
+        for facts in &group.partitions {
+            let timeline = timelines.get_mut(&Place::new(facts.topic.as_str(), facts.partition));
+            if let (Some(timeline), Position::Committed { offset, .. }) = (timeline, &facts.position) {
+                timeline.read_to(*offset);
+            }
+        }
+        let message = format!(
+            "whether {} has read the offsets {} to {} of {}; if {} has skipped them, {}",
+            shown_name(&group.group),
+            offsets.start,
+            offsets.end.plus(-1),
+            skip.place,
+            words::headline(skip.event),
+            past::undo_advice(scope.session, &timelines, skip.event, group.has_members())
+        );
+        lines.push((group.group.clone(), message));
+    }
+    for (group, message) in lines {
+        checkup.miss(&group, Reason::other(message));
+    }
+}
+
+/// Returns the offsets of a skip that its log still has, if there are any.
+fn existing_offsets(skip: &Skip<'_>, group: &GroupFacts) -> Option<Range<Offset>> {
+    let wanted = (&*skip.place.topic, skip.place.partition);
+    let index =
+        group.partitions.binary_search_by(|facts| (&*facts.topic, facts.partition).cmp(&wanted)).ok()?;
+    let Log::Ends { start, end, .. } = group.partitions[index].log else { return None };
+    let offsets = skip.offsets.start.max(start)..skip.offsets.end.min(end);
+    if offsets.is_empty() { None } else { Some(offsets) }
 }

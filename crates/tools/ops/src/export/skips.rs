@@ -9,7 +9,6 @@ use milepost_history::Evidence;
 use milepost_kafka_admin::Reason;
 use milepost_metrics::Skipped;
 
-use crate::log::events::unconfirmed_skips;
 use crate::recorded::{self, Wanted};
 use crate::select::Filter;
 use crate::watcher::{Pace, Schedule};
@@ -64,8 +63,7 @@ impl Skips {
     /// Replaces the skips by those that the history shows. After an error, nothing has changed.
     fn read(&mut self, cluster: &mut Cluster, filter: &Filter) -> Result<(), Error> {
         let found = recorded::load(&self.session, cluster, &Wanted::default())?;
-        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        let skips = unconfirmed_skips(&self.session, &found.history, cluster_id.as_deref())?;
+        let skips = found.unconfirmed_skips(self.session.clock.now())?;
         let listed = filter.list(cluster)?;
         let groups: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
         self.blindness_causes =

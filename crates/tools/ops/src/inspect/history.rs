@@ -70,7 +70,7 @@ pub fn history(session: &Session, query: &Query) -> Result<(GroupHistory, Timest
     if query.is_for_people
         && let Some(group) = &group
     {
-        past::offer_stops(session, &found.history, group);
+        past::offer_stops(session, &found, group);
     }
 
     // Without the permission to describe a group, its history only looks empty.

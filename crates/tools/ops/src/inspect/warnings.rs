@@ -8,7 +8,6 @@ use milepost_doctor::{Finding, Severity, over_time};
 use milepost_history::Evidence;
 use milepost_kafka_admin::{counted, shown_name};
 
-use crate::log::events;
 use crate::monitor::{Memory, Monitor, Owner};
 use crate::pipeline::Poll;
 use crate::recorded::{self, Wanted};
@@ -54,10 +53,9 @@ fn read_skips(session: &Session, cluster: &mut Cluster, groups: &[&str]) -> Resu
     let (quiet_session, _) = session.with_notes();
     let found =
         recorded::load(&quiet_session, cluster, &Wanted { groups: Some(groups), ..Wanted::default() })?;
-    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
 
     let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
-    for skip in events::unconfirmed_skips(session, &found.history, cluster_id.as_deref())? {
+    for skip in found.unconfirmed_skips(session.clock.now())? {
         let count = skip.offsets.end.0 - skip.offsets.start.0;
         if skip.evidence != Evidence::Unverified {
             *counts.entry(&skip.event.group).or_default() += count;

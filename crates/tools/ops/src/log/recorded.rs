@@ -2,53 +2,50 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{Event, EventKind, Move, Place, Position, Tier};
+use milepost_history::{Event, EventKind, Move, OwnChange, Place, Position};
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_model::Timestamp;
 
 use super::{Kind, Log, Operation, State, Subject, events};
 use crate::Session;
 
-/// Returns the changes that this machine has made to these groups, or to all.
-pub(crate) fn events(
+/// Returns the logged changes of these groups, or of all. With `may_add`, a complete change stands in for an
+/// event that the history lacks.
+pub(crate) fn changes(
     session: &Session,
+    log: &Log,
     cluster_id: Option<&str>,
     groups: Option<&BTreeSet<String>>,
-) -> Vec<Event> {
-    let since = session.clock.now().plus_ms(-Tier::Events.default_retention_ms());
-    // `Causes` reports the files that cannot be read.
-    let log = Log::read_or_note(&session.with_notes().0, Some(since));
-
+    may_add: bool,
+) -> Vec<OwnChange> {
     let mut found = Vec::new();
-    for (operation, subject) in events::changed(&log, cluster_id) {
-        // An unfinished change may have written nothing, and must not explain what somebody else has done.
-        let has_moved = operation.has_moves() && subject.state == State::Done;
-        if !has_moved || groups.is_some_and(|groups| !groups.contains(&subject.name)) {
+    for (operation, subject) in events::changed(log, cluster_id) {
+        if !events::has_ended(operation) || groups.is_some_and(|groups| !groups.contains(&subject.name)) {
             continue;
         }
         let mut moves = moves(subject);
-        if moves.is_empty() {
-            continue;
-        }
+        // An incomplete change may have written nothing, so it only explains the commits that it matches.
+        let has_moved = moves.iter().any(|moved| moved.before != moved.after);
+        let may_be_added = may_add && has_moved && operation.has_moves() && subject.state == State::Done;
         // Only an undo needs more than the offsets, and that names a single group.
-        if groups.is_some_and(|groups| groups.len() == 1) {
+        if may_be_added && groups.is_some_and(|groups| groups.len() == 1) {
             add_saved_positions(session, operation, &subject.name, &mut moves);
         }
 
         let mut event = Event::from_operation(&subject.name, Timestamp(operation.time_ms), moves);
-
         event.is_group_gone = operation.kind == Kind::Delete;
         // With this, first offsets count as a change of the group, and not as its beginning.
         if event.kind == EventKind::Start && matches!(operation.kind, Kind::Reset | Kind::Skip) {
             event.previous = Some(event.time);
         }
-        found.push(event);
+        found.push(OwnChange { event, may_be_added });
     }
     found
 }
 
 fn moves(subject: &Subject) -> Vec<Move> {
-    let changes = subject.lanes.iter().filter(|lane| lane.from != lane.to).filter_map(events::offsets);
+    let changes =
+        subject.lanes.iter().filter_map(events::offsets).filter(|(_, offsets)| *offsets != [None; 2]);
     changes
         .map(|(place, [from, to])| Move::new(place, from.map(Position::at), to.map(Position::at)))
         .collect()

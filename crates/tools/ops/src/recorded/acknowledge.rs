@@ -22,7 +22,6 @@ use milepost_model::{Offset, Timestamp};
 
 use super::{Found, HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
 use crate::log::Operation;
-use crate::log::events::unconfirmed_skips;
 use crate::monitor::Memory;
 use crate::pipeline::resolve_group;
 use crate::{Error, Session};
@@ -117,7 +116,7 @@ pub fn acknowledge(
         let removed = removed::find(session, &mut cluster, history, |other| other == group)?;
         session.fail(removed.unseen.into_iter().map(|(_, reason)| reason).collect())?;
         accepted.extend(removed.by_group.values().flatten().map(Accepted::removed));
-        skips.extend(unconfirmed_skips(session, history, metadata.cluster_id.as_deref())?);
+        skips.extend(history.unconfirmed_skips(now));
     }
     // A group that has lost all its offsets does not exist any more, but that loss can still be acknowledged.
     if accepted.is_empty()

@@ -39,17 +39,16 @@ pub(super) fn extend(cluster: &mut Cluster, history: &mut History) -> Result<(),
     Ok(())
 }
 
-/// Adds the ends of the logs in which a group has gone back, because it may have come from beyond the end.
-/// So may the removed target of a reset, and a removed offset of 0 may belong to an empty log.
+/// Adds the ends of the logs in which a commit may be outside its partition: the target of a reset or a
+/// jump, or the offset from which a group has gone back. A removed offset of 0 may belong to an empty log.
 pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Result<(), Error> {
-    let resets =
-        history.events.iter().filter(|event| event.kind == EventKind::Reset).flat_map(|event| &event.moves);
-    let targets: BTreeSet<_> =
-        resets.filter_map(|moved| Some((&moved.place, moved.after.as_ref()?.offset))).collect();
-    let moves = history.events.iter().flat_map(|event| &event.moves).filter(|moved| {
-        let (Some(removed), None) = (&moved.before, &moved.after) else { return moved.is_backward() };
-        removed.offset.0 == 0 || targets.contains(&(&moved.place, removed.offset))
-    });
+    let needs_end = |kind: EventKind, moved: &Move| {
+        let is_removed_at_zero =
+            kind.is_removal() && moved.before.as_ref().is_some_and(|old| old.offset.0 == 0);
+        matches!(kind, EventKind::Reset | EventKind::Jump) || moved.is_backward() || is_removed_at_zero
+    };
+    let moves = history.events.iter().filter(|event| !event.is_renewal());
+    let moves = moves.flat_map(|event| event.moves.iter().filter(|moved| needs_end(event.kind, moved)));
     let partitions: BTreeSet<_> = moves.map(|moved| moved.place.clone()).collect();
     if !partitions.is_empty() {
         // The plans and checks that need a log report why it cannot be read.

@@ -15,7 +15,6 @@ pub mod past;
 pub mod readers;
 mod recorder;
 pub mod removed;
-mod renewed;
 mod retired;
 pub(crate) mod rewinds;
 mod server;
@@ -30,8 +29,7 @@ use std::time::Duration;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{Damage, History, Reader, Tier};
-use milepost_kafka_admin::few;
+use milepost_history::{CONFIRMED_WITHIN_MS, Damage, History, Reader, Skip, Tier, Timelines};
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
 use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
@@ -39,8 +37,10 @@ use milepost_kafka_admin::history::tail::{TailRead, TailRequest};
 use milepost_kafka_admin::log_reader::Summarize;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
+use milepost_kafka_admin::{GroupFacts, few, gather};
 use milepost_model::Timestamp;
 
+use crate::log::Log;
 use crate::{Error, Session, ledger};
 
 pub use crate::ledger::seed;
@@ -101,6 +101,8 @@ pub struct Found {
     pub(crate) has_log_failed: bool,
     /// Why the cluster does not let this user read `__consumer_offsets`.
     log_refusal: Option<String>,
+    /// Why the log of operations cannot be read. Our own resets then count as skips too.
+    pub(crate) operations_error: Option<String>,
     /// Sentences for standard error.
     pub notes: Vec<String>,
     /// Why the server cannot use whole logs of its history.
@@ -117,6 +119,27 @@ pub struct Found {
 }
 
 impl Found {
+    /// The skips that nobody has confirmed or acknowledged. This fails if the log of operations cannot be
+    /// read, and there are skips that it might confirm.
+    pub(crate) fn unconfirmed_skips(&self, now: Timestamp) -> Result<Vec<Skip<'_>>, Error> {
+        let skips = self.history.unconfirmed_skips(now);
+        match &self.operations_error {
+            Some(error) if !skips.is_empty() => Err(Error::Failed(error.clone())),
+            _ => Ok(skips),
+        }
+    }
+
+    /// The timelines of a group up to its present offsets.
+    pub(crate) fn timelines(&self, group: &GroupFacts) -> Timelines<'_> {
+        let mut timelines = self.history.timelines(&group.group);
+        for (partition, committed) in gather::committed(group) {
+            if let Some(timeline) = timelines.get_mut(&partition) {
+                timeline.read_to(committed.offset);
+            }
+        }
+        timelines
+    }
+
     /// The sentences about damage. `notes` has them too.
     pub(crate) fn damage(&self) -> Vec<String> {
         let damaged = self.history.damage.iter().copied().map(words::damage);
@@ -235,10 +258,7 @@ fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> R
         }
     }
     loading.add_operations(metadata.cluster_id.as_deref());
-
-    let mut found = loading.finish();
-    renewed::restore_epochs(session, metadata.cluster_id.as_deref(), &mut found.history);
-    Ok(found)
+    Ok(loading.finish())
 }
 
 /// Returns the named location, or else where a recorder writes by default: the folder of this cluster, and
@@ -427,24 +447,32 @@ impl Loading<'_> {
         Ok(None)
     }
 
-    /// Adds milepost's own changes. Our server knows them all, and findings need them only beside a recorder.
+    /// Finds milepost's own changes among the events, and adds the missing ones. Our server lacks none, and
+    /// findings need them only beside a recorder.
     fn add_operations(&mut self, cluster_id: Option<&str>) {
         let is_for_command = self.wanted.offsets_log == OffsetsLog::IfNeeded && !self.wanted.is_for_findings;
-        if self.found.sources.contains(&HistoryOrigin::Server)
-            || !(is_for_command || self.found.has_recorder())
-        {
-            return;
-        }
-
         // The cluster's permissions do not guard the files, so they would show a person other people's
         // topics.
-        let mut operations = Vec::new();
-        if self.session.identity.login.is_none() {
-            operations = crate::log::recorded::events(self.session, cluster_id, self.wanted.groups.as_ref());
-        }
-        if self.found.sources.is_empty() && !operations.is_empty() {
+        let may_add = !self.found.sources.contains(&HistoryOrigin::Server)
+            && (is_for_command || self.found.has_recorder())
+            && self.session.identity.login.is_none();
+        let since = if may_add {
+            self.began.plus_ms(-Tier::Events.default_retention_ms())
+        } else {
+            self.reader.oldest_event().unwrap_or(self.began).plus_ms(-CONFIRMED_WITHIN_MS)
+        };
+
+        // `Causes` reports the single files that cannot be read.
+        let log = Log::read(self.session, Some(since)).unwrap_or_else(|error| {
+            self.found.operations_error = Some(error.to_string());
+            Log::default()
+        });
+        let groups = self.wanted.groups.as_ref();
+        let changes = crate::log::recorded::changes(self.session, &log, cluster_id, groups, may_add);
+        if self.found.sources.is_empty() && changes.iter().any(|change| change.may_be_added) {
             self.found.sources.push(HistoryOrigin::Operations);
         }
+
         // Where `__consumer_offsets` is hidden, the empty history of a deleted group passes for current.
         let lacks_log = self.extent.is_polled || self.found.sources == [HistoryOrigin::Operations];
         let mut logged_until = if lacks_log { None } else { self.extent.through };
@@ -452,8 +480,7 @@ impl Loading<'_> {
         if !is_for_command && !self.extent.is_polled && self.found.stopped.is_none() {
             logged_until = Some(self.began);
         }
-        let polled_until = if self.extent.is_polled { self.extent.through } else { None };
-        self.reader.add_operations(operations, logged_until, polled_until);
+        self.reader.add_operations(changes, logged_until);
     }
 
     /// Turns an error of the cluster, or a missing permission for a file, into a note. It returns a stop and

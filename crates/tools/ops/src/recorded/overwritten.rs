@@ -29,7 +29,7 @@ pub fn find(
             continue;
         }
         let committed = gather::committed(&gather::group(cluster, &subject.name)?);
-        let timelines = history.timelines(&subject.name, &|_| None);
+        let timelines = history.timelines(&subject.name);
         for lane in &subject.lanes {
             let Some(overwrote) = lane.overwrote else { continue };
             let Some((place, [_, Some(renewed)])) = events::offsets(lane) else { continue };

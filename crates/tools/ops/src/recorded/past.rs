@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
-use milepost_history::{Event, EventId, EventKind, History, Move};
+use milepost_history::{Event, EventId, EventKind, History, Step, Timelines};
 use milepost_kafka_admin::recorded::past::{self, Density};
-use milepost_kafka_admin::recorded::{Earlier, removed, words};
+use milepost_kafka_admin::recorded::{Earlier, choice, removed, undo, words};
 use milepost_kafka_admin::target::{PastTarget, write_time};
-use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, counted, gather, shown_name};
 use milepost_model::Timestamp;
 
 use super::{Found, HistoryOrigin, OffsetsLog, Wanted};
@@ -20,7 +20,7 @@ const FINE_AFTER_MS: i64 = 15 * 60_000;
 
 const NO_HISTORY: &str = "found no history of this cluster; `milepost record` keeps one";
 const MAY_LACK_NEWEST: &str = "the history may lack the newest events";
-/// The most events of an unknown author that a command offers.
+/// The most events that are not checked, and whose undo a command offers.
 const OFFERS_MAX: usize = 3;
 
 /// Returns the request for all events of one group.
@@ -230,7 +230,10 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
         let had_offsets = event.moves.iter().any(|moved| moved.before.is_some());
         // The offsets of a deleted topic cannot be restored.
         let advice = if had_offsets && event.kind != EventKind::TopicDeletion {
-            format!("; to get its offsets back: {}", undo_command(session, event, false))
+            format!(
+                "; to get its offsets back, which repeats no record: {}",
+                undo_command(session, event, false)
+            )
         } else {
             String::new()
         };
@@ -243,30 +246,45 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
     session.note_few(&sentences);
 }
 
-/// Offers the offsets from before the last stops of a polled group, in which a reset may hide.
-pub(crate) fn offer_stops(session: &Session, history: &History, group: &GroupFacts) {
-    let stops = history.stops_of(&group.group).rev();
-    let advances = stops.filter(|stop| stop.moves.iter().any(Move::is_forward));
-    // Ordinary restarts must not push out the stop that `doctor` doubts.
-    offer(session, group, history.doubtful_stop(&group.group).into_iter().chain(advances));
+/// Offers the offsets from before the last stops of a polled group that are not checked.
+pub(crate) fn offer_stops(session: &Session, found: &Found, group: &GroupFacts) {
+    let timelines = found.timelines(group);
+    let mut stops = choice::unchecked_steps(&timelines, &[]);
+    stops.retain(|step| step.is_stop);
+    offer(session, group, &timelines, &stops);
 }
 
-/// Prints the undo for the first few of these events, whose author is unknown.
-pub(crate) fn offer<'a>(session: &Session, group: &GroupFacts, events: impl Iterator<Item = &'a Event>) {
+/// Prints the undo for the first few events of these steps, which are not checked.
+pub(crate) fn offer(session: &Session, group: &GroupFacts, timelines: &Timelines<'_>, steps: &[Step<'_>]) {
     let mut ids = BTreeSet::new();
+    let events = steps.iter().map(|step| step.event);
     for event in events.filter(|event| ids.insert(event.id())).take(OFFERS_MAX) {
         session.note(&format!(
-            "{}: milepost cannot tell whether {} was reading ({}); if it was a reset, run: {}",
+            "{}: milepost cannot tell whether {} was reading ({}); if it was a reset, {}",
             shown_name(&group.group),
             words::headline(event),
             words::what(event),
-            undo_command(session, event, group.has_members())
+            undo_advice(session, timelines, event, group.has_members())
         ));
     }
 }
 
+/// Returns the end of a sentence that advises the undo of an event, with the records that it repeats.
+pub(crate) fn undo_advice(
+    session: &Session,
+    timelines: &Timelines<'_>,
+    event: &Event,
+    has_members: bool,
+) -> String {
+    let repeats = match undo::repeats(timelines, event) {
+        0 => "no record".to_owned(),
+        count => format!("up to {}", counted(count, "record")),
+    };
+    format!("undo it, which repeats {repeats}; run: {}", undo_command(session, event, has_members))
+}
+
 /// Returns the command line that undoes an event.
-pub(crate) fn undo_command(session: &Session, event: &Event, has_members: bool) -> String {
+fn undo_command(session: &Session, event: &Event, has_members: bool) -> String {
     let live = if has_members { " --live" } else { "" };
     let flags = format!(" --event {}{live}{}{}", event.id(), session.history_flag(), session.cluster_flags());
     quote::command("group undo", [&*event.group], &flags)

@@ -13,7 +13,7 @@ use milepost_kafka_admin::{GroupFacts, Position, Reason, commit_metadata, same_t
 
 use super::retired;
 use crate::log::Log;
-use crate::log::events::{self, Causes};
+use crate::log::events;
 use crate::{Error, Session};
 
 /// The offsets that groups still lack.
@@ -48,7 +48,6 @@ pub fn find(
     for offsets in by_group.values_mut() {
         offsets.sort_by_key(|removed| removed.place);
     }
-    let causes = Causes::read(session, cluster, history)?;
 
     let mut found = Removed::default();
     let names: Vec<&str> = by_group.keys().copied().collect();
@@ -58,7 +57,7 @@ pub fn find(
         for group in &groups {
             lacking.extend(found.still_lacking(group, &by_group[group.group.as_str()]));
         }
-        found.add(session, cluster, history, &lacking, &causes)?;
+        found.add(session, cluster, history, &lacking)?;
     }
     found.leave_out_markers(cluster)?;
     Ok(found)
@@ -72,7 +71,7 @@ fn unplanned_replays<'a>(
 ) -> Result<Vec<RemovedOffset<'a>>, Error> {
     let mut replays = needless_replays(history, session.clock.now());
     let Some(since) = replays.iter().map(|removed| removed.event.time).min() else { return Ok(replays) };
-    // `Causes` reports a log that cannot be read.
+    // The load of the history reports a log that cannot be read.
     let log = Log::read_or_note(&session.with_notes().0, Some(since));
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
@@ -133,7 +132,6 @@ impl Removed {
         cluster: &mut Cluster,
         history: &History,
         lacking: &[Lacking<'_>],
-        causes: &Causes,
     ) -> Result<(), ClientError> {
         if lacking.is_empty() {
             return Ok(());
@@ -168,7 +166,7 @@ impl Removed {
             }
 
             let is_replay = *repeated_records > 0;
-            let is_ours = causes.is_ours(event);
+            let is_ours = event.is_ours();
             let is_intended = is_retired || is_ours;
             let has_records = is_replay || position.offset < log.end.offset;
             let is_missed = has_records && !is_intended && !session.is_throw_away(&event.group);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_client::Cluster;
-use milepost_history::{Place, Step, Timelines};
+use milepost_history::{EventKind, Place, Step, Timelines};
 use milepost_model::{Offset, Timestamp};
 
 use crate::log::{Log, State, events};
@@ -76,7 +76,10 @@ impl Rewinds {
         let reaches_target = |step: &Step<'_>| {
             let Some(to) = step.to else { return false };
             // A consumer's first commit may have skipped records, even if retention has passed it since.
-            let is_move = step.by.is_tool() || step.moved.is_backward() || to == Offset::ZERO;
+            let is_move = step.event.kind == EventKind::Reset
+                || step.is_ours()
+                || step.moved.is_backward()
+                || to == Offset::ZERO;
             is_move && step.event.time >= since && (Offset::ZERO..=target).contains(&to)
         };
         if timelines.get(place).is_some_and(|timeline| timeline.steps.iter().any(reaches_target)) {

@@ -9,14 +9,14 @@ use std::io::Read;
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{EventId, EventKind, Evidence, SKIP_LASTS_MS, Skip, Timeline};
+use milepost_history::{EventId, EventKind, Evidence, SKIP_LASTS_MS, Skip, Timeline, Verdict};
 use milepost_kafka_admin::recorded::{skips, words};
 use milepost_kafka_admin::{TopicFilter, collect, counted, gather, is_selected, same_topic, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use super::past;
 use crate::error::Error;
-use crate::log::events::{self, Causes, unconfirmed_skips_at};
+use crate::log::events::{self, Causes};
 use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation};
 use crate::session::Session;
 use crate::{Code, Remark, Remedy};
@@ -64,23 +64,21 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let found = past::load_events(session, cluster, query.group, query.event)?;
     let history = &found.history;
     let causes = Causes::read(session, cluster, history)?;
-    let timelines = causes.timelines(history, &group, query.event);
+    let timelines = found.timelines(&group);
 
-    let unread_ranges = |skip: &Skip<'_>| timelines[skip.place].ranges().maybe_unread(&skip.offsets);
+    let unread_ranges =
+        |skip: &Skip<'_>| timelines[skip.place].ranges().select(&skip.offsets, |fate| !fate.is_read());
     let is_wanted =
         |skip: &Skip<'_>| query.takes(skip, session.clock.now()) && !unread_ranges(skip).is_empty();
 
-    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut all: Vec<_> = timelines.values().flat_map(skips_and_resets).collect();
-    let mut unconfirmed = unconfirmed_skips_at(session, history, cluster_id.as_deref(), ANY_AGE)?;
+    let mut unconfirmed = found.unconfirmed_skips(ANY_AGE)?;
     all.retain(is_wanted);
     unconfirmed.retain(is_wanted);
 
-    // A move without evidence, or one within a live move, may be ordinary use. It is chosen only if milepost
-    // made it or the user names it.
+    // A move without evidence may be ordinary use. It is chosen only if milepost made it or the user names it.
     let may_be_chosen = |skip: &Skip<'_>| {
-        let is_evident = skip.evidence != Evidence::Unverified && !skip.event.is_in_live_move();
-        is_evident || causes.is_ours(skip.event) || query.event == Some(skip.event.id())
+        skip.evidence != Evidence::Unverified || skip.event.is_ours() || query.event == Some(skip.event.id())
     };
     let mut candidates = all.clone();
     candidates.retain(may_be_chosen);
@@ -252,7 +250,7 @@ fn skips_and_resets<'a>(timeline: &Timeline<'a>) -> Vec<Skip<'a>> {
     for step in &timeline.steps {
         let Some((before, after)) = step.moved.offsets() else { continue };
         if step.event.kind == EventKind::Reset && !known.contains(&step.event.id()) {
-            skips.push(Skip::new(step, before..after, Evidence::Unverified, true));
+            skips.extend(Skip::claimed(step, before..after, Verdict::NotChecked));
         }
     }
     skips

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use milepost_client::groups::{self, GroupDescription, GroupKind, ListFilter, Pending};
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{Gap, GapReason, Members, PolledGroup, PolledMembers, Recorder, SeenMember};
+use milepost_history::{Gap, GapReason, Members, Poll, PolledGroup, PolledMembers, Recorder, SeenMember};
 use milepost_model::{Instant, Now, Timestamp};
 
 use super::durable_recorder::DurableRecorder;
@@ -271,16 +271,9 @@ impl Polling {
                 Members::Active | Members::Never => None,
             };
             durable.with_context(cluster, |recorder, context| {
-                let member_ids = member_ids(&description);
-                recorder.observe_stop(
-                    &group,
-                    &mut watched.polled,
-                    &member_ids,
-                    &positions,
-                    now.wall,
-                    context,
-                );
-                recorder.observe(&group, members, &positions, now.wall, context);
+                let member_ids = &member_ids(&description);
+                let poll = Poll { group: &group, members, member_ids, positions: &positions, time: now.wall };
+                recorder.observe_poll(&mut watched.polled, poll, context);
             });
             durable.store_if_full(host)?;
         }

@@ -110,7 +110,7 @@ impl Logged {
         let logs = collect::logs(cluster, existing.iter().cloned())?;
 
         self.unfinished.retain(|group, partitions| {
-            let timelines = history.timelines(group, &|_| None);
+            let timelines = history.timelines(group);
             partitions.retain(|partition, attempts| {
                 let Some(Ok(log)) = logs.get(partition) else { return true };
                 let is_rewound = |timelines: &Timelines<'_>, since| {

@@ -2,8 +2,15 @@
 //! offsets that are gone.
 //!
 //! An undo is an ordinary reset to the positions before the event, so it can take back the move of any tool.
-//! The header of `timeline/mod.rs` in the crate `history` has its rules. An undo is an event too, so a second
-//! undo takes back the first. Without a person who reads the plan (`--yes`), an undo that would skip records
+//! It has three rules:
+//!
+//! 1. *Choose* the last step that the history's table marks for a plain undo, and list the later steps that
+//!    are not checked. `undo_doubt.rs` says when it asks instead.
+//! 2. *Return* to the offset before that step, wherever its range is still unread, its replay still runs, or
+//!    the offset is missing.
+//! 3. *Warn* of a move forward over offsets that are skipped, may be, or are not checked.
+//!
+//! An undo is an event too, so a second undo takes back the first, and always warns of that. Without a person who reads the plan (`--yes`), an undo that would skip records
 //! again is refused, unless one's own last change or the event of `--event` has brought them back.
 //!
 //! A reader in another system takes the same steps, but `recorded/readers.rs` finds its event, and its
@@ -13,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{Author, Event, EventId, EventKind, Evidence, Step, Timeline};
+use milepost_history::{Event, EventId, EventKind, Evidence, Step};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::recorded::choice;
@@ -30,7 +37,7 @@ use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::{Options, Prepared, passed};
-use crate::log::events::{self, Causes};
+use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
 use crate::pipeline::{Pipeline, resolve_group};
 use crate::recorded::{Found, past, readers};
@@ -38,8 +45,6 @@ use crate::{Code, Error, Remark, Remedy, Session, quote};
 
 /// The remedy for a refused undo that would skip records which another event has brought back.
 const CONFIRM: &str = "to do it anyway, leave out --yes and confirm the plan, or use `milepost group reset`";
-/// Somebody who asks for an undo this soon after a change of milepost may mean that change.
-const RECENT_MS: i64 = 3_600_000;
 /// The most partitions for which a plan says what comes back. With more, it has only the total.
 const REPLAYS_SHOWN_MAX: usize = 3;
 
@@ -69,7 +74,9 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
 
     let id_text = id.map(|id| id.to_string());
     let (event, unfinished_attempts) = readers::to_undo(session, address, id_text.as_deref())?;
-    note_undo_of_undo(session, &address.to_string(), event.operation.as_ref());
+    if let Some(undone) = &event.operation {
+        warn_of_second_undo(session, &address.to_string(), undone, None);
+    }
     if let Some(operation) = &event.operation
         && operation.kind == Kind::Skip
         && passed::was_deleted(session, operation)
@@ -105,13 +112,20 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     Ok(prepared)
 }
 
-/// Tells a user who may expect a second undo to go further back that it takes back the first.
-fn note_undo_of_undo(session: &Session, name: &str, undone: Option<&Operation>) {
-    if undone.is_some_and(Operation::is_undo) {
-        session.note(&format!(
-            "{name}: this takes back an undo; to go further back, choose an earlier event with --event"
-        ));
+/// Warns a user who retries an undo, or expects a second one to go further back. `first` is the event that
+/// the `undone` operation has taken back, if the history has it.
+pub(super) fn warn_of_second_undo(session: &Session, name: &str, undone: &Operation, first: Option<&Event>) {
+    if !undone.is_undo() {
+        return;
     }
+    let change = match (first, &undone.undoes) {
+        (Some(event), _) => words::headline(event),
+        (None, Some(id)) => format!("the change {id}"),
+        (None, None) => "the change before it".to_owned(),
+    };
+    let message = format!("{name}: this takes back an undo, and so repeats {change}");
+    let remedy = "to go further back, choose an earlier event with --event";
+    session.warn(Remark::manual(Code::RepeatsChange, message, remedy));
 }
 
 /// Plans the undo of the event `id` of a Kafka group, or else of its last event.
@@ -133,11 +147,10 @@ fn plan_for_group(
     let found = load_history(session, &mut cluster, name, id)?;
     let history = &found.history;
     let causes = Causes::read(session, &mut cluster, history)?;
-    let timelines = causes.timelines(history, &group, None);
-    let mut past = GroupPast { session, group: &group, found: &found, causes: &causes, timelines, options };
+    let timelines = found.timelines(&group);
+    let past = GroupPast { session, group: &group, found: &found, causes: &causes, timelines, options };
     let chosen = choose(&past, &mut cluster, id)?;
     let event = chosen.event;
-    past.timelines = causes.timelines(history, &group, Some(event.id()));
     let cause = causes.operation_behind(event);
     refuse_new_partitions(name, cause)?;
     if id.is_none() && event.record.is_none() {
@@ -163,15 +176,12 @@ fn plan_for_group(
     facts.left_out.extend(earlier.left_out);
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
 
-    let undoes = cause.map_or_else(|| event.id().to_string(), |operation| operation.id.clone());
+    let undoes = causes.undo_id(event);
     // If a consumer has overwritten our last undo, the history takes that commit for reading.
     let last_operation = history.events_of(name).rev().find_map(|event| causes.operation_behind(event));
     let last_attempt = last_operation.filter(|last| last.undoes.as_ref() == Some(&undoes));
     let to_retry = last_attempt.map(|attempt| partitions_in_doubt(attempt, name)).unwrap_or_default();
-    let mut settled = plan.moves.clone();
     let settled_count = scope.leave_settled(&mut plan, &to_retry);
-    let needed = plan.all_partitions();
-    settled.retain(|planned| !needed.contains(&planned.partition));
     let kind = cause.map(|cause| cause.kind);
     way_back::spare_first_offsets(session, &mut cluster, &mut plan, &scope.first_offsets(), kind)?;
     past.check_vanished_offsets(&chosen, &plan, id.is_some())?;
@@ -188,10 +198,14 @@ fn plan_for_group(
             counted(settled_count, "partition")
         ));
     }
-    past.report_unproven_reading(&chosen, &plan, &settled);
-    let open_skip = if id.is_none() { report_open_skip(&past, &mut cluster, &chosen, &plan)? } else { None };
-    note_undo_of_undo(session, &shown_name(name), cause);
-    let may_end_replay = event.kind.is_removal() && chosen.by != Author::Broker;
+    let open_skip = if id.is_none() { report_open_skip(&past, &chosen, &plan) } else { None };
+    if let Some(undone) = cause
+        && !plan.is_noop()
+    {
+        let first = history.events_of(name).rfind(|event| Some(causes.undo_id(event)) == undone.undoes);
+        warn_of_second_undo(session, &shown_name(name), undone, first);
+    }
+    let may_end_replay = matches!(event.kind, EventKind::Deletion | EventKind::Removal);
     if may_end_replay {
         way_back::warn_of_ended_replay(session, &group, &plan, event.is_group_gone);
     }
@@ -231,9 +245,7 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
         chosen.as_ref().ok().map(|step| step.event.time),
     );
     if chosen.is_err() {
-        let unknown = choice::unknown_steps(timelines, &options.topics);
-        past::offer(session, group, unknown.iter().filter(|step| !step.is_stop).map(|step| step.event));
-        past::offer_stops(session, &found.history, group);
+        past::offer(session, group, timelines, &choice::unchecked_steps(timelines, &options.topics));
         // A consumer that skips by itself, as after retention has passed it, leaves no change to choose.
         if id.is_none() && group.unknown.is_none() && found.is_followed() {
             let flags = session.history_flag() + &session.cluster_flags();
@@ -248,12 +260,9 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
     let chosen =
         chosen.map_err(|why| group.unknown.clone().unwrap_or(Reason::other(format!("{name}: {why}"))))?;
 
-    let event = chosen.event;
-    let mut skips = timelines.values().flat_map(Timeline::skips);
-    let is_evident =
-        skips.any(|skip| std::ptr::eq(skip.event, event) && skip.evidence != Evidence::Unverified);
-    if id.is_none() && !chosen.is_change() && !is_evident {
-        let message = format!("{name}: the event {} may be an ordinary commit of a consumer", event.id());
+    if id.is_none() && !chosen.is_change() {
+        let message =
+            format!("{name}: the event {} may be an ordinary commit of a consumer", chosen.event.id());
         session.warn(Remark::manual(
             Code::UncertainEvent,
             message,
@@ -317,25 +326,13 @@ fn report_effects(session: &Session, effects: &Effects) {
 
 /// Names the oldest unconfirmed skip whose records the undo of the last event does not bring back. Returns
 /// the event of that skip.
-fn report_open_skip(
-    past: &GroupPast<'_>,
-    cluster: &mut Cluster,
-    last: &Step<'_>,
-    plan: &OffsetPlan,
-) -> Result<Option<EventId>, Error> {
-    let GroupPast { session, found: Found { history, .. }, causes, timelines, options, .. } = past;
-    let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) -> Option<EventId> {
+    let GroupPast { session, found: Found { history, .. }, timelines, options, .. } = past;
     let targets: BTreeMap<_, _> =
         plan.moves.iter().map(|planned| (&planned.partition, planned.new.offset)).collect();
 
     // If the log of operations cannot be read, the note may name a confirmed reset, which does no harm.
-    let mut open = events::unconfirmed_skips(session, history, cluster_id.as_deref())
-        .unwrap_or_else(|_| history.unconfirmed_skips(session.clock.now(), &[]));
-    // If polls have only guessed at the last event, the person may mean an own skip shortly before it.
-    if last.by == Author::LikelyTool && last.event.is_polled() && last.moved.is_forward() {
-        let own = timelines.values().flat_map(Timeline::skips).filter(|skip| causes.is_ours(skip.event));
-        open.extend(own.filter(|skip| session.clock.now() < skip.time.plus_ms(RECENT_MS)));
-    }
+    let mut open = history.unconfirmed_skips(session.clock.now());
     open.retain(|skip| {
         let is_brought_back = targets.get(skip.place).is_some_and(|target| *target <= skip.offsets.start);
         skip.evidence != Evidence::Unverified
@@ -345,20 +342,18 @@ fn report_open_skip(
             && !is_brought_back
     });
 
-    let Some(event) = open.iter().map(|skip| skip.event).min_by_key(|event| event.time) else {
-        return Ok(None);
-    };
+    let event = open.iter().map(|skip| skip.event).min_by_key(|event| event.time)?;
     let group = shown_name(&event.group);
-    let command = past::undo_command(session, event, past.group.has_members());
     session.note(&format!(
-        "{group}: this does not bring back the records that {} passed over; for those, run: {command}",
-        words::headline(event)
+        "{group}: this does not bring back the records that {} passed over; for those, {}",
+        words::headline(event),
+        past::undo_advice(session, timelines, event, past.group.has_members())
     ));
-    if last.by != Author::Us {
+    if !last.is_ours() {
         let message = format!("{group}: any records that the event {} has skipped stay unread", event.id());
         session.warn(Remark::manual(Code::UncertainEvent, message, "undo that event instead"));
     }
-    Ok(Some(event.id()))
+    Some(event.id())
 }
 
 /// Refuses an undo that would skip records again, for a caller who would not see the warning. `is_named` says
@@ -410,8 +405,8 @@ pub(super) fn plan_undelete(
     // The group has committed again since the removal, and has skipped records with that. Only an undo moves
     // it back.
     if let Some(event) = removed.to_undo {
-        let command = past::undo_command(session, event, group.has_members());
-        session.note(&format!("{name}: to bring the skipped records back, run: {command}"));
+        let advice = past::undo_advice(session, &found.timelines(&group), event, group.has_members());
+        session.note(&format!("{name}: the removal has skipped records; to bring them back, {advice}"));
     }
     if removed.earlier.partitions().next().is_none() {
         past::note_gap_after(session, &found.history, &group.group, None);

@@ -2,24 +2,21 @@
 //! and leave the records that the user means unread.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
-use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{Author, Event, Members, SKIP_LASTS_MS, Step, Timelines};
-use milepost_kafka_admin::plan::{Move, OffsetPlan, Presence};
-use milepost_kafka_admin::recorded::choice;
-use milepost_kafka_admin::recorded::words;
-use milepost_kafka_admin::{GroupFacts, few, gather, shown_name, snapshot};
+use milepost_client::Cluster;
+use milepost_history::{
+    self as history, Event, EventKind, Members, PlainUndo, Position, SKIP_LASTS_MS, Step, Timelines,
+};
+use milepost_kafka_admin::plan::{Move, OffsetPlan};
+use milepost_kafka_admin::recorded::{choice, words};
+use milepost_kafka_admin::{GroupFacts, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
-use milepost_systems::kafka::{commit_in_saved_lane, logs};
 
-use crate::addresses::is_kafka;
 use crate::change::Options;
 use crate::log::events::{self, Causes};
-use crate::log::recorded::load_snapshot;
 use crate::log::{Kind, Log, State};
 use crate::recorded::{Found, past};
-use crate::{Code, Error, Remark, Remedy, Session, quote};
+use crate::{Code, Error, Remark, Session, quote};
 
 /// Fails if the group's last logged change since a time is unfinished, and so may be missing in the history.
 /// A note then names the command that restores its snapshot.
@@ -75,14 +72,6 @@ pub(super) struct GroupPast<'a> {
     pub(super) options: &'a Options,
 }
 
-/// The way from the history's last offset in a partition, if it has one, to the present offset.
-struct UnrecordedStep {
-    partition: TopicPartition,
-    from: Option<Offset>,
-    to: Offset,
-    by: Author,
-}
-
 impl GroupPast<'_> {
     /// An undo on another machine shows only by restoring the very commit before a step.
     pub(super) fn may_be_undo(&self, Step { event, moved, .. }: &Step<'_>) -> bool {
@@ -117,112 +106,82 @@ impl GroupPast<'_> {
         Ok(())
     }
 
-    /// Names the steps after the last known change that may be resets. Fails if one of them probably is, or
-    /// if that change is over and not one's own.
+    /// Lists the steps after the chosen one that are not checked. Fails if the present offsets show a newer
+    /// change, or if such steps follow another tool's change that is over a week old.
     pub(super) fn check_later_steps(&self, chosen: &Step<'_>, plan: &OffsetPlan) -> Result<(), Error> {
-        let Self { session, group, found, .. } = self;
+        let Self { session, group, timelines, .. } = self;
+        let mut later = choice::unchecked_steps(timelines, &self.options.topics);
+        later.retain(|step| step.event.time > chosen.event.time);
+        past::offer(session, group, timelines, &later);
+
+        let unrecorded = self.unrecorded_steps(chosen.event, plan);
+        let has_newer_change = unrecorded.iter().any(|(_, undo)| *undo == PlainUndo::Yes);
         let time = chosen.moved.resumed.as_ref().map_or(chosen.event.time, |resumed| resumed.time);
         let is_old = session.clock.now() > time.plus_ms(SKIP_LASTS_MS);
-        let is_over = is_old || (self.causes.is_undo(chosen.event) && plan.is_noop());
-
-        let mut unknown = choice::unknown_steps(&self.timelines, &self.options.topics);
-        unknown.retain(|step| step.event.time > chosen.event.time && (is_old || step.by != Author::Consumer));
-        let mut unrecorded = self.unrecorded_steps(chosen, plan);
-        let is_in_doubt = is_over && !(unknown.is_empty() && unrecorded.is_empty());
-        let must_ask = unrecorded.iter().any(|step| step.by.is_tool())
-            || (is_in_doubt && !self.causes.is_own_change(chosen.event));
-        let why = "milepost cannot tell whether another tool has moved the group since the last known change";
-        let may_mean_other = plan.is_noop() && unknown.iter().any(|step| step.by == Author::Unknown);
-        if (is_in_doubt || may_mean_other) && !must_ask {
-            let message = format!("{}: {why}", shown_name(&plan.group));
-            session.warn(Remark::manual(Code::UncertainEvent, message, "check that you mean that change"));
-        } else if !must_ask {
-            // Without a history, all reading is unrecorded, so only what stays in doubt gets a line.
-            unrecorded.retain(|step| step.by == Author::Unknown);
-            unrecorded.retain(|step| chosen.event.move_in(&step.partition).is_none());
-        }
-        past::offer(session, group, unknown.iter().map(|step| step.event));
-        self.note_unrecorded(unrecorded, plan);
-        if !must_ask {
+        let is_in_doubt = is_old && !(later.is_empty() && unrecorded.is_empty());
+        if !has_newer_change && !is_in_doubt {
             return Ok(());
         }
 
-        if unknown.is_empty() {
-            past::offer_stops(session, &found.history, group);
+        let why = "milepost cannot tell whether another tool has moved the group since the last known change";
+        let notes = unrecorded.iter().filter_map(|(moved, _)| self.way_back(moved));
+        session.note_few(&notes.collect::<Vec<_>>());
+        if has_newer_change || !self.causes.is_own_change(chosen.event) {
+            return Err(self.refusal(why, chosen.event));
         }
-        Err(self.refusal(why, chosen.event))
+        let message = format!("{}: {why}", shown_name(&plan.group));
+        session.warn(Remark::manual(Code::UncertainEvent, message, "check that you mean that change"));
+        Ok(())
     }
 
-    fn note_unrecorded(&self, steps: Vec<UnrecordedStep>, plan: &OffsetPlan) {
-        let mut notes = Vec::new();
-        let mut unseen = Vec::new();
-        for UnrecordedStep { partition, from, to, .. } in steps {
-            match from.filter(|from| *from < to) {
-                Some(from) => {
-                    notes.push(unproven_reading(self.session, plan, &partition, from..to).to_string());
-                }
-                None => unseen.push(partition.to_string()),
-            }
-        }
-        if !unseen.is_empty() {
-            notes.push(format!(
-                "{}: no history has the earlier offsets of {}; if those were moved, reset them to a time",
-                shown_name(&plan.group),
-                few(unseen.iter().map(String::as_str))
-            ));
-        }
-        self.session.note_few(&notes);
-    }
-
-    /// Returns the steps from the history's last offsets to the present ones, if no history covers that time.
-    fn unrecorded_steps(&self, chosen: &Step<'_>, plan: &OffsetPlan) -> Vec<UnrecordedStep> {
-        let last = chosen.event;
-        let Self { session, group, found, .. } = self;
+    /// Takes the present offsets for one more poll, if no history covers the time since the last event.
+    /// Returns the moves that are a change, or are not checked.
+    fn unrecorded_steps(&self, last: &Event, plan: &OffsetPlan) -> Vec<(history::Move, PlainUndo)> {
+        let Self { group, found, .. } = self;
         let has_gap = found.history.gaps_of(&group.group).any(|gap| gap.until > last.time);
         if found.is_current && !(last.is_from_operation() && has_gap) {
             return Vec::new();
         }
-        let snapshot = self.causes.operation_behind(last).and_then(|cause| load_snapshot(session, cause));
-        let have_others_moved = snapshot.as_ref().is_none_or(|saved| has_moved_elsewhere(group, last, saved));
         let members = if group.has_members() { Members::Active } else { Members::Empty };
-        let epochs = self.timelines[&chosen.moved.place].epochs;
-        let points: BTreeMap<_, _> = found.history.points_of(&group.group).collect();
+        let poll = Event::new(&group.group, EventKind::Reset, self.session.clock.now(), members, Vec::new());
+        let committed = gather::committed(group);
         let logs = plan.moves.iter().filter_map(|planned| Some((&planned.partition, planned.log?)));
         let ends: BTreeMap<_, _> = logs.map(|(partition, log)| (partition, log.end.offset)).collect();
 
         let mut steps = Vec::new();
-        for (partition, present) in gather::committed(group) {
-            let last_move = last.move_in(&partition);
-            // After a removal, the last known offset is the removed one.
-            let known = points
-                .get(&partition)
-                .and_then(|points| points.iter().rev().find_map(|point| point.position.as_ref()));
-            // A consumer goes back by itself if its offset is removed, or beyond the end of the log.
-            let mut from = known.map(|known| known.offset);
-            let is_removed = last_move.is_some_and(|moved| moved.next_position().is_none());
-            if is_removed || from.zip(ends.get(&partition)).is_some_and(|(from, end)| from > *end) {
-                from = from.map(|from| from.min(present.offset));
-            }
-            let has_moved = from != Some(present.offset) && (last_move.is_some() || have_others_moved);
-            if !has_moved || !self.options.takes(&partition) {
+        for (partition, points) in found.history.points_of(&group.group) {
+            let Some(known) = points.last().and_then(|point| point.position.as_ref()) else { continue };
+            let (Some(present), Some(timeline)) = (committed.get(partition), self.timelines.get(partition))
+            else {
+                continue;
+            };
+            if known.offset == present.offset || !self.options.takes(partition) {
                 continue;
             }
-            let to = present.offset;
-            let by = epochs.author_since(from, to, present.leader_epoch.is_some(), members);
-            steps.push(UnrecordedStep { partition, from, to, by });
-        }
-
-        // An offset of 0 belongs to an idle partition, unless nothing else explains that others have moved.
-        let is_idle = |step: &UnrecordedStep| step.from.is_none() && step.to == Offset::ZERO;
-        let is_other = |step: &UnrecordedStep| last.move_in(&step.partition).is_none();
-        if snapshot.is_none() || steps.iter().any(|step| !is_idle(step) && is_other(step)) {
-            steps.retain(|step| !is_idle(step));
-        }
-        // A recorder that runs has seen the reading, and lacks only the last seconds.
-        if !found.is_current && found.is_followed_lately(session.clock.now()) {
-            steps.retain(|step| step.by != Author::LikelyConsumer);
+            let present = Position { leader_epoch: present.leader_epoch, ..Position::at(present.offset) };
+            let moved = history::Move::new(partition.clone(), Some(known.clone()), Some(present));
+            let Some(claim) = timeline.claim_of_poll(&poll, &moved, ends.get(partition).copied()) else {
+                continue;
+            };
+            if matches!(claim.undo, PlainUndo::Yes | PlainUndo::IfOnlyStep) {
+                steps.push((moved, claim.undo));
+            }
         }
         steps
+    }
+
+    /// Says that the group may have been moved forward, with the command that goes back.
+    fn way_back(&self, moved: &history::Move) -> Option<String> {
+        let (start, end) = moved.offsets().filter(|(start, end)| start < end)?;
+        let live = if self.group.has_members() { " --live" } else { "" };
+        let topic = quote::flag("--topic", &moved.place.to_string());
+        let flags = format!("{topic} --if-at {end}{live}{}", self.session.cluster_flags());
+        let command = quote::command("group reset", [self.group.group.as_str(), &start.to_string()], &flags);
+        Some(format!(
+            "{} {}: no history shows how the group came from {start} to {end}; if something has moved it there, run: {command}",
+            shown_name(&self.group.group),
+            moved.place
+        ))
     }
 
     fn refusal(&self, why: &str, last: &Event) -> Error {
@@ -230,84 +189,12 @@ impl GroupPast<'_> {
         let older = if self.causes.is_undo(last) {
             "the last known change is itself an undo; `milepost group history` lists the events".to_owned()
         } else {
-            let command = past::undo_command(self.session, last, self.group.has_members());
-            format!("to undo only {}, run: {command}", words::headline(last))
+            let advice = past::undo_advice(self.session, &self.timelines, last, self.group.has_members());
+            format!("if you mean {}, {advice}", words::headline(last))
         };
         Error::Failed(format!(
             "{}: nothing was changed, because {why}; {older}",
             shown_name(&self.group.group)
         ))
     }
-
-    /// Says where a plan takes commits for reading, although no `__consumer_offsets` shows that.
-    /// `settled` has the moves that the undo has left out as done.
-    pub(super) fn report_unproven_reading(&self, chosen: &Step<'_>, plan: &OffsetPlan, settled: &[Move]) {
-        if self.found.is_current {
-            return;
-        }
-        let mut notes = Vec::new();
-        for Move { partition, old, new, .. } in settled {
-            let Some(present) = old.as_ref().filter(|present| present.offset > new.offset) else { continue };
-            let remark = unproven_reading(self.session, plan, partition, new.offset..present.offset);
-            // After a rewind, and where a recorder has seen no reset, reading is to be expected.
-            if plan.is_noop() && !chosen.moved.is_backward() && !self.found.is_followed() {
-                self.session.warn(remark);
-            } else {
-                notes.push(remark.to_string());
-            }
-        }
-        self.session.note_few(&notes);
-    }
-}
-
-/// Whether an offset that the event has left alone differs from what the snapshot before the event has saved.
-/// Without a history, reading there looks just like a reset.
-fn has_moved_elsewhere(group: &GroupFacts, event: &Event, saved: &snapshot::Snapshot) -> bool {
-    let mut offsets: Vec<(TopicPartition, Option<Offset>)> = Vec::new();
-    let mut others_checksum = None;
-    for row in saved.rows.iter().filter(|row| row.group == group.group) {
-        others_checksum = row.others_checksum;
-        let Some(snapshot::Place { partition, committed, .. }) = &row.place else { continue };
-        offsets.push((partition.clone(), committed.as_ref().map(|committed| committed.offset)));
-    }
-    // A change by address has saved a reader, which has no checksum.
-    let readers = saved
-        .readers
-        .iter()
-        .filter(|reader| is_kafka(&reader.address) && reader.address.name() == group.group);
-    for lane in readers.flat_map(|reader| &reader.lanes) {
-        let Some(partition) = logs::partition_of(&lane.name) else { continue };
-        offsets.push((partition, commit_in_saved_lane(lane).map(|committed| committed.offset)));
-    }
-
-    let mut present = gather::committed(group);
-    for (partition, saved_offset) in offsets {
-        let offset = present.remove(&partition).map(|present| present.offset);
-        if event.move_in(&partition).is_none() && offset != saved_offset {
-            return true;
-        }
-    }
-    snapshot::checksum(&present) != others_checksum
-}
-
-/// Says that the group may have been moved over these offsets, with the command that goes back.
-fn unproven_reading(
-    session: &Session,
-    plan: &OffsetPlan,
-    partition: &TopicPartition,
-    offsets: Range<Offset>,
-) -> Remark {
-    let Range { start, end } = offsets;
-    let message = format!(
-        "{} {partition}: milepost cannot prove that the group has read from {start} to {end}; if something has moved it there, run",
-        shown_name(&plan.group)
-    );
-    let live = if matches!(plan.presence, Presence::Members { .. }) { " --live" } else { "" };
-    let flags = format!(
-        "{} --if-at {end}{live}{}",
-        quote::flag("--topic", &partition.to_string()),
-        session.cluster_flags()
-    );
-    let command = quote::command("group reset", [plan.group.as_str(), &start.to_string()], &flags);
-    Remark::new(Code::UncertainEvent, message, Remedy::Command(command))
 }

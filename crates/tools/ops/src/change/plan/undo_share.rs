@@ -85,6 +85,8 @@ pub(super) fn plan(
         session.warn(Remark::manual(Code::SkipsRecords, message, way_back::CHECK));
     }
 
+    super::undo::warn_of_second_undo(session, &shown, last, None);
+
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.undoes = Some(last.id.clone());
     prepared.finishes = unfinished_attempts;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Shift, Span};
-use milepost_kafka_admin::recorded::{count, undo};
+use milepost_kafka_admin::recorded::undo::{self, Risks};
 use milepost_kafka_admin::{GroupFacts, collect, counted, few, shown_name};
 use milepost_model::Offset;
 
-use crate::log::events::{self, Causes};
+use crate::log::events;
 use crate::log::{Kind, Operation};
 use crate::recorded::{self, OffsetsLog, Wanted};
 use crate::{Code, Error, Remark, Session};
@@ -120,12 +120,11 @@ pub(super) fn skips_nothing(
         }
         Err(other) => return Err(other),
     };
-    let causes = Causes::read(session, cluster, &history)?;
 
     let mut skips = Vec::new();
     for plan in plans {
         let moves = moves_of(operation, &plan.group);
-        let mut timelines = history.timelines(&plan.group, &|event| causes.hint(event));
+        let mut timelines = history.timelines(&plan.group);
         let mut unknown_count = 0;
         for Move { partition, old, new, .. } in plan.moves.iter().filter(is_forward) {
             let (Some(old), Some(timeline)) = (old, timelines.get_mut(partition)) else {
@@ -137,9 +136,9 @@ pub(super) fn skips_nothing(
             if plan.share.is_some() || !is_within_rewind {
                 return Ok(false);
             }
-            let unread = timeline.ranges().at_risk(&passed);
-            skips.extend(undo::skip_in_words(partition, &unread));
-            unknown_count += undo::unproven_count(timeline, &passed) - count(&unread);
+            let risks = Risks::new(timeline.ranges(), partition, &passed);
+            skips.extend(risks.warning);
+            unknown_count += risks.too_early_count;
         }
         session.note_few(undo::unknown_in_words(&plan.group, unknown_count).as_slice());
     }

@@ -104,7 +104,7 @@ fn is_excused(
 }
 
 fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) -> Result<(), String> {
-    let skips = history.unconfirmed_skips(Timestamp(0), &[]);
+    let skips = history.unconfirmed_skips(Timestamp(0));
     for consumer in &world.consumers {
         for (partition, (lane, log)) in consumer.lanes.iter().zip(&world.logs).enumerate() {
             let is_its = |skip: &&Skip<'_>| {
