@@ -50,6 +50,25 @@ fn one_event_is_one_finding_for_people_and_its_undo_says_what_it_repeats() {
 }
 
 #[test]
+fn the_undos_of_single_partitions_are_counted_apart_and_added_up_for_people() {
+    let server = server_without_history();
+    fill_second_partition(&server);
+    consume(&server, &[(0, 1), (1, 2)]);
+    reset(&server, &[(0, 3), (1, 4)]);
+    consume(&server, &[(0, 4), (1, 7)]);
+    // After a second skip, each partition gets an undo of its own.
+    reset(&server, &[(0, 9)]);
+
+    let entries = skips(&server);
+    let says = |index: usize| entries[index]["says"].as_str().unwrap();
+    assert!(says(0).ends_with("; in t:0, the undo repeats up to 1 other record"), "{entries:?}");
+    assert!(says(2).ends_with("; in t:1, the undo repeats up to 3 other records"), "{entries:?}");
+    let shown = lines(&server);
+    assert!(shown[1].contains("; the undo repeats up to 4 other records"), "{shown:?}");
+    assert!(shown[3].ends_with(" --topic t:0,1"), "{shown:?}");
+}
+
+#[test]
 fn a_lost_offset_and_a_skip_of_one_deletion_have_one_fix() {
     let server = server_without_history();
     fill_second_partition(&server);

@@ -47,7 +47,7 @@ impl Passed {
         self.others = self.others.saturating_add(more.others);
     }
 
-    fn clause(self, is_running: bool) -> String {
+    fn words(self, is_running: bool) -> String {
         let noun = if self.skipped > 0 { "other record" } else { "record" };
         let repeated = match (self.others, is_running) {
             (0, false) => format!("no {noun}"),
@@ -55,7 +55,7 @@ impl Passed {
             (others, false) => format!("up to {}", counted(others, noun)),
             (others, true) => format!("up to {} so far, and uncommitted work", counted(others, noun)),
         };
-        format!("; the undo repeats {repeated}")
+        format!("the undo repeats {repeated}")
     }
 }
 
@@ -74,7 +74,10 @@ pub(super) fn add_to(found: &mut [Finding], facts: &Facts, history: &History) {
     let mut undos_by_summary: BTreeMap<String, BTreeSet<Undo>> = BTreeMap::new();
     for finding in found.iter_mut() {
         let Some(undo) = Undo::in_fix(&finding.fix) else { continue };
-        finding.message += &passed[&undo].clause(is_running(&undo.group));
+        // A view may show this message beside one command for several partitions.
+        let scope =
+            if undo.topics.is_empty() { String::new() } else { format!("in {}, ", undo.topics.join(", ")) };
+        finding.message += &format!("; {scope}{}", passed[&undo].words(is_running(&undo.group)));
         if let Some(summary) = &finding.summary {
             undos_by_summary.entry(summary.clone()).or_default().insert(undo);
         }
@@ -87,7 +90,8 @@ pub(super) fn add_to(found: &mut [Finding], facts: &Facts, history: &History) {
         for undo in &undos {
             total.add(passed[undo]);
         }
-        clauses.insert(summary, total.clause(undos.iter().any(|undo| is_running(&undo.group))));
+        let words = total.words(undos.iter().any(|undo| is_running(&undo.group)));
+        clauses.insert(summary, format!("; {words}"));
     }
     for summary in found.iter_mut().filter_map(|finding| finding.summary.as_mut()) {
         if let Some(clause) = clauses.get(summary) {
