@@ -78,6 +78,8 @@ fn harmless_reading(skip: &Skip<'_>) -> &'static str {
         "the other client that got them reads for this group"
     } else if resumed.is_some() {
         "a consumer read from the start of the log before its first commit"
+    } else if skip.event.members == Members::Active {
+        "a member has read them between two polls"
     } else if skip.event.members == Members::Empty {
         "a consumer committed just after losing its membership, or a job or mirror commits without joining"
     } else {
