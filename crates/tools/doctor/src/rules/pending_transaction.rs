@@ -1,7 +1,7 @@
 //! An open transaction has pending offsets for the group.
 
 use super::{Hit, Rule};
-use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
+use crate::facts::{Facts, PartitionFacts, Position};
 use crate::finding::{Command, Fix, Severity};
 use crate::info::RuleInfo;
 
@@ -19,16 +19,19 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::partitions(facts, hit)
+    super::partitions(facts, |_, partition| hit(facts, partition))
 }
 
-fn hit(_: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+fn hit(facts: &Facts, partition: &PartitionFacts) -> Option<(String, Fix)> {
     if partition.position != Position::Pending {
         return None;
     }
-    let fix = Fix::Milepost(
-        Command::new("cluster abort-hanging", &[]).with_topic("__consumer_offsets").flag("--dry-run"),
-    );
+    // A hosted cluster may hide `__consumer_offsets`, and the command would fail there.
+    let fix = if facts.cluster.offsets_topic.is_some() {
+        Command::new("cluster abort-hanging", &[]).with_topic("__consumer_offsets").flag("--dry-run").into()
+    } else {
+        Fix::ByHand("if this lasts, ask the operator of the cluster whether a transaction hangs".to_owned())
+    };
     Some((format!("an open transaction has a pending offset for {}", partition.name()), fix))
 }
 
