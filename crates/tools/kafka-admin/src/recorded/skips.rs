@@ -3,7 +3,6 @@
 //! A *skip* is a range of offsets that a group has not read, or may not have read, because of an event such
 //! as a reset or an expiry.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
@@ -87,24 +86,16 @@ fn harmless_reading(skip: &Skip<'_>) -> &'static str {
     }
 }
 
-/// Finds out for each of these offsets whether it holds a committed record, and not, for example, the marker
-/// of a transaction. The result lacks the offsets that could not be read.
+/// Counts the committed records in these ranges, without markers and aborted records. It stops at the first
+/// answer with a record, so a long range with records has no count. Neither has one that could not be read.
 ///
 /// # Errors
 /// [`ClientError::Stopped`].
-pub fn are_records(
+pub fn count_few_records(
     cluster: &mut Cluster,
-    offsets: BTreeSet<(TopicPartition, Offset)>,
-) -> Result<BTreeMap<(TopicPartition, Offset), bool>, ClientError> {
-    let ranges: Vec<_> =
-        offsets.iter().map(|(partition, offset)| (partition.clone(), *offset..offset.plus(1))).collect();
-    let mut is_record = BTreeMap::new();
-    for (place, count) in offsets.into_iter().zip(count_records(cluster, &ranges)?) {
-        if let Some(count) = count {
-            is_record.insert(place, count > 0);
-        }
-    }
-    Ok(is_record)
+    ranges: &[(TopicPartition, Range<Offset>)],
+) -> Result<Vec<Option<usize>>, ClientError> {
+    count_records(cluster, ranges, 0)
 }
 
 /// Sets `records_left` of each skip to the number of skipped, committed records that the log still has. A
@@ -136,7 +127,7 @@ pub(crate) fn count_records_left(
         }
     }
 
-    for (skip, count) in counted_skips.into_iter().zip(count_records(cluster, &ranges)?) {
+    for (skip, count) in counted_skips.into_iter().zip(count_records(cluster, &ranges, COUNTED_BYTES_MAX)?) {
         skip.records_left = count.and_then(|count| i64::try_from(count).ok());
     }
     Ok(())
@@ -146,8 +137,9 @@ pub(crate) fn count_records_left(
 fn count_records(
     cluster: &mut Cluster,
     ranges: &[(TopicPartition, Range<Offset>)],
+    budget_bytes: usize,
 ) -> Result<Vec<Option<usize>>, ClientError> {
-    match record_counts::in_ranges(cluster, ranges, COUNTED_BYTES_MAX) {
+    match record_counts::in_ranges(cluster, ranges, budget_bytes) {
         Ok(counts) => Ok(counts),
         Err(ClientError::Stopped) => Err(ClientError::Stopped),
         // Without a count, a finding says "up to" and gives the number of offsets.

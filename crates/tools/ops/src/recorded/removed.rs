@@ -10,11 +10,15 @@ use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::recorded::removed::{find_recreated, needless_replays};
 use milepost_kafka_admin::recorded::{committed, skips, words};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, commit_metadata, same_topic};
+use milepost_model::Offset;
 
 use super::retired;
 use crate::log::Log;
 use crate::log::events;
 use crate::{Error, Session};
+
+/// A log with more waiting offsets is not read, because some of them are surely records.
+const COUNTED_OFFSETS_MAX: i64 = 1_000;
 
 /// The offsets that groups still lack.
 #[derive(Default)]
@@ -59,7 +63,7 @@ pub fn find(
         }
         found.add(session, cluster, history, &lacking)?;
     }
-    found.leave_out_markers(cluster)?;
+    found.count_waiting_records(cluster)?;
     Ok(found)
 }
 
@@ -112,6 +116,9 @@ impl Removed {
             let facts = index.ok().map(|index| &group.partitions[index]);
             let has_resumed =
                 removed.event.move_in(removed.place).is_some_and(|moved| moved.resumed.is_some());
+            if is_like_uncommitted(group, removed) {
+                continue;
+            }
             let repeated_records = match facts.map(|facts| &facts.position) {
                 None | Some(Position::Never) if !has_resumed => 0,
                 Some(Position::Committed(now)) if has_resumed && now.offset < removed.position.offset => {
@@ -206,31 +213,45 @@ impl Removed {
         Ok(())
     }
 
-    /// Sets the number of waiting records to 0 where the only waiting offset is the marker of a transaction,
-    /// or is deleted. Many consumers stay before the marker that ends a transaction, and have read
-    /// everything.
-    fn leave_out_markers(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        let place = |removed: &RemovedFacts| {
-            (TopicPartition::new(removed.topic.as_str(), removed.partition), removed.offset)
-        };
-        let readable = self
-            .by_group
-            .values()
-            .flatten()
-            .filter(|removed| removed.waiting_records == 1 && removed.deleted_records == 0);
-        let are_records = skips::are_records(cluster, readable.map(place).collect())?;
-
-        for removed in self.by_group.values_mut().flatten().filter(|removed| removed.waiting_records == 1) {
-            let is_record = are_records.get(&place(removed)).copied();
-            // If the record could not be read, it may still be a marker.
-            removed.is_in_doubt |= is_record.is_none();
-            if is_record == Some(false) || removed.deleted_records > 0 {
+    /// Replaces the number of waiting offsets with that of their records, where the log tells it quickly. A
+    /// consumer that stays before markers and aborted records has read everything.
+    fn count_waiting_records(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let mut ranges = Vec::new();
+        let mut counted = Vec::new();
+        for removed in self.by_group.values_mut().flatten() {
+            if removed.waiting_records == 1 && removed.deleted_records > 0 {
+                // A single deleted offset was most likely a marker.
                 removed.waiting_records = 0;
                 removed.deleted_records = 0;
+            } else if (1..=COUNTED_OFFSETS_MAX).contains(&removed.waiting_records)
+                && removed.deleted_records == 0
+            {
+                let partition = TopicPartition::new(removed.topic.as_str(), removed.partition);
+                ranges.push((partition, removed.offset..removed.offset.plus(removed.waiting_records)));
+                counted.push(removed);
+            }
+        }
+
+        for (removed, count) in counted.into_iter().zip(skips::count_few_records(cluster, &ranges)?) {
+            match count.and_then(|count| i64::try_from(count).ok()) {
+                Some(count) => removed.waiting_records = count,
+                // If a single offset could not be read, it may still be a marker.
+                None => removed.is_in_doubt |= removed.waiting_records == 1,
             }
         }
         Ok(())
     }
+}
+
+/// Whether an idle partition has lost the offset 0, while its group goes on in the same topic. That offset has
+/// passed no record, so the partition is like one without a first commit, which `partly-committed` reports.
+fn is_like_uncommitted(group: &GroupFacts, removed: &RemovedOffset<'_>) -> bool {
+    let RemovedOffset { event, place, position } = removed;
+    let mut in_topic = group.partitions.iter().filter(|facts| facts.partition.topic == place.topic);
+    position.offset == Offset::ZERO
+        && event.kind != EventKind::Deletion
+        && !event.is_group_gone
+        && in_topic.any(|facts| matches!(facts.position, Position::Committed(_)))
 }
 
 /// Whether the cluster has refused a request for lack of a permission.
