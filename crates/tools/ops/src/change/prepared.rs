@@ -50,6 +50,8 @@ pub struct Prepared {
     pub open_skip: Option<EventId>,
     /// Whether the timeline has no skipped range among the offsets that the plan passes.
     pub(super) skips_nothing: bool,
+    /// How many of the offsets that a reset passes its groups have read before a rewind.
+    pub(super) read_count: u64,
 }
 
 /// Who has confirmed a plan, and why.
@@ -92,6 +94,7 @@ impl Prepared {
             passed: None,
             open_skip: None,
             skips_nothing: false,
+            read_count: 0,
             finishes: Vec::new(),
         }
     }
@@ -146,7 +149,8 @@ impl Prepared {
         // An undo or a restore may take back a rewind, and the reader has read the records before that
         // rewind.
         let is_upper_bound = matches!(self.kind, Kind::Undo | Kind::Restore);
-        let mut unread = Unread::in_plan(&self.steps.document(&Report::default()), is_upper_bound)?;
+        let mut unread =
+            Unread::in_plan(&self.steps.document(&Report::default()), is_upper_bound, self.read_count)?;
         if let Some(amount) = self.passed.as_ref().and_then(PassedRecords::amount) {
             unread.amount = amount;
         }

@@ -19,17 +19,17 @@ impl Unread {
     /// Counts the records that a plan passes. Returns `None` if it passes none.
     ///
     /// With `is_upper_bound`, the count is worded as "up to", because the reader may have read some of them
-    /// before a rewind.
-    pub(super) fn in_plan(document: &Document, is_upper_bound: bool) -> Option<Self> {
+    /// before a rewind. Of `read_count` records, a history has shown that.
+    pub(super) fn in_plan(document: &Document, is_upper_bound: bool, read_count: u64) -> Option<Self> {
         match document {
-            Document::Offsets(plan) => Self::in_groups(plan, is_upper_bound),
+            Document::Offsets(plan) => Self::in_groups(plan, is_upper_bound, read_count),
             Document::Moves(plan) => Self::in_readers(plan, is_upper_bound),
             _ => None,
         }
     }
 
     /// Counts over all groups, and names the partition with the largest skip.
-    fn in_groups(plan: &OffsetChange, is_upper_bound: bool) -> Option<Self> {
+    fn in_groups(plan: &OffsetChange, is_upper_bound: bool, read_count: u64) -> Option<Self> {
         let mut places = Vec::new();
         for group in &plan.groups {
             for partition in &group.partitions {
@@ -45,10 +45,16 @@ impl Unread {
         // A share group may have acknowledged records after its start offset.
         let is_upper_bound = is_upper_bound || plan.groups.iter().any(|group| group.is_share_group);
         let first = format!("{} {}:{}", shown_name(&group.group), largest.topic, largest.partition);
-        Some(Self {
-            amount: format!("{}{}", up_to(is_upper_bound), counted(count, "unread record")),
-            place: with_others(first, places.len() - 1, "more partition"),
-        })
+
+        let unread_count = count.unsigned_abs().saturating_sub(read_count);
+        let unread = format!("{}{}", up_to(is_upper_bound), counted(unread_count, "unread record"));
+        let replay = format!("the replay of {}", counted(read_count, "record"));
+        let amount = match (unread_count, read_count) {
+            (_, 0) => unread,
+            (0, _) => replay,
+            _ => format!("{unread} and {replay}"),
+        };
+        Some(Self { amount, place: with_others(first, places.len() - 1, "more partition") })
     }
 
     /// Counts over all readers, and names the first lane that skips.
