@@ -4,28 +4,35 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use milepost_batch::{BatchView, aborted_batches};
-use milepost_model::{Offset, ProducerId};
+use milepost_model::{Offset, ProducerId, ProducerIdentity};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use milepost_wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
-};
 
 use super::membership::Membership;
 use super::topic::ledger_index;
-use super::{Behaviour, Commits, OnBadRecord, POLL_INTERVAL_MS, Topic};
+use super::{Behaviour, Commits, OnBadRecord, POLL_INTERVAL_MS, Topic, commits};
 use crate::cluster::admin::Position;
 use crate::cluster::{Broker, Connection};
-use crate::oracle::ledger::{Delivery, Fallback, Ledger};
-use crate::time::MINUTE;
+use crate::oracle::ledger::{Author, Delivery, Fallback, Fetch, Ledger};
+use crate::time::{MINUTE, SECOND};
 
 /// A member fetches only a few records ahead, because the records here stand for far more and larger ones.
 const FETCH_BYTES: i32 = 1_024;
 /// How often a member with `commits_all` repeats an offset. Java's five seconds would cost too much.
 const REPEAT_INTERVAL_MS: i64 = MINUTE;
 const GIVE_UP_MS: i64 = MINUTE / 2;
+/// How long a member that purges leaves its offsets pending, so that polls fall into that time.
+const PENDING_MS: i64 = 20 * SECOND;
+
+/// Offsets that wait for the end of their transaction.
+struct Pending {
+    producer: ProducerIdentity,
+    end_ms: i64,
+    /// The ledger's indexes of the records that they finish.
+    records: Vec<usize>,
+}
 
 struct Fetched {
     /// The position after this record.
@@ -50,6 +57,7 @@ pub(super) struct Member {
     membership: Membership,
     connection: Connection,
     cursors: Vec<Cursor>,
+    pending: Option<Pending>,
     start_ms: i64,
     next_poll_ms: i64,
     /// The part of a record that a slow member has worked off.
@@ -63,6 +71,7 @@ impl Member {
             membership: Membership::new(Connection::open(broker, group), group, number),
             connection: Connection::open(broker, group),
             cursors: Vec::new(),
+            pending: None,
             start_ms,
             next_poll_ms: start_ms,
             progress: 0.0,
@@ -78,10 +87,12 @@ impl Member {
     }
 
     pub(super) fn step(&mut self, behaviour: &Behaviour, topic: &mut Topic, now_ms: i64) {
+        self.note_stay(topic, now_ms + SECOND);
         if now_ms < self.start_ms || (now_ms < self.next_poll_ms && self.membership.is_stable()) {
             return;
         }
         self.membership.step(behaviour, topic);
+        self.note_stay(topic, now_ms + SECOND);
         self.follow_assignment(behaviour, topic, now_ms);
         if now_ms < self.next_poll_ms {
             return;
@@ -100,23 +111,38 @@ impl Member {
                 return;
             }
         }
-        self.commit(behaviour, topic, |cursor| cursor.is_commit_due(behaviour, now_ms));
+        if self.pending.as_ref().is_none_or(|pending| now_ms >= pending.end_ms) {
+            self.end_transaction(topic);
+            self.commit(behaviour, topic, |cursor| cursor.is_commit_due(behaviour, now_ms));
+        }
+    }
+
+    /// Tells the oracle that the group has this member until this time, if it has joined.
+    fn note_stay(&self, topic: &mut Topic, until_ms: i64) {
+        let id = &self.membership.member_id;
+        if let Some(stay_ms) = topic.ledger.stays_ms.get_mut(id) {
+            stay_ms.end = until_ms;
+        } else if self.membership.has_joined() {
+            topic.ledger.stays_ms.insert(id.clone(), self.connection.broker.time.now_ms()..until_ms);
+        }
     }
 
     pub(super) fn close(&mut self, behaviour: &Behaviour, topic: &mut Topic) {
         self.membership.assigned.clear();
         self.give_up_revoked(behaviour, topic);
         self.membership.leave(behaviour.protocol, &mut self.connection);
+        self.note_stay(topic, self.connection.broker.time.now_ms());
     }
 
     fn give_up_revoked(&mut self, behaviour: &Behaviour, topic: &mut Topic) {
+        self.end_transaction(topic);
         // A member that the group has removed knows that it has lost its partitions, and commits nothing.
         let is_removed = self.membership.member_id.is_empty() && self.membership.generation >= 0;
         if !is_removed && behaviour.commits != Commits::Never {
             self.commit(behaviour, topic, |cursor| behaviour.commits_all || !cursor.uncommitted.is_empty());
+            self.end_transaction(topic);
         }
 
-        topic.ledger.handovers_ms.push(self.connection.broker.time.now_ms());
         let assigned = &self.membership.assigned;
         for revoked in self.cursors.extract_if(.., |cursor| !assigned.contains(&cursor.partition)) {
             for index in revoked.uncommitted {
@@ -141,7 +167,6 @@ impl Member {
                     Fallback { time_ms: now_ms, partition, offset: position.offset, was_out_of_range: false };
                 topic.ledger.fallbacks.push(fallback);
             }
-            topic.ledger.handovers_ms.push(now_ms);
             self.cursors.push(Cursor {
                 partition,
                 position,
@@ -188,7 +213,11 @@ impl Member {
                 });
             } else {
                 assert_eq!(data.error_code, ErrorCode::None);
+                let first = cursor.fetch_offset;
                 cursor.take_records(data);
+                let time_ms = self.connection.broker.time.now_ms();
+                let offsets = first..cursor.fetch_offset;
+                topic.ledger.fetches.push(Fetch { time_ms, partition: cursor.partition, offsets });
             }
         }
     }
@@ -198,38 +227,52 @@ impl Member {
         if due.is_empty() {
             return;
         }
-        let partitions = due.iter().map(|cursor| OffsetCommitRequestPartition {
-            partition_index: cursor.partition,
-            committed_offset: cursor.position.offset,
-            committed_leader_epoch: if behaviour.commits_epochs { cursor.position.leader_epoch } else { -1 },
-            committed_metadata: Some(""),
-        });
-        let name = topic.ledger.topic.as_str();
-        let request = OffsetCommitRequest {
-            group_id: &self.membership.group,
-            generation_id_or_member_epoch: self.membership.generation,
-            member_id: &self.membership.member_id,
-            topics: vec![OffsetCommitRequestTopic {
-                name,
-                partitions: partitions.collect(),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
+        let mut positions = Vec::new();
+        for cursor in &due {
+            let leader_epoch = if behaviour.commits_epochs { cursor.position.leader_epoch } else { -1 };
+            positions.push((cursor.partition, Position { leader_epoch, ..cursor.position }));
+        }
+        let now_ms = self.connection.broker.time.now_ms();
+        topic.note_commits(&self.membership.group, Author::Cluster, now_ms);
 
-        let answer = self.connection.ask(9, &request);
         // After a refusal the work stays uncommitted, and the next heartbeat tells the member what to do.
-        if answer.read::<OffsetCommitResponse<'_>>().topics[0].partitions[0].error_code != ErrorCode::None {
+        let mut producer = None;
+        if behaviour.purges {
+            producer =
+                commits::begin_commit(&mut self.connection, &self.membership, topic.name(), &positions);
+            if producer.is_none() {
+                return;
+            }
+        } else if !commits::commit(&mut self.connection, &self.membership, topic.name(), &positions) {
             return;
         }
+
+        let mut records = Vec::new();
         for cursor in due {
-            cursor.last_commit_ms = self.connection.broker.time.now_ms();
-            for index in cursor.uncommitted.drain(..) {
-                topic.ledger.records[index].finished_ms.get_or_insert(cursor.last_commit_ms);
-            }
-            if behaviour.purges {
-                self.connection.delete_records(name, cursor.partition, cursor.position.offset);
-            }
+            cursor.last_commit_ms = now_ms;
+            records.append(&mut cursor.uncommitted);
+        }
+        let Some(producer) = producer else { return self.finish(topic, &records) };
+        topic.is_purged = true;
+        for (partition, position) in positions {
+            self.connection.delete_records(topic.name(), partition, position.offset);
+        }
+        self.pending = Some(Pending { producer, end_ms: now_ms + PENDING_MS, records });
+    }
+
+    fn end_transaction(&mut self, topic: &mut Topic) {
+        let Some(pending) = self.pending.take() else { return };
+        self.connection.end_transaction(&self.membership.transactional_id(), pending.producer, true);
+        self.connection.broker.settle();
+        self.finish(topic, &pending.records);
+    }
+
+    /// Tells the oracle of a commit that covers the records with these indexes.
+    fn finish(&self, topic: &mut Topic, records: &[usize]) {
+        let now_ms = self.connection.broker.time.now_ms();
+        topic.note_commits(&self.membership.group, Author::Consumer, now_ms);
+        for index in records {
+            topic.ledger.records[*index].finished_ms.get_or_insert(now_ms);
         }
     }
 }

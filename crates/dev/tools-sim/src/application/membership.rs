@@ -62,8 +62,17 @@ impl Membership {
         }
     }
 
+    pub(super) fn transactional_id(&self) -> String {
+        format!("{}-{}", self.group, self.number)
+    }
+
     pub(super) fn is_stable(&self) -> bool {
         self.phase == Phase::Stable
+    }
+
+    /// Whether the member has asked to join under its id.
+    pub(super) fn has_joined(&self) -> bool {
+        self.phase != Phase::Outside && !self.member_id.is_empty()
     }
 
     /// Takes the next step of the protocol. The caller gives up revoked partitions before the next one.

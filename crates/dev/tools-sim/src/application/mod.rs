@@ -1,5 +1,6 @@
 //! A model of one application: its topics with their producers, and the members of its group.
 
+mod commits;
 mod member;
 mod membership;
 mod topic;
@@ -66,7 +67,8 @@ pub(crate) struct Behaviour {
     pub(crate) records_per_minute: f64,
     /// It processes a record only when the record is this old.
     pub(crate) delay_ms: i64,
-    /// It deletes the records that it has committed, as Kafka Streams does in its own topics.
+    /// It commits in transactions, and deletes the records before an offset that is still pending there, as
+    /// Kafka Streams does in a repartition topic.
     pub(crate) purges: bool,
     /// The partitions whose handler does not return.
     pub(crate) hung: Vec<i32>,
@@ -180,7 +182,9 @@ impl Application {
 
     pub(crate) fn create_first_topic_again(&mut self, rng: &mut Rng) {
         let topic = &mut self.listeners[0].topic;
+        let stays_ms = std::mem::take(&mut topic.ledger.stays_ms);
         *topic = Topic::create(&self.broker, topic.name().to_owned(), &self.shape, rng.fork());
+        topic.ledger.stays_ms = stays_ms;
     }
 
     pub(crate) fn has_membership(&self) -> bool {

@@ -5,13 +5,10 @@ use std::rc::Rc;
 
 use fastrand::Rng;
 use milepost_batch::{BatchBuilder, BatchOptions};
-use milepost_model::{Offset, ProducerEpoch, ProducerId, ProducerIdentity, TopicId};
+use milepost_model::{Offset, ProducerIdentity, TopicId};
 use milepost_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
 };
-use milepost_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use milepost_wire::messages::find_coordinator::FindCoordinatorRequest;
-use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use milepost_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
@@ -19,14 +16,13 @@ use milepost_wire::messages::produce::{
 use super::Shape;
 use crate::cluster::admin::LogEdge;
 use crate::cluster::{Broker, Connection};
-use crate::oracle::ledger::{Ledger, Record};
+use crate::oracle::ledger::{Author, Commit, Ledger, Record};
 use crate::time::{DAY, SECOND};
 
 const KEYS_PER_PARTITION: usize = 5;
 /// This many of the keys are new each time.
 const UNIQUE_KEYS: usize = 2;
 const BATCH_RECORDS_MAX: usize = 20;
-const TRANSACTION_TIMEOUT_MS: i32 = 7_200_000;
 /// The consumers have their partitions by then, so that `latest` makes them miss nothing.
 const FIRST_RECORD_AFTER_MS: i64 = 30 * SECOND;
 
@@ -42,6 +38,8 @@ pub(crate) struct Topic {
     pub(crate) backdating_ms: i64,
     /// The producers look for a partition that a command adds, and write to it at once.
     pub(crate) awaits_partition: bool,
+    /// Its own reader deletes records, which overtakes nobody.
+    pub(super) is_purged: bool,
     record_gap_ms: i64,
     is_transactional: bool,
     next_write_ms: i64,
@@ -87,6 +85,7 @@ impl Topic {
             records_per_write: 1,
             backdating_ms: 0,
             awaits_partition: false,
+            is_purged: false,
             record_gap_ms: shape.record_gap_ms,
             is_transactional: shape.is_transactional,
             next_write_ms: broker.time.now_ms() + FIRST_RECORD_AFTER_MS,
@@ -117,6 +116,25 @@ impl Topic {
     pub(crate) fn refresh_ends(&mut self) {
         for (partition, end) in (0..).zip(&mut self.ends) {
             *end = self.connection.log_edge(&self.ledger.topic, partition, LogEdge::Latest).offset.max(*end);
+        }
+    }
+
+    /// Adds to the ledger each offset of the group that differs from the last one there.
+    pub(crate) fn note_commits(&mut self, group: &str, author: Author, time_ms: i64) {
+        for partition in self.partitions() {
+            let position = self.connection.committed(group, &self.ledger.topic, partition);
+            let offset = position.map(|position| position.offset);
+            let has_epoch = position.is_some_and(|position| position.leader_epoch >= 0);
+            let last = self.ledger.commits.iter().rfind(|commit| commit.partition == partition);
+            if last.map_or((None, false), |last| (last.offset, last.has_epoch)) == (offset, has_epoch) {
+                continue;
+            }
+
+            let mut log = 0..self.ends[partition as usize];
+            if !self.is_purged {
+                log.start = self.connection.log_edge(&self.ledger.topic, partition, LogEdge::Earliest).offset;
+            }
+            self.ledger.commits.push(Commit { time_ms, partition, offset, has_epoch, author, log });
         }
     }
 
@@ -160,20 +178,11 @@ impl Topic {
     /// Begins a transaction, with two records in each busy partition.
     pub(crate) fn begin_transaction(&mut self) {
         let name = self.ledger.topic.as_str();
-        // The first search for a coordinator creates the topic of the transactions.
-        self.connection.ask(3, &FindCoordinatorRequest { key: name, key_type: 1, ..Default::default() });
-        self.connection.broker.settle();
-
-        let request = InitProducerIdRequest {
-            transactional_id: Some(name),
-            transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
-            ..Default::default()
-        };
-        let producer: InitProducerIdResponse = self.connection.ask(4, &request).expect_success();
+        let producer = self.connection.init_producer(name);
         let request = AddPartitionsToTxnRequest {
             v3_and_below_transactional_id: name,
-            v3_and_below_producer_id: producer.producer_id,
-            v3_and_below_producer_epoch: producer.producer_epoch,
+            v3_and_below_producer_id: producer.id.0,
+            v3_and_below_producer_epoch: producer.epoch.0,
             v3_and_below_topics: vec![AddPartitionsToTxnTopic {
                 name,
                 partitions: self.busy.clone().collect(),
@@ -182,20 +191,13 @@ impl Topic {
         };
         self.connection.ask(3, &request).expect_success::<AddPartitionsToTxnResponse<'_>>();
 
-        let epoch = ProducerEpoch(producer.producer_epoch);
-        self.transaction = Some(ProducerIdentity { id: ProducerId(producer.producer_id), epoch });
+        self.transaction = Some(producer);
         self.write(self.busy.clone(), &[false; 2], self.transaction);
     }
 
     pub(crate) fn end_transaction(&mut self, commits: bool) {
         let producer = self.transaction.take().expect("a transaction is open");
-        let request = EndTxnRequest {
-            transactional_id: &self.ledger.topic,
-            producer_id: producer.id.0,
-            producer_epoch: producer.epoch.0,
-            committed: commits,
-        };
-        self.connection.ask(3, &request).expect_success::<EndTxnResponse>();
+        self.connection.end_transaction(&self.ledger.topic, producer, commits);
         self.ledger.end_transaction(commits, self.connection.broker.time.now_ms());
         self.refresh_ends();
     }

@@ -1,13 +1,15 @@
 //! What must follow a trouble: its alerts and findings, and after the repair all records and no alert.
 
+use std::ops::Range;
+
 use super::{CATCH_UP_MS, Case, Report};
-use crate::application::Protocol;
 use crate::operator::{Machine, Risk};
 use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, ENDING_MS, Harm, LIMIT_ANNOUNCEMENT_MS};
 use crate::oracle::evidence::Evidence;
-use crate::oracle::mishap::{self, Sight, SkippedRecord};
+use crate::oracle::mishap;
+use crate::oracle::table::Claim;
 use crate::oracle::{Symptom, list, records, text};
-use crate::setup::{CHECK_INTERVAL_MS, ClusterKind};
+use crate::setup::CHECK_INTERVAL_MS;
 use crate::time::{MINUTE, SECOND};
 
 impl Case {
@@ -81,12 +83,12 @@ impl Case {
         let is_beyond_end = first.committed.is_some_and(|offset| offset > first.log.end);
         let removed = removal.and_then(|change| first.row(&change.moves)?.old);
         // Either the group has no offset, or it has begun a needless replay.
+        let view = self.view(Machine::Team);
+        let is_needless = |mut replay: Range<i64>| {
+            replay.start + 3 < replay.end && replay.all(|offset| first.is_surely_read(&view, offset))
+        };
         let has_lost_place = removed.is_some_and(|old| {
-            old < first.log.end
-                && first.committed.is_none_or(|offset| {
-                    // After an earlier change, the replay may be of use.
-                    offset + 3 < old && self.changes.len() == 1
-                })
+            old < first.log.end && first.committed.is_none_or(|offset| is_needless(offset..old))
         });
         if is_beyond_end && !self.app.is_running() {
             self.expect_alert(Harm::BeyondEnd).await;
@@ -99,9 +101,8 @@ impl Case {
 
     /// Asks `doctor` about the records that the group has newly passed without anybody's consent.
     async fn expect_skips(&mut self) {
-        let Some(sight) = self.recent_sight.or(self.worst_sight) else { return };
-        if self.app.is_running() && self.has_place() {
-            self.recent_sight = None;
+        if !self.has_had_mishap {
+            return;
         }
         let mut skipped = mishap::skipped(&self.places(), &self.changes);
         skipped.retain(|record| !self.known_skips.contains(record));
@@ -116,52 +117,47 @@ impl Case {
         self.machine = Machine::Team;
         let document = self.doctor().await;
         let findings = alerts::from_doctor(&document, &self.app.group, self.now_ms());
-        skipped.retain(|record| !findings.iter().any(|finding| record.is_named_by(finding)));
-        self.count("skips staged");
-        let Some(first) = skipped.first() else {
-            self.count("skips found");
-            // The operator may also be quicker than the next check of the watcher.
-            if self.rng.bool() {
-                self.expect_alert(Harm::Skip).await;
-                self.announced = None;
-            }
-            return;
-        };
+        let line = format!("whether {} has read the offsets", self.app.group);
+        let has_line = list(&document["unseen"]).iter().any(|entry| text(&entry["error"]).contains(&line));
 
-        let earlier_sight = self.sight_of_earlier_passes(&skipped);
-        let sight = sight.max(earlier_sight);
-        // With KIP-848, members outlast a live move, so polls may have seen no sign of it.
-        let may_look_read =
-            earlier_sight != Sight::Plain && self.app.behaviour.protocol == Protocol::Consumer;
-        // The line that every group without members gets is enough only if no history can have the mishap.
-        let admits = |line: &str| {
-            line.contains(&self.app.group) && (sight == Sight::Hidden || !line.contains("assign()"))
-        };
-        // In a group without members, a single offset passes for the marker of a transaction.
-        let rows = self.changes.iter().flat_map(|change| &change.moves);
-        let single_steps: Vec<_> = rows.filter(|row| row.old.map(|old| old + 1) == row.new).collect();
-        let may_be_marker = !self.app.has_membership()
-            && skipped.iter().all(|record| single_steps.iter().any(|row| record.was_passed_by(row)));
-        let is_admitted = list(&document["unseen"]).iter().any(|entry| admits(text(&entry["error"])));
-        let outcome = if is_admitted { "skips not checked" } else { "skips unnoticed" };
-        self.count(outcome);
-        if sight == Sight::Plain || !(is_admitted || may_be_marker || may_look_read) {
-            self.fail(Symptom::Unannounced, &format!("{outcome}, {sight:?}"), format!("{first:?}"));
+        let mut unrepaired = Vec::new();
+        let mut best = Claim::Read;
+        for record in skipped {
+            let allowed = record.claims(&self.view(Machine::Team));
+            let finding = findings.iter().find(|finding| record.is_named_by(finding));
+            // `doctor` names only the newest range that is not checked.
+            let claim = match finding.and_then(Alert::claim) {
+                Some(claim) => claim,
+                None if has_line && allowed.contains(&Claim::NotChecked) => Claim::NotChecked,
+                None if allowed.contains(&Claim::Acknowledged) => Claim::Acknowledged,
+                None => Claim::Read,
+            };
+            if !allowed.contains(&claim) {
+                let subject = format!("{claim:?} instead of {allowed:?}");
+                return self.fail(Symptom::Unannounced, &subject, format!("{record:?}"));
+            }
+            if finding.is_none_or(Alert::is_about_one_record) {
+                unrepaired.push(record);
+            }
+            if claim != Claim::Acknowledged {
+                best = best.max(claim);
+            }
         }
         for listener in &mut self.app.listeners {
-            mishap::write_off(&mut listener.topic.ledger, &skipped);
+            mishap::write_off(&mut listener.topic.ledger, &unrepaired);
         }
-    }
 
-    /// To the watcher, a laptop's reset is that of a tool with leader epochs. If it has taken that for
-    /// reading, it cannot know that a later mishap skips the same records.
-    fn sight_of_earlier_passes(&self, skipped: &[SkippedRecord]) -> Sight {
-        let unseen = self.unseen_changes.iter().filter(|(machine, _)| *machine == Machine::Team);
-        let rows: Vec<_> = unseen.flat_map(|(_, index)| &self.changes[*index].moves).collect();
-        if !skipped.iter().all(|record| rows.iter().any(|row| record.was_passed_by(row))) {
-            return Sight::Plain;
+        self.count(match best {
+            Claim::Skipped => "skips found",
+            Claim::MayHave => "skips found as \"may have\"",
+            Claim::NotChecked => "skips not checked",
+            _ => "skips unnoticed",
+        });
+        // The operator may also be quicker than the next check of the watcher.
+        if best >= Claim::MayHave && self.rng.bool() {
+            self.expect_alert(Harm::Skip).await;
+            self.announced = None;
         }
-        if self.app.has_membership() { Sight::Doubtful } else { Sight::Hidden }
     }
 
     /// Ends all trouble: the team follows the remaining advice, the oracle counts, and all alerts must end.
@@ -173,7 +169,7 @@ impl Case {
         self.note("== the trouble ends");
         self.announced = None;
         self.catch_up().await;
-        if self.worst_sight.is_some() {
+        if self.has_had_mishap {
             self.wait_for_commits().await;
             self.expect_skips().await;
             self.follow_all_advice().await;
@@ -193,7 +189,7 @@ impl Case {
             trouble.until_ms.get_or_insert(now_ms);
         }
         self.mishap = None;
-        self.worst_sight = None;
+        self.has_had_mishap = false;
         self.app.behaviour = self.profile.behaviour.clone();
     }
 
@@ -204,10 +200,11 @@ impl Case {
         if !self.failures.is_empty() {
             return;
         }
-        let mut failures = Vec::new();
+        let view = self.view(Machine::Team);
+        let failures =
+            view.ledgers.iter().flat_map(|ledger| records::judge(&view, ledger, until_ms)).collect();
         let mut missed = 0;
         for listener in &mut self.app.listeners {
-            failures.extend(records::judge(&listener.topic.ledger, &self.changes, until_ms));
             missed += listener.topic.ledger.close(until_ms);
         }
         self.note(format!("caught up; {missed} records were never processed"));
@@ -218,9 +215,9 @@ impl Case {
     async fn expect_end_of_alerts(&mut self) {
         if !self.needs_acknowledgement {
             self.wait_for_end_of_alerts().await;
-            // The team may hear of a fair doubt only from the webhook.
-            let open = self.alerts_to_end();
-            self.needs_acknowledgement = open.iter().any(|alert| self.evidence().is_fair_doubt(alert));
+            // The team may hear of a doubt only from the webhook.
+            let open = alerts::open(&self.alerts());
+            self.needs_acknowledgement = open.iter().any(|alert| alert.claim() == Some(Claim::MayHave));
         }
         if std::mem::take(&mut self.needs_acknowledgement) {
             self.wait_for_commits().await;
@@ -229,7 +226,7 @@ impl Case {
             self.recipe("group acknowledge GROUP --reason accepted", Risk::MayWarn).await;
             self.wait_for_end_of_alerts().await;
         }
-        for alert in self.alerts_to_end() {
+        for alert in alerts::open(&self.alerts()) {
             self.fail(Symptom::NeverEnded, &alert.rule, alert.cost);
         }
     }
@@ -238,21 +235,12 @@ impl Case {
         // The watcher's next check sees how the trouble has ended.
         self.wait(CHECK_INTERVAL_MS).await;
         let begin_ms = self.now_ms();
-        let has_ended = |case: &mut Self| case.alerts_to_end().is_empty();
+        let has_ended = |case: &mut Self| alerts::open(&case.alerts()).is_empty();
         self.wait_until(ENDING_MS - CHECK_INTERVAL_MS, has_ended).await;
         // An end needs five minutes of polls without the alert, and they begin again after an outage.
         if self.world.setup.blind_ms(begin_ms..self.now_ms()) > 0 {
             self.wait_until(5 * MINUTE, has_ended).await;
         }
-    }
-
-    /// The open alerts, except the expiry of idle partitions, which no repair of a trouble ends.
-    fn alerts_to_end(&self) -> Vec<Alert> {
-        let mut open = alerts::open(&self.alerts());
-        if self.app.shape.idle_partitions > 0 {
-            open.retain(|alert| !alert.is_idle_expiry());
-        }
-        open
     }
 
     pub(crate) fn evidence(&self) -> Evidence<'_> {
@@ -262,7 +250,6 @@ impl Case {
             troubles: &self.troubles,
             lag_limit_ms: self.profile.lag_limit_ms,
             acknowledgements_ms: &self.acknowledgements_ms,
-            sees_fetches: self.world.setup.cluster == ClusterKind::Milepost,
         }
     }
 
@@ -270,7 +257,7 @@ impl Case {
     pub(crate) fn judge_alerts(&mut self) {
         let alerts = self.alerts();
         self.world.alerts.borrow_mut().retain(|alert| alert.reader != self.app.group);
-        self.judge_warnings(&alerts);
+        self.judge_warnings(&alerts, Machine::Team);
         if self.failures.is_empty() {
             self.fail_all(self.evidence().early_ends(&alerts));
             self.fail_all(self.evidence().second_beginnings(&alerts));
@@ -278,12 +265,11 @@ impl Case {
         self.judged_alerts.extend(alerts);
     }
 
-    pub(crate) fn judge_warnings(&mut self, warnings: &[Alert]) {
+    pub(crate) fn judge_warnings(&mut self, warnings: &[Alert], machine: Machine) {
         self.fail_all(self.evidence().false_alarms(warnings));
-        self.fail_all(self.evidence().false_skips(warnings));
-        if warnings.iter().any(|warning| self.evidence().is_fair_doubt(warning)) {
-            self.has_fair_doubt = true;
-            self.needs_acknowledgement = true;
+        self.fail_all(self.evidence().false_skips(warnings, &self.view(machine)));
+        for warning in warnings.iter().filter(|warning| warning.status != "ends") {
+            self.has_false_doubt |= warning.claim().is_some() && !self.evidence().has_skipped(warning);
         }
     }
 
@@ -297,8 +283,8 @@ impl Case {
         if self.failures.iter().any(|failure| failure.symptom == Symptom::Accused) {
             self.count("groups with a false warning");
         }
-        if self.has_fair_doubt {
-            self.count("groups with a fair doubt");
+        if self.has_false_doubt {
+            self.count("groups with a false \"may have\"");
         }
 
         // The offsets go with their topics, so the watcher spends no more time on this group.

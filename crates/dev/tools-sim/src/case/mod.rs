@@ -15,10 +15,12 @@ use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine};
 use crate::oracle::alerts::{Alert, Harm, Trouble};
 use crate::oracle::change::Change;
-use crate::oracle::mishap::{Mishap, Sight, SkippedRecord};
+use crate::oracle::ledger::Author;
+use crate::oracle::mishap::{Mishap, SkippedRecord};
 use crate::oracle::plan::Place;
+use crate::oracle::table::View;
 use crate::oracle::{Failure, Symptom};
-use crate::setup::{KEPT_SUFFIX, OFFSETS_RETENTION_MS, pick, random_stream};
+use crate::setup::{KEPT_SUFFIX, pick, random_stream};
 use crate::stories::Profile;
 use crate::tally::Tally;
 use crate::time::{MINUTE, SECOND, minutes_and_seconds};
@@ -108,17 +110,13 @@ pub(crate) struct Case {
     /// The harm of which the webhook has just told, and which `doctor` must find too.
     pub(crate) announced: Option<Harm>,
     pub(crate) mishap: Option<Mishap>,
-    /// The worst sight of the mishaps since the group was last healthy.
-    pub(crate) worst_sight: Option<Sight>,
-    /// The same for the mishaps whose skips the oracle has yet to look for.
-    recent_sight: Option<Sight>,
+    /// Whether the group has had a mishap since it was last healthy.
+    pub(crate) has_had_mishap: bool,
+    /// When the command began that is running.
+    pub(crate) command_begin_ms: Option<i64>,
     /// The skipped records that `doctor` has been asked about.
     known_skips: Vec<SkippedRecord>,
-    has_fair_doubt: bool,
-    /// The indexes of the changes that the history on a machine may take for reading.
-    pub(crate) unseen_changes: Vec<(Machine, usize)>,
-    /// The indexes of the changes whose sight is [`Sight::Doubtful`].
-    pub(crate) doubtful_changes: Vec<usize>,
+    has_false_doubt: bool,
     /// Whether the watcher may have learned long waits as the consumer's habit.
     pub(crate) was_slow: bool,
     /// For how long the consumers have run, less four times their stops.
@@ -156,12 +154,10 @@ impl Case {
             needs_acknowledgement: false,
             announced: None,
             mishap: None,
-            worst_sight: None,
-            recent_sight: None,
+            has_had_mishap: false,
+            command_begin_ms: None,
             known_skips: Vec::new(),
-            has_fair_doubt: false,
-            unseen_changes: Vec::new(),
-            doubtful_changes: Vec::new(),
+            has_false_doubt: false,
             was_slow: false,
             service_ms: 0,
             acknowledgements_ms: Vec::new(),
@@ -202,6 +198,18 @@ impl Case {
             }
         }
         places
+    }
+
+    pub(crate) fn view(&self, machine: Machine) -> View<'_> {
+        let ledgers = self.app.listeners.iter().map(|listener| &listener.topic.ledger).collect();
+        View { setup: &self.world.setup, machine, ledgers, changes: &self.changes }
+    }
+
+    /// Tells the oracle that this author has made the changes of offsets that it does not know yet.
+    pub(crate) fn note_commits(&mut self, author: Author, time_ms: i64) {
+        for listener in &mut self.app.listeners {
+            listener.topic.note_commits(&self.app.group, author, time_ms);
+        }
     }
 
     pub(crate) fn log_starts(&self) -> Vec<i64> {
@@ -263,10 +271,6 @@ impl Case {
         self.app.create_topics(&format!("t{:02}", self.number), &mut self.rng);
         self.note(format!("{:?}", self.app.shape));
         self.note(format!("{:?}", self.app.behaviour));
-        // The commit of an idle partition grows old, and polls cannot see that a consumer repeats it.
-        if self.app.shape.idle_partitions > 0 {
-            self.permit(Harm::ComingExpiry, OFFSETS_RETENTION_MS * 3 / 4..=i64::MAX);
-        }
         self.start();
 
         self.wait_minutes(minutes).await;
@@ -293,6 +297,10 @@ impl Case {
         let step = |_: &mut std::task::Context<'_>| {
             let now_ms = self.now_ms();
             if now_ms > begin_ms {
+                // A command has had its turn after the stories of the second before.
+                if let Some(command_begin_ms) = self.command_begin_ms {
+                    self.note_commits(Author::Milepost(self.machine), command_begin_ms.max(now_ms - SECOND));
+                }
                 self.app.step(now_ms);
                 if self.app.is_running() {
                     self.service_ms += SECOND;
@@ -418,12 +426,10 @@ impl Case {
         self.start();
         self.wait(MINUTE).await;
         self.stop();
-        // To polls, a restart that is hundreds of times faster in a backlog looks like a reset.
-        let speed_max = if self.world.setup.cluster.is_restricted() { 60.0 } else { f64::MAX };
-        self.app.behaviour.records_per_minute = usual_speed.min(speed_max);
+        self.app.behaviour.records_per_minute = usual_speed;
     }
 
-    /// Lets the consumer work on a backlog at an even pace, so that a jump to the end cannot be reading.
+    /// Lets the consumer work on a backlog at an even pace.
     pub(crate) fn begin_backlog(&mut self) {
         self.note(format!("each partition gets a backlog of {BACKLOG_RECORDS} records"));
         self.app.behaviour.records_per_minute = 12.0;

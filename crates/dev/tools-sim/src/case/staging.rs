@@ -4,9 +4,10 @@ use super::Case;
 use crate::operator::{Machine, Risk};
 use crate::oracle::alerts::Harm;
 use crate::oracle::change::{Change, Move, Origin};
-use crate::oracle::mishap::{Mishap, Sight};
+use crate::oracle::ledger::Author;
+use crate::oracle::mishap::Mishap;
 use crate::oracle::plan::Place;
-use crate::setup::{ClusterKind, OFFSETS_RETENTION_MS, pick};
+use crate::setup::{OFFSETS_RETENTION_MS, pick};
 use crate::time::{MINUTE, SECOND};
 
 impl Case {
@@ -21,7 +22,8 @@ impl Case {
         rows.filter(|row| row.old != row.new).collect()
     }
 
-    fn note_foreign_change(&mut self, subject: &str, before: Vec<Move>, sight: Sight) {
+    fn note_foreign_change(&mut self, subject: &str, before: Vec<Move>, author: Author) {
+        self.note_commits(author, self.now_ms());
         let moves = self.moves_since(before);
         if moves.is_empty() {
             // The history may have this commit as its last event, so a plain undo has no certain meaning.
@@ -38,26 +40,13 @@ impl Case {
             moves,
             warnings: Vec::new(),
         });
-        if sight == Sight::Hidden {
-            self.unseen_changes.push((Machine::Team, self.changes.len() - 1));
-        }
-        if sight == Sight::Hidden || self.world.setup.cluster.is_restricted() {
-            self.unseen_changes.push((Machine::Laptop, self.changes.len() - 1));
-        }
-        if sight == Sight::Doubtful {
-            self.doubtful_changes.push(self.changes.len() - 1);
-        }
-        self.note_mishap(sight, None);
+        self.note_mishap(None);
     }
 
-    fn note_mishap(&mut self, sight: Sight, printed_undo: Option<String>) {
-        for listener in &mut self.app.listeners {
-            listener.topic.ledger.is_polled = self.world.setup.cluster.is_restricted();
-        }
+    fn note_mishap(&mut self, printed_undo: Option<String>) {
         let is_on_laptop = self.machine == Machine::Laptop;
-        self.mishap = Some(Mishap { change: self.changes.len() - 1, sight, printed_undo, is_on_laptop });
-        self.worst_sight = self.worst_sight.max(Some(sight));
-        self.recent_sight = self.recent_sight.max(Some(sight));
+        self.mishap = Some(Mishap { change: self.changes.len() - 1, printed_undo, is_on_laptop });
+        self.has_had_mishap = true;
         // A record that was brought back and is skipped again needs a new finding.
         let moves = &self.changes[self.changes.len() - 1].moves;
         self.known_skips.retain(|record| !moves.iter().any(|row| record.was_ahead_of(row)));
@@ -65,43 +54,20 @@ impl Case {
         self.fixes_to_repeat.clear();
     }
 
-    /// `polled_sight` is the best that polls can see of this reset.
-    pub(crate) fn reset_with_other_tool(&mut self, offsets: &[i64], polled_sight: Sight) {
+    pub(crate) fn reset_with_other_tool(&mut self, offsets: &[i64]) {
         let has_epochs = self.rng.u8(..3) == 0;
-        let drops_epochs = self.app.behaviour.commits_epochs && !has_epochs;
-        let cluster = self.world.setup.cluster;
-        let mut sight = if drops_epochs {
-            Sight::Plain
-        } else if cluster == ClusterKind::Milepost {
-            let has_signs = self.app.has_membership() || self.app.behaviour.commits_epochs;
-            if has_signs { Sight::Plain } else { Sight::Doubtful }
-        } else if !self.app.has_membership() {
-            Sight::Hidden
-        } else if cluster.is_restricted() {
-            Sight::Doubtful
-        } else {
-            Sight::Plain
-        };
-        if cluster.is_restricted() {
-            sight = sight.max(polled_sight);
-        }
-
-        // After an earlier mishap, even our server may not know what a consumer with `assign()` was given.
-        if self.worst_sight.is_some() && !self.app.has_membership() && !drops_epochs {
-            sight = sight.max(Sight::Doubtful);
-        }
-
         let mut harms = vec![Harm::Skip];
         if offsets[0] < 0 {
             harms.extend([Harm::LostOffsets, Harm::NoFirstCommit]);
         } else if offsets[0] > self.topic().ends[0] {
             harms.push(Harm::BeyondEnd);
         }
-        self.trouble(&harms, &format!("another tool commits {offsets:?}; epochs: {has_epochs}; {sight:?}"));
+        self.trouble(&harms, &format!("another tool commits {offsets:?}; epochs: {has_epochs}"));
+        self.note_commits(Author::Cluster, self.now_ms());
         let before = self.present_offsets();
         let topic = self.topic().name().to_owned();
         self.admin.reset_offsets(&self.app.group, &topic, offsets, has_epochs);
-        self.note_foreign_change("foreign reset", before, sight);
+        self.note_foreign_change("foreign reset", before, Author::OtherTool);
     }
 
     pub(crate) fn delete_with_other_tool(&mut self) {
@@ -111,7 +77,7 @@ impl Case {
         }
         self.trouble(&[Harm::LostOffsets, Harm::Skip], "another tool deletes the group");
         self.admin.delete_group(&self.app.group);
-        self.note_foreign_change("foreign deletion", before, Sight::Plain);
+        self.note_foreign_change("foreign deletion", before, Author::Cluster);
     }
 
     pub(crate) async fn wait_for_expiry(&mut self) {
@@ -128,7 +94,7 @@ impl Case {
         };
         assert!(self.wait_until(OFFSETS_RETENTION_MS, has_expired).await, "the offsets do not expire");
         self.note("the offsets have expired");
-        self.note_foreign_change("expiry", before, Sight::Plain);
+        self.note_foreign_change("expiry", before, Author::Cluster);
         self.avoid_outages(5 * MINUTE).await;
     }
 
@@ -146,7 +112,7 @@ impl Case {
         let Some(result) = self.move_group(command, risk).await else { return };
         if self.changes.last().is_some_and(|change| change.moves.iter().any(|row| row.old != row.new)) {
             let printed_undo = result["undo"].as_str().expect("a change prints its undo");
-            self.note_mishap(Sight::Plain, Some(printed_undo.to_owned()));
+            self.note_mishap(Some(printed_undo.to_owned()));
         }
     }
 

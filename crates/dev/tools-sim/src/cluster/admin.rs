@@ -1,6 +1,6 @@
-//! The requests about rights, topics and offsets that the models and other people's tools send.
+//! The requests about rights, topics, transactions and offsets that the models and other people's tools send.
 
-use milepost_model::TopicId;
+use milepost_model::{ProducerEpoch, ProducerId, ProducerIdentity, TopicId};
 use milepost_node::OFFSETS_TOPIC;
 use milepost_wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
 use milepost_wire::messages::create_partitions::{
@@ -14,6 +14,9 @@ use milepost_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
 use milepost_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
+use milepost_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use milepost_wire::messages::find_coordinator::FindCoordinatorRequest;
+use milepost_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use milepost_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
@@ -39,6 +42,8 @@ const ALL: i8 = 2;
 const READ: i8 = 3;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
+
+const TRANSACTION_TIMEOUT_MS: i32 = 7_200_000;
 
 /// An end of a log, with its number in ListOffsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,6 +158,38 @@ impl Connection {
         let topic = OffsetCommitRequestTopic { name, partitions: partitions.collect(), ..Default::default() };
         let request = OffsetCommitRequest { group_id, topics: vec![topic], ..Default::default() };
         self.ask(9, &request).expect_success::<OffsetCommitResponse<'_>>();
+    }
+
+    pub(crate) fn init_producer(&mut self, transactional_id: &str) -> ProducerIdentity {
+        // The first search for a coordinator creates the topic of the transactions.
+        self.ask(3, &FindCoordinatorRequest { key: transactional_id, key_type: 1, ..Default::default() });
+        self.broker.settle();
+
+        let request = InitProducerIdRequest {
+            transactional_id: Some(transactional_id),
+            transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
+            ..Default::default()
+        };
+        let producer: InitProducerIdResponse = self.ask(4, &request).expect_success();
+        ProducerIdentity {
+            id: ProducerId(producer.producer_id),
+            epoch: ProducerEpoch(producer.producer_epoch),
+        }
+    }
+
+    pub(crate) fn end_transaction(
+        &mut self,
+        transactional_id: &str,
+        producer: ProducerIdentity,
+        commits: bool,
+    ) {
+        let request = EndTxnRequest {
+            transactional_id,
+            producer_id: producer.id.0,
+            producer_epoch: producer.epoch.0,
+            committed: commits,
+        };
+        self.ask(3, &request).expect_success::<EndTxnResponse>();
     }
 
     pub(crate) fn delete_group(&mut self, group: &str) {

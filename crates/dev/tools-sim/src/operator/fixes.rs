@@ -7,7 +7,6 @@ use super::{Machine, lag_limit_flag};
 use crate::case::Case;
 use crate::oracle::alerts::Harm;
 use crate::oracle::change::{Origin, planned_moves, written_moves};
-use crate::oracle::mishap::Sight;
 use crate::oracle::{Symptom, alerts, list, text};
 use crate::setup::CHECK_INTERVAL_MS;
 
@@ -77,7 +76,10 @@ impl Case {
         if self.machine == Machine::Laptop && !self.is_healthy() && self.app.listeners.len() > 1 {
             self.permit(Harm::Hang, self.now_ms()..=self.now_ms());
         }
-        self.judge_warnings(&alerts::from_doctor(&ran.document, &self.app.group, self.now_ms()));
+        self.judge_warnings(
+            &alerts::from_doctor(&ran.document, &self.app.group, self.now_ms()),
+            self.machine,
+        );
         ran.document
     }
 
@@ -185,10 +187,7 @@ impl Case {
         let plan = self.dry_run(&fix.line).await;
         let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
         let subject = format!("{}: {}", fix.source, ran.name());
-        // If no history has the offset before a mishap, a safe fix must go further back.
-        let is_blind = fix.source == "beyond-log-end" && self.worst_sight == Some(Sight::Hidden);
-        let origin = if is_blind { Origin::Staged } else { Origin::Fix };
-        self.note_change(&ran, None, origin, &subject, fix.must_stay);
+        self.note_change(&ran, None, Origin::Fix, &subject, fix.must_stay);
         let is_right_refusal =
             ran.is_refusal(plan.as_ref()) && fix.is_outdated && ran.errors.contains("--live");
         if ran.exit_code != 0 && !is_right_refusal && !ran.lacks_right(self.world.setup.cluster) {
@@ -210,6 +209,10 @@ impl Case {
                 self.stop();
             }
             let plan = self.dry_run(&fix.line).await;
+            // A doubtful commit after an undo proves no reading, so the finding and its fix hold again.
+            if plan.as_ref().is_some_and(|plan| self.plan(plan).returns_to_doubt()) {
+                continue;
+            }
             let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
             let subject = format!("{}: {}", fix.source, ran.name());
             // A second move fails by itself, so its repeats need no further failure.

@@ -13,6 +13,7 @@ use crate::case::{Case, offset_text};
 use crate::oracle::change::{
     Change, Origin, is_about_loss, names, planned_moves, verified_moves, written_moves,
 };
+use crate::oracle::ledger::Author;
 use crate::oracle::plan::Plan;
 use crate::oracle::{Symptom, list, text};
 use crate::setup::{ClusterKind, OFFSETS_RETENTION_MS};
@@ -140,7 +141,10 @@ impl Case {
         }
 
         let begin_ms = self.now_ms();
+        self.note_commits(Author::Cluster, begin_ms);
+        self.command_begin_ms = Some(begin_ms);
         let status = self.execute(words.clone(), host.clone()).await;
+        self.command_begin_ms = None;
         let exit_code = (0..=u8::MAX).find(|code| ExitCode::from(*code) == status).expect("it is a byte");
         let output = written(&host.output);
         let document = serde_json::from_str(&output).unwrap_or(Value::Null);
@@ -166,27 +170,14 @@ impl Case {
     }
 
     pub(super) fn plan<'a>(&'a self, ran: &'a Ran) -> Plan<'a> {
-        let cluster = self.world.setup.cluster;
-        let unseen = self.unseen_changes.iter().filter(|(machine, _)| *machine == self.machine);
-        let has_signs =
-            self.app.has_membership() || (self.app.behaviour.commits_epochs && !cluster.is_restricted());
-        // The operation log does not have the first commit after a deletion.
-        let has_only_operations = self.machine == Machine::Laptop && cluster.is_restricted();
-        let lacks_return = has_only_operations
-            && self.changes.iter().flat_map(|change| &change.moves).any(|row| row.new.is_none());
         Plan {
-            unseen_changes: unseen.map(|(_, index)| &self.changes[*index]).collect(),
-            doubtful_changes: self.doubtful_changes.iter().map(|index| &self.changes[*index]).collect(),
-            sees_reading: has_signs && !lacks_return,
-            polls: cluster.is_restricted().then_some(&self.world.setup),
             command: ran.name(),
             asks_for_skip: ran.name() == "skip" || ran.has_word("latest"),
             begin_ms: ran.begin_ms,
             document: &ran.document,
-            notes: &ran.errors,
             group: &self.app.group,
             places: self.places(),
-            changes: &self.changes,
+            view: self.view(self.machine),
         }
     }
 
@@ -300,13 +291,6 @@ impl Case {
         let must_stay = must_stay || ran.has_word("--renew") || ran.name() == "retention";
         if !must_stay && !moves.is_empty() {
             self.mishap = None;
-        }
-        let cluster = self.world.setup.cluster;
-        let hides_tools =
-            cluster.is_restricted() || (cluster == ClusterKind::Kafka && !self.app.has_membership());
-        if hides_tools {
-            let other = if self.machine == Machine::Team { Machine::Laptop } else { Machine::Team };
-            self.unseen_changes.push((other, self.changes.len()));
         }
         // Polls can miss an undo, and the watcher cannot read the operations of another machine.
         self.needs_acknowledgement |=

@@ -4,7 +4,8 @@ use super::shell::Ran;
 use super::{Machine, Risk};
 use crate::case::Case;
 use crate::oracle::change::{Origin, planned_moves};
-use crate::oracle::mishap::{self, Mishap, Sight};
+use crate::oracle::mishap::{self, Mishap};
+use crate::oracle::table::Undo;
 use crate::oracle::{Symptom, list};
 use crate::time::{MINUTE, SECOND};
 
@@ -53,6 +54,11 @@ impl Case {
         if skipped < skipped_before && !self.app.is_running() {
             self.note("a script runs a plain undo too");
             self.wait_seconds(0..=30).await;
+            let (_, plan) = self.plan_undo("").await;
+            let moves = planned_moves(&plan.document, &self.app.group).iter().any(|row| row.old != row.new);
+            if moves && !has_warning(&plan, "repeats-change") {
+                self.fail(Symptom::Unwarned, "second undo", "it does not say which change it repeats");
+            }
             let ran = self.run(&format!("milepost group undo {} --yes --format json", self.app.group)).await;
             self.note_change(&ran, None, Origin::Staged, "undo", false);
             if mishap::skipped(&self.places(), &[]).len() > skipped {
@@ -94,25 +100,12 @@ impl Case {
         if warnings.any(|warning| warning["code"] == "skips-records" && self.plan(&plan).justifies(warning)) {
             return false;
         }
-        if self.plan(&plan).notes_loss(&rows) {
-            return false;
-        }
         // Consumers that are back after a deletion may be meant to read everything again.
         let change = &self.changes[mishap.change];
         let may_end_replay = change.subject.contains("delet") && self.app.last_run_ms > change.end_ms;
-        let risk = if self.worst_sight == Some(Sight::Plain) && !may_end_replay {
-            Risk::Harmless
-        } else {
-            Risk::MayWarn
-        };
+        let risk = if may_end_replay { Risk::MayWarn } else { Risk::Harmless };
         let is_done = self.confirm(line, Some(plan), risk).await.is_some();
         self.changes[mishap.change].is_undone = is_done;
-
-        // If one poll sees both the leap and the next commit, nothing tells the watcher where the leap ended.
-        let is_unseen = self.machine == Machine::Laptop && self.world.setup.cluster.is_restricted();
-        if is_unseen && !self.app.has_membership() && rows.iter().any(|row| row.old < row.new) {
-            self.wait(15 * SECOND).await;
-        }
         is_done
     }
 
@@ -160,59 +153,49 @@ impl Case {
     /// Without a history, a group that has come back and vanished again looks as the laptop has left it.
     fn restores_deletion_of_laptop(&self, plan: &Ran) -> bool {
         let rows = planned_moves(&plan.document, &self.app.group);
-        let elsewhere = self.unseen_changes.iter().filter(|(machine, _)| *machine == Machine::Team);
-        let mut changes = elsewhere.map(|(_, index)| &self.changes[*index]);
-        let Some(last) = changes.rfind(|change| change.origin != Origin::Staged) else { return false };
+        let mut deletions = self.changes.iter().filter(|change| change.subject.starts_with("delete"));
         self.world.setup.cluster.is_restricted()
-            && last.subject.starts_with("delete")
-            && mishap::flaw_of_restore(&self.places(), last, &rows).is_none()
+            && deletions.any(|deletion| mishap::flaw_of_restore(&self.places(), deletion, &rows).is_none())
     }
 
     /// Returns the command that takes the mishap back, and its plan.
     async fn choose_undo(&mut self, mishap: &Mishap) -> Option<(String, Ran)> {
-        let subject = format!("{}, {:?}", self.changes[mishap.change].subject, mishap.sight);
+        let change = &self.changes[mishap.change];
+        let due = self.view(self.machine).undo(change);
+        let subject = format!("{}, {due:?}", change.subject);
         let (command, plan) = self.plan_undo("").await;
         self.count("undos");
-        let flaw = self.flaw_of_undo(mishap, &plan);
-        if flaw.is_none() && plan.exit_code == 0 {
-            // Otherwise only some partitions may show that the event was a reset.
-            if mishap.sight == Sight::Plain {
+        if asks_for_event(&plan) && plan.exit_code != 0 {
+            self.count("undos that had to ask");
+            if due == Undo::Plain {
+                self.fail(Symptom::UndoAsked, &subject, plan.last_error());
+            }
+        }
+
+        let Some(flaw) = self.flaw_of_undo(mishap, &plan) else {
+            // The group may have nothing left to undo.
+            if plan.exit_code != 0 {
+                return None;
+            }
+            if due == Undo::Plain {
                 self.read_plan_for_one_partition(&plan).await;
             }
             return Some((command, plan));
-        }
+        };
 
-        // After an earlier known change, a step that looks like reading is only offered.
-        let only_offers = mishap.sight != Sight::Plain && !offered_events(&plan).is_empty();
-        if !asks_for_event(&plan) && !only_offers {
-            // The group may have nothing left to undo.
-            let flaw = flaw?;
-            self.count("undos that missed the event");
-            if mishap.sight != Sight::Hidden {
-                self.fail(Symptom::WrongUndo, &subject, flaw);
-            }
-            return None;
-        }
-
-        self.count(if asks_for_event(&plan) { "undos that had to ask" } else { "undos that only offered" });
-        // To a machine without a history, the watcher's renewal looks like another tool's reset.
-        let lacks_history = self.machine == Machine::Laptop && self.world.setup.cluster.is_restricted();
-        if mishap.sight == Sight::Plain && !(lacks_history && self.profile.is_kept) {
-            self.fail(Symptom::UndoAsked, &subject, plan.last_error());
-        }
-        // Without a flaw, the group has nothing left to undo.
-        flaw.as_ref()?;
-        let mut events = offered_events(&plan);
-        events.dedup();
-        for event in events {
-            let (command, plan) = self.plan_undo(&format!(" --event {event}")).await;
-            if self.flaw_of_undo(mishap, &plan).is_none() {
-                return Some((command, plan));
+        if due != Undo::Plain {
+            let mut events = offered_events(&plan);
+            events.dedup();
+            for event in events {
+                let (command, plan) = self.plan_undo(&format!(" --event {event}")).await;
+                if plan.exit_code == 0 && self.flaw_of_undo(mishap, &plan).is_none() {
+                    return Some((command, plan));
+                }
             }
         }
         self.count("undos that missed the event");
-        if mishap.sight != Sight::Hidden {
-            self.fail(Symptom::WrongUndo, &subject, "none of the offered events takes the mishap back");
+        if due != Undo::Never {
+            self.fail(Symptom::WrongUndo, &subject, flaw);
         }
         None
     }
@@ -239,7 +222,12 @@ impl Case {
 
     fn flaw_of_undo(&self, mishap: &Mishap, plan: &Ran) -> Option<String> {
         let rows = planned_moves(&plan.document, &self.app.group);
-        let flaw = mishap::flaw_of_undo(&self.places(), &self.changes[mishap.change], &rows)?;
+        let flaw = mishap::flaw_of_undo(
+            &self.view(self.machine),
+            &self.places(),
+            &self.changes[mishap.change],
+            &rows,
+        )?;
         Some(if plan.exit_code == 0 { flaw } else { plan.last_error() })
     }
 

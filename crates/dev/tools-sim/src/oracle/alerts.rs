@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::change::number_after;
+use super::table::Claim;
 use super::{Failure, Symptom, list, text};
 use crate::setup::{ClusterKind, NEIGHBOUR_SUFFIX, Setup};
 use crate::time::MINUTE;
@@ -32,9 +34,18 @@ pub(crate) struct Alert {
 }
 
 impl Alert {
-    /// Whether the alert is about the offsets of idle partitions, which come near their expiry in any story.
-    pub(crate) fn is_idle_expiry(&self) -> bool {
-        self.rule == "near-expiry" && !self.cost.contains("yet to read")
+    /// What an alert of a skip claims about its offsets.
+    pub(crate) fn claim(&self) -> Option<Claim> {
+        if self.rule != "skipped-records" {
+            return None;
+        }
+        Some(if self.cost.starts_with("may have") { Claim::MayHave } else { Claim::Skipped })
+    }
+
+    /// Whether a skip has a single record. That is most likely a bad one, so its fix is no command.
+    pub(crate) fn is_about_one_record(&self) -> bool {
+        let count = number_after(&self.cost, "skipped up to ").or(number_after(&self.cost, "skipped "));
+        self.claim().is_some() && count == Some(1) && !self.fix.starts_with("milepost ")
     }
 
     /// Gives the alert about a topic to the group that it names. Each topic has only one group here.
@@ -161,8 +172,8 @@ pub(crate) fn from_doctor(doctor: &Value, group: &str, now_ms: i64) -> Vec<Alert
             rule: text(&finding["rule"]).to_owned(),
             status: "begins".to_owned(),
             cost: text(&finding["says"]).to_owned(),
+            fix: text(&finding["fix"]).to_owned(),
             read: text(&finding["read"]).to_owned(),
-            ..Alert::default()
         })
         .map(Alert::attributed)
         .filter(|alert| alert.reader == group)

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::alerts::{self, Alert, Trouble};
 use super::change::{Change, number_after, offsets_in_text, partitions_in_text};
 use super::ledger::{Ledger, Record};
+use super::table::{Claim, View};
 use super::{Failure, Symptom, facts};
-use crate::setup::OFFSETS_RETENTION_MS;
 use crate::time::MINUTE;
 
 /// A record that is processed sooner than this is no reason for an alert, even during an incident.
@@ -24,7 +24,6 @@ pub(crate) struct Evidence<'a> {
     pub(crate) lag_limit_ms: Option<i64>,
     /// When the team has accepted its losses.
     pub(crate) acknowledgements_ms: &'a [i64],
-    pub(crate) sees_fetches: bool,
 }
 
 impl Evidence<'_> {
@@ -34,14 +33,24 @@ impl Evidence<'_> {
         untrue.map(|alert| Failure::new(Symptom::Accused, &alert.rule, &alert.cost)).collect()
     }
 
-    /// Finds the alerts that name offsets as skipped, although the consumer has processed them.
-    pub(crate) fn false_skips(&self, alerts: &[Alert]) -> Vec<Failure> {
-        let skips = alerts.iter().filter(|alert| alert.rule == "skipped-records" && alert.status != "ends");
-        let untrue = skips.filter(|alert| !self.has_skipped(alert) && !self.is_fair_doubt(alert));
-        untrue.map(|alert| Failure::new(Symptom::Accused, "skipped offsets", &alert.cost)).collect()
+    /// Finds the alerts that call processed offsets skipped, or that doubt offsets which the table does not.
+    pub(crate) fn false_skips(&self, alerts: &[Alert], view: &View<'_>) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for alert in alerts.iter().filter(|alert| alert.status != "ends") {
+            match alert.claim() {
+                Some(Claim::Skipped) if !self.has_skipped(alert) => {
+                    failures.push(Failure::new(Symptom::Accused, "skipped", &alert.cost));
+                }
+                Some(Claim::MayHave) if !self.may_have_skipped(alert, view) => {
+                    failures.push(Failure::new(Symptom::Accused, "may have skipped", &alert.cost));
+                }
+                _ => {}
+            }
+        }
+        failures
     }
 
-    fn has_skipped(&self, alert: &Alert) -> bool {
+    pub(crate) fn has_skipped(&self, alert: &Alert) -> bool {
         let Some(offsets) = offsets_in_text(&alert.cost).pop() else { return false };
         let is_missed = |record: &Record| !record.was_finished_before(alert.time_ms - DELIVERY_MS_MAX);
         self.any_partition(alert, |ledger, partition| {
@@ -54,36 +63,15 @@ impl Evidence<'_> {
         })
     }
 
-    /// Whether an untrue "may have skipped" is about a consumer that had lost its place. One that reads up to
-    /// the end before its first commit looks like one that starts there, unless the server sees fetches.
-    pub(crate) fn is_fair_doubt(&self, alert: &Alert) -> bool {
-        if !alert.cost.starts_with("may have skipped") || alert.status == "ends" || self.has_skipped(alert) {
-            return false;
-        }
+    fn may_have_skipped(&self, alert: &Alert, view: &View<'_>) -> bool {
         let Some(offsets) = offsets_in_text(&alert.cost).pop() else { return false };
         self.any_partition(alert, |ledger, partition| {
-            let mut rows = self.changes.iter().filter_map(|change| change.move_in(&ledger.topic, partition));
-            // Our server watches for the first fetch after a removal, but not after a commit outside the log.
-            let has_left_unwatched = rows.any(|row| {
-                let is_outside = row.new.is_some_and(|new| new < 0 || new > offsets.end() + 1);
-                row.old == Some(*offsets.start()) && (is_outside || !self.sees_fetches)
-            });
-            let has_fallen_back = ledger.fallbacks.iter().any(|fallback| {
-                fallback.partition == partition && ledger.was_read_during(partition, 0..fallback.time_ms)
-            });
-            let is_earlier_loss =
-                |record: &Record| record.offset < *offsets.start() && record.deliveries.is_empty();
-            let follows_loss = alert.cost.contains("with the loss to retention")
-                || (alert.cost.contains("after the loss to retention")
-                    && has_fallen_back
-                    && !self.sees_fetches);
-            let is_at_edge = follows_loss && ledger.records_in(partition).any(is_earlier_loss);
-            let named = *offsets.start()..offsets.end() + 1;
-            let is_unpolled = self.changes.iter().any(|change| {
-                ledger.is_last_commit(partition, &named, change)
-                    || ledger.is_polled_with(partition, named.start, change)
-            });
-            is_at_edge || is_unpolled || (has_left_unwatched && has_fallen_back)
+            let is_doubtful = |offset: i64| {
+                [alert.time_ms - DELIVERY_MS_MAX, alert.time_ms]
+                    .iter()
+                    .any(|time_ms| view.claims(ledger, partition, offset, *time_ms).contains(&Claim::MayHave))
+            };
+            is_doubtful(*offsets.start()) && is_doubtful(*offsets.end())
         })
     }
 
@@ -93,7 +81,7 @@ impl Evidence<'_> {
         let news_ms: Vec<i64> = troubles_ms.chain(self.changes.iter().map(|change| change.end_ms)).collect();
         let mut begun_ms = BTreeMap::new();
         let mut failures = Vec::new();
-        for alert in alerts::beginnings(alerts).filter(|alert| !alert.is_idle_expiry()) {
+        for alert in alerts::beginnings(alerts) {
             let Some(first_ms) = begun_ms.insert(&alert.rule, alert.time_ms) else { continue };
             // Each deployment may exceed a short lag limit.
             let is_repeat = self.is_permitted(alert)
@@ -123,8 +111,7 @@ impl Evidence<'_> {
     fn lasting_harm(&self, alerts: &[Alert], begin: &Alert, end_ms: i64) -> Option<&'static str> {
         let (heard, later) = alerts.split_at(alerts.partition_point(|alert| alert.time_ms <= end_ms));
         let open = alerts::open(heard);
-        // The expiry of an idle partition's offset does not concern the records of the others.
-        let stands = !begin.is_idle_expiry() && self.stands(begin, end_ms);
+        let stands = self.stands(begin, end_ms);
         if alerts::claims_wait(&begin.rule) {
             if stands && open.is_empty() {
                 return Some("the records still wait");
@@ -186,8 +173,9 @@ impl Evidence<'_> {
                     facts::is_far_behind(alert, &self.ledgers) || self.replays_older(alert, 60 * MINUTE);
                 return self.lag_limit_ms.is_none() && is_behind;
             }
+            // `false_skips` judges a doubt.
+            "skipped-records" if alert.claim() == Some(Claim::MayHave) => return true,
             "moved-back" => return facts::was_moved_back(alert, self.changes),
-            "lost-offsets" if self.has_expired_while_idle(alert) => return true,
             _ => {}
         }
         let has_waited = |alert: &Alert, least_ms: i64| {
@@ -205,7 +193,7 @@ impl Evidence<'_> {
             return is_behind(&about_group, limit_ms) && is_behind(alert, limit_ms / 4 * 3);
         }
         if alert.rule == "partly-committed" && !self.is_permitted(alert) {
-            let was_committed = |first: &Record| first.was_finished_before(alert.time_ms - DELAY_MS_MAX);
+            let was_committed = |first: &Record| first.was_finished_before(alert.time_ms - DELIVERY_MS_MAX);
             return self.any_partition(alert, |ledger, partition| {
                 ledger.records_in(partition).next().is_some_and(|first| !was_committed(first))
             });
@@ -221,19 +209,6 @@ impl Evidence<'_> {
             WAIT_MS_MIN.max(self.lag_limit_ms.unwrap_or(0))
         };
         self.is_permitted(alert) && has_waited(alert, least_ms)
-    }
-
-    /// Whether the alert names a partition whose first record has come after its offset could expire.
-    fn has_expired_while_idle(&self, alert: &Alert) -> bool {
-        let was_idle = |ledger: &Ledger, partition| {
-            ledger
-                .records_in(partition)
-                .next()
-                .is_some_and(|first| first.arrived_ms > OFFSETS_RETENTION_MS * 3 / 4)
-        };
-        alert.cost.starts_with("lost its offset 0 ")
-            && alert.cost.contains("expiry")
-            && self.any_partition(alert, was_idle)
     }
 
     /// Whether the group has gone back to a record of this age, and had not long read it again.

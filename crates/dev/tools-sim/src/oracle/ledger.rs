@@ -1,9 +1,42 @@
 //! What was produced to a topic, and what its consumers have processed.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::change::Change;
-use crate::time::{MINUTE, SECOND};
+use crate::operator::Machine;
+
+/// Who has changed a committed offset.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Author {
+    Consumer,
+    Milepost(Machine),
+    OtherTool,
+    /// The offset has expired, or has gone with its group.
+    Cluster,
+}
+
+/// A new committed offset, or with `None` its end.
+pub(crate) struct Commit {
+    pub(crate) time_ms: i64,
+    pub(crate) partition: i32,
+    pub(crate) offset: Option<i64>,
+    pub(crate) has_epoch: bool,
+    pub(crate) author: Author,
+    pub(crate) log: Range<i64>,
+}
+
+impl Commit {
+    pub(super) fn usable_offset(&self) -> Option<i64> {
+        self.offset.filter(|offset| *offset <= self.log.end)
+    }
+}
+
+/// The offsets that the broker has given to a member.
+pub(crate) struct Fetch {
+    pub(crate) time_ms: i64,
+    pub(crate) partition: i32,
+    pub(crate) offsets: Range<i64>,
+}
 
 /// A consumer has processed a record. A record that was sent again has another offset than at first.
 #[derive(Clone, Copy)]
@@ -68,13 +101,13 @@ pub(crate) struct Ledger {
     pub(crate) topic: String,
     pub(crate) is_compacted: bool,
     pub(crate) has_short_retention: bool,
-    /// Whether the history of its group comes from polls.
-    pub(crate) is_polled: bool,
     /// In the order of their arrival.
     pub(crate) records: Vec<Record>,
     pub(crate) fallbacks: Vec<Fallback>,
-    /// When a member got a partition, or gave one up.
-    pub(crate) handovers_ms: Vec<i64>,
+    pub(crate) commits: Vec<Commit>,
+    pub(crate) fetches: Vec<Fetch>,
+    /// When each member was in the group, by its id.
+    pub(crate) stays_ms: BTreeMap<String, Range<i64>>,
 }
 
 impl Ledger {
@@ -82,28 +115,13 @@ impl Ledger {
         self.records.iter().filter(move |record| record.partition == partition)
     }
 
-    /// Whether the consumer has committed these offsets so shortly before a change that no poll may show it.
-    pub(super) fn is_last_commit(&self, partition: i32, offsets: &Range<i64>, change: &Change) -> bool {
-        let ends_there =
-            change.move_in(&self.topic, partition).is_some_and(|row| row.old == Some(offsets.end));
-        let mut records = self.records_in(partition).filter(|record| offsets.contains(&record.offset));
-        let is_recent = |record: &Record| {
-            (record.deliveries.is_empty() && !self.is_needed(record))
-                || record
-                    .deliveries
-                    .iter()
-                    .any(|delivery| (change.end_ms - MINUTE..=change.end_ms).contains(&delivery.time_ms))
-        };
-        self.is_polled && ends_there && !offsets.is_empty() && records.all(is_recent)
+    pub(crate) fn commits_in(&self, partition: i32) -> Vec<&Commit> {
+        self.commits.iter().filter(|commit| commit.partition == partition).collect()
     }
 
-    /// Whether one poll may have shown both the commit of this offset and a reset of another topic.
-    pub(super) fn is_polled_with(&self, partition: i32, offset: i64, change: &Change) -> bool {
-        let is_elsewhere =
-            change.subject == "foreign reset" && change.move_in(&self.topic, partition).is_none();
-        let next = self.records_in(partition).find(|record| record.offset >= offset && !record.is_aborted);
-        let Some(finished_ms) = next.and_then(|record| record.finished_ms) else { return false };
-        self.is_polled && is_elsewhere && (finished_ms - change.end_ms).abs() <= 15 * SECOND
+    pub(super) fn was_fetched(&self, partition: i32, offset: i64, until_ms: i64) -> bool {
+        let mut fetches = self.fetches.iter().filter(|fetch| fetch.time_ms <= until_ms);
+        fetches.any(|fetch| fetch.partition == partition && fetch.offsets.contains(&offset))
     }
 
     /// Whether a consumer has processed any record of the partition in this period.

@@ -1,27 +1,18 @@
 //! What a wrong change of offsets has cost, and where its undo must go.
 
+use std::collections::BTreeSet;
+
 use super::alerts::Alert;
-use super::change::{Change, Move, number_after, offsets_in_text, partitions_in_text};
+use super::change::{Change, Move, Origin, number_after, offsets_in_text, partitions_in_text};
 use super::ledger::Ledger;
 use super::plan::Place;
 use super::records;
-
-/// How well the cluster's answers show that a tool, and not a consumer, has changed the offsets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Sight {
-    /// A skip needs a finding, and the undo may not ask.
-    Plain,
-    /// A short job would look the same. A skip may be "not checked", and the undo may ask for the event.
-    Doubtful,
-    /// Every commit of the consumer looks the same, so "not checked" has no offsets, and undo may miss it.
-    Hidden,
-}
+use super::table::{Claim, View};
 
 /// The last change of the group's offsets, which nobody has wanted.
 pub(crate) struct Mishap {
     /// Its index among the story's changes.
     pub(crate) change: usize,
-    pub(crate) sight: Sight,
     /// Only a change by milepost has one.
     pub(crate) printed_undo: Option<String>,
     pub(crate) is_on_laptop: bool,
@@ -39,8 +30,10 @@ impl SkippedRecord {
         row.is_in(&self.topic, self.partition) && row.old.is_some_and(|old| old <= self.offset)
     }
 
-    pub(crate) fn was_passed_by(&self, row: &Move) -> bool {
-        self.was_ahead_of(row) && row.new.is_some_and(|new| self.offset < new)
+    /// The claims that the table allows for the record.
+    pub(crate) fn claims(&self, view: &View<'_>) -> BTreeSet<Claim> {
+        let ledger = view.ledgers.iter().find(|ledger| ledger.topic == self.topic);
+        view.claims(ledger.expect("the group reads the topic"), self.partition, self.offset, i64::MAX)
     }
 
     /// Whether the finding names the record, and has a command that prints it.
@@ -78,24 +71,30 @@ pub(crate) fn write_off(ledger: &mut Ledger, skipped: &[SkippedRecord]) {
 }
 
 /// Says why these rows do not take the mishap back. Returns `None` if they do.
-pub(crate) fn flaw_of_undo(places: &[Place<'_>], mishap: &Change, rows: &[Move]) -> Option<String> {
-    // Another tool's first commit after a removal belongs to that removal, whose undo has all partitions.
-    let ends_removal = mishap.subject == "foreign reset" && mishap.moves.iter().all(|row| row.old.is_none());
+pub(crate) fn flaw_of_undo(
+    view: &View<'_>,
+    places: &[Place<'_>],
+    mishap: &Change,
+    rows: &[Move],
+) -> Option<String> {
+    // The first commit after a removal is taken back with its cause, which has all partitions.
+    let has_cause = mishap.subject == "foreign reset" && mishap.moves.iter().all(|row| row.old.is_none());
     for place in places.iter().filter(|place| !place.log.is_empty()) {
         let stay = place.move_to(place.committed);
         let undo = place.row(rows).unwrap_or(&stay);
+        // A polled step begins at the poll before the mishap, so it may have a consumer's last commits too.
+        let is_in_step = view.setup.cluster.is_restricted()
+            && mishap.origin == Origin::Staged
+            && undo.new.is_some_and(|new| view.was_polled_before(place, new, mishap.begin_ms));
         let flaw = match place.row(&mishap.moves).filter(|wrong| wrong.old != wrong.new) {
-            Some(wrong) => flaw_in_partition(place, wrong, undo),
-            None if ends_removal => None,
-            None if undo.new.is_some_and(|new| place.ledger.is_polled_with(place.partition, new, mishap)) => {
-                None
-            }
-            // The deletion has taken all offsets, so this one was lost before. Its restore may pass nothing.
+            _ if is_in_step && undo.new < undo.old => None,
+            Some(wrong) => flaw_in_partition(view, place, wrong, undo),
+            // The undo of a deletion also gives back the offsets that were missing before it.
             None if mishap.subject == "foreign deletion" && undo.new.is_some() => {
                 let from = place.usable(undo.old).unwrap_or(i64::MAX);
                 place.unread(from..undo.new.unwrap_or(0)).next().map(|_| "the undo passes unread records")
             }
-            None => (undo.old != undo.new).then_some("the mishap has not moved this partition"),
+            None => (undo.old != undo.new && !has_cause).then_some("the mishap has not moved this partition"),
         };
         if let Some(flaw) = flaw {
             return Some(format!("{place} from {:?} to {:?}: {flaw}", undo.old, undo.new));
@@ -124,14 +123,14 @@ pub(crate) fn flaw_of_restore(places: &[Place<'_>], mishap: &Change, rows: &[Mov
     None
 }
 
-fn flaw_in_partition(place: &Place<'_>, wrong: &Move, undo: &Move) -> Option<&'static str> {
+fn flaw_in_partition(view: &View<'_>, place: &Place<'_>, wrong: &Move, undo: &Move) -> Option<&'static str> {
     // Without a usable offset before the mishap, there is no right place to return to.
     let before = wrong.old.filter(|old| *old <= place.log.end)?.max(place.log.start);
     let Some(target) = place.usable(undo.new) else { return Some("the group has no usable offset") };
     if target < before {
         return Some("the group stays before its old offset");
     }
-    if place.unread(before..target).next().is_some() {
+    if place.unread(before..target).any(|record| !place.claims(view, record.offset).contains(&Claim::Read)) {
         return Some("skipped records stay unread");
     }
     let was_rewind = wrong.new.is_some_and(|new| new < before);

@@ -9,6 +9,7 @@ pub(crate) mod ledger;
 pub(crate) mod mishap;
 pub(crate) mod plan;
 pub(crate) mod records;
+pub(crate) mod table;
 
 #[cfg(test)]
 mod tests;

@@ -1,15 +1,17 @@
 //! Compares a plan's counts and warnings with the records that the consumer has processed.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
 use serde_json::Value;
 
-use super::change::{Change, Move, is_about_loss, names, number_after, offsets_in_text, planned_moves};
+use super::change::{Move, is_about_loss, names, number_after, offsets_in_text, planned_moves};
 use super::ledger::{Ledger, Record};
+use super::table::{Claim, View};
 use super::{Failure, Symptom, list, text};
-use crate::setup::{OFFSETS_RETENTION_MS, Setup};
-use crate::time::MINUTE;
+use crate::operator::Machine;
+use crate::setup::OFFSETS_RETENTION_MS;
 
 /// The state of the group in one partition.
 pub(crate) struct Place<'a> {
@@ -36,8 +38,12 @@ impl Place<'_> {
         rows.iter().find(|row| row.is_in(&self.ledger.topic, self.partition))
     }
 
-    fn records(&self, offsets: Range<i64>) -> impl Iterator<Item = &Record> {
-        self.ledger.records_in(self.partition).filter(move |record| offsets.contains(&record.offset))
+    pub(super) fn claims(&self, view: &View<'_>, offset: i64) -> BTreeSet<Claim> {
+        view.claims(self.ledger, self.partition, offset, i64::MAX)
+    }
+
+    pub(crate) fn is_surely_read(&self, view: &View<'_>, offset: i64) -> bool {
+        self.claims(view, offset) == [Claim::Read].into()
     }
 
     /// The records at these offsets that the log still has, and that the consumer needs and has never got.
@@ -64,19 +70,9 @@ pub(crate) struct Plan<'a> {
     pub(crate) asks_for_skip: bool,
     pub(crate) begin_ms: i64,
     pub(crate) document: &'a Value,
-    /// What the command has written to its standard error.
-    pub(crate) notes: &'a str,
     pub(crate) group: &'a str,
     pub(crate) places: Vec<Place<'a>>,
-    pub(crate) changes: &'a [Change],
-    /// The changes that the history on this machine may take for reading.
-    pub(crate) unseen_changes: Vec<&'a Change>,
-    /// The resets of other tools that look like a restart, or like the run of a job.
-    pub(crate) doubtful_changes: Vec<&'a Change>,
-    /// Whether the history can tell the consumer's steady commits from those of a tool.
-    pub(crate) sees_reading: bool,
-    /// The setup of the seed, if the history comes from polls.
-    pub(crate) polls: Option<&'a Setup>,
+    pub(crate) view: View<'a>,
 }
 
 impl Plan<'_> {
@@ -87,10 +83,10 @@ impl Plan<'_> {
         };
         fail(Symptom::Miscounted, self.wrong_count());
         let rows = planned_moves(self.document, self.group);
+        fail(Symptom::Miscounted, self.wrong_unread_count(&rows));
         for place in &self.places {
             if rows.iter().any(|row| row.topic == place.ledger.topic) {
                 fail(Symptom::Unwarned, self.unwarned_loss(place, &rows));
-                fail(Symptom::Miscounted, self.wrong_effect(place, &rows));
             }
         }
         failures
@@ -110,25 +106,15 @@ impl Plan<'_> {
                         && self.places.iter().any(|other| {
                             other.ledger.topic == place.ledger.topic && other.committed.is_some()
                         });
-                    // A reset consults no history, so to it all uncommitted records are unread.
+                    // A reset also warns if it ends a replay.
                     ((self.command == "reset" || may_end_replay) && !passed.is_empty())
-                        || place.records(passed.clone()).any(|record| self.may_look_unread(place, record))
-                        || place.ledger.may_lack(place.partition, passed, self.begin_ms)
+                        || self.may_be_unread(place, passed)
                 }
                 "first-offset" => place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start),
                 "no-offset" | "records-arrived" => {
                     place.usable(new).is_none() && names(warning, &place.ledger.topic, place.partition)
                 }
-                // The records of an earlier skip stay unread, or an empty undo may have missed a later reset.
-                "uncertain-event" => {
-                    let mut passed = place.records(0..new.unwrap_or(0));
-                    let is_about_skip =
-                        text(&warning["message"]).contains("stay unread") && self.changes.len() > 1;
-                    place.ledger.may_lack(place.partition, 0..new.unwrap_or(0), self.begin_ms)
-                        || (is_about_skip && passed.any(|record| self.may_look_unread(place, record)))
-                        || (rows.iter().all(|row| row.old == row.new)
-                            && (!self.sees_reading || self.polls.is_some()))
-                }
+                "uncertain-event" => self.may_be_unread(place, 0..new.max(old).unwrap_or(0)),
                 "retention" if text(&warning["message"]).contains("offsets expire") && old == Some(0) => {
                     self.begin_ms > OFFSETS_RETENTION_MS * 3 / 4
                 }
@@ -138,50 +124,26 @@ impl Plan<'_> {
         })
     }
 
+    /// Whether the plan moves, and only back over offsets that the group may have skipped by the table.
+    pub(crate) fn returns_to_doubt(&self) -> bool {
+        let mut rows = planned_moves(self.document, self.group);
+        rows.retain(|row| row.old != row.new);
+        let has_doubt = |place: &Place<'_>, row: &Move| {
+            let mut offsets = row.new.unwrap_or(i64::MAX)..row.old.unwrap_or(0);
+            offsets.any(|offset| place.claims(&self.view, offset).contains(&Claim::MayHave))
+        };
+        !rows.is_empty()
+            && self.places.iter().all(|place| place.row(&rows).is_none_or(|row| has_doubt(place, row)))
+    }
+
     fn is_undo(&self) -> bool {
         matches!(self.command, "undo" | "snapshot")
     }
 
-    /// Whether an undo cannot know that the record is unread, because an unseen change has passed it.
-    fn may_look_read(&self, place: &Place<'_>, record: &Record) -> bool {
-        let has_passed = |change: &&Change| {
-            let Some(row) = place.row(&change.moves) else { return false };
-            let mut fallbacks = place.ledger.fallbacks.iter();
-            // A consumer that stops before its first record falls back again.
-            let next = fallbacks.rfind(|next| {
-                next.partition == place.partition
-                    && next.time_ms >= change.begin_ms
-                    && !place.ledger.was_read_during(place.partition, change.end_ms + 1..next.time_ms)
-            });
-            let end = place.usable(row.new).or(next.map(|next| next.offset));
-            (place.usable(row.old).unwrap_or(0)..end.unwrap_or(0)).contains(&record.offset)
-        };
-        self.is_undo() && self.unseen_changes.iter().any(has_passed)
-    }
-
-    /// Whether an undo cannot know that the record is read. A commit proves no reading if it is the first
-    /// after `auto.offset.reset`, or comes during a live move, or polls see no member that stays.
-    fn may_look_unread(&self, place: &Place<'_>, record: &Record) -> bool {
-        let Some(finished_ms) = record.finished_ms else { return false };
-        let commits_ms = place.ledger.records_in(place.partition).filter_map(|other| other.finished_ms);
-        let previous_ms = commits_ms.filter(|time_ms| *time_ms < finished_ms).max().unwrap_or(0);
-        let is_first = place
-            .ledger
-            .fallbacks
-            .iter()
-            .any(|fallback| (previous_ms..=finished_ms).contains(&fallback.time_ms));
-        let is_in_move =
-            self.changes.iter().any(|change| (change.begin_ms..=change.end_ms).contains(&finished_ms));
-        let near_ms = finished_ms - MINUTE..finished_ms + MINUTE;
-        let is_near_handover = place.ledger.handovers_ms.iter().any(|time_ms| near_ms.contains(time_ms));
-        let is_unpolled = self.polls.is_some_and(|setup| is_near_handover || setup.blind_ms(near_ms) > 0);
-        let mut unseen = self
-            .unseen_changes
-            .iter()
-            .filter(|change| change.begin_ms >= finished_ms)
-            .filter_map(|change| place.row(&change.moves));
-        let is_rewound_unseen = unseen.any(|row| place.usable(row.new).unwrap_or(0) <= record.offset);
-        self.is_undo() && (!self.sees_reading || is_rewound_unseen || is_unpolled || is_first || is_in_move)
+    /// Whether the consumer lacks any of these offsets, or the table may not call it read.
+    fn may_be_unread(&self, place: &Place<'_>, mut offsets: Range<i64>) -> bool {
+        place.ledger.may_lack(place.partition, offsets.clone(), self.begin_ms)
+            || (self.is_undo() && offsets.any(|offset| !place.is_surely_read(&self.view, offset)))
     }
 
     /// Plans count offsets within the log, also those of markers and compacted records.
@@ -213,22 +175,49 @@ impl Plan<'_> {
         None
     }
 
+    /// A reset on the machine with the history may not count as unread what the table calls read.
+    fn wrong_unread_count(&self, rows: &[Move]) -> Option<String> {
+        if self.command != "reset" || self.view.machine != Machine::Team {
+            return None;
+        }
+        let mut most = 0;
+        for place in &self.places {
+            if let Some(&Move { old: Some(old), new: Some(new), .. }) = place.row(rows) {
+                let claims = |offset| self.view.claims(place.ledger, place.partition, offset, self.begin_ms);
+                most += (old..new).filter(|offset| claims(*offset) != [Claim::Read].into()).count() as i64;
+            }
+        }
+        let mut messages = list(&self.document["warnings"]).iter().map(|warning| text(&warning["message"]));
+        messages.find(|message| number_after(message, "SKIPS ") > Some(most)).map(str::to_owned)
+    }
+
     /// The offsets of the unread records that the plan passes, or leaves to `auto.offset.reset`.
     fn endangered(&self, place: &Place<'_>, rows: &[Move]) -> Vec<i64> {
         let stay = place.move_to(place.committed);
         let row = place.row(rows).unwrap_or(&stay);
         let target = place.usable(row.new);
         // The records that the group had passed before it lost its offset are no new loss.
-        let mut earlier = self.changes.iter().rev().filter_map(|change| place.row(&change.moves));
+        let mut earlier = self.view.changes.iter().rev().filter_map(|change| place.row(&change.moves));
         let lost = earlier.find_map(|earlier| place.usable(earlier.old)).unwrap_or(0);
         let from =
             place.usable(row.old).unwrap_or_else(|| lost.max(place.ledger.last_position(place.partition)));
+        if self.is_undo()
+            && let (Some(old), Some(target)) = (place.usable(row.old), target)
+        {
+            let passed =
+                place.ledger.records_in(place.partition).filter(|record| place.ledger.is_needed(record));
+            let offsets = passed.map(|record| record.offset).filter(|offset| (old..target).contains(offset));
+            return offsets
+                .filter(|offset| !place.claims(&self.view, *offset).contains(&Claim::Read))
+                .collect();
+        }
         let unread = place.unread(from..target.unwrap_or(i64::MAX));
-        // A rewind has brought back even the records that the team had given up.
-        let ends_rewind = self.is_undo() && target.is_some() && place.usable(row.old).is_some();
-        let unread = unread
-            .filter(|record| record.arrived_ms < self.begin_ms && (ends_rewind || !record.is_written_off));
-        let unread = unread.filter(|record| target.is_none() || !self.may_look_read(place, record));
+        let unread = unread.filter(|record| record.arrived_ms < self.begin_ms && !record.is_written_off);
+        let unread = unread.filter(|record| {
+            !(self.is_undo()
+                && target.is_some()
+                && place.claims(&self.view, record.offset).contains(&Claim::Read))
+        });
         let is_left_out =
             list(&self.document["groups"]).iter().any(|plan| !list(&plan["left_out"]).is_empty());
         // A deletion claims nothing about other partitions, and retention may have moved since the plan.
@@ -242,34 +231,8 @@ impl Plan<'_> {
         if is_excused { Vec::new() } else { unread.map(|record| record.offset).collect() }
     }
 
-    /// The endangered offsets that a doubtful reset has passed, if the undo's note counts at least as many.
-    fn only_noted(&self, place: &Place<'_>, rows: &[Move]) -> Vec<i64> {
-        let resets = self.doubtful_changes.iter().filter_map(|change| place.row(&change.moves));
-        let passed: Vec<_> = resets.filter_map(|row| Some(row.old?..row.new?)).collect();
-        let mut offsets = self.endangered(place, rows);
-        offsets.retain(|offset| passed.iter().any(|range| range.contains(offset)));
-        for warning in
-            list(&self.document["warnings"]).iter().filter(|warning| is_about(warning, place, rows))
-        {
-            let warned = offsets_in_text(text(&warning["message"]));
-            offsets.retain(|offset| !warned.iter().any(|range| range.contains(offset)));
-        }
-        let noted = number_after(self.notes, "the undo passes ").unwrap_or(0);
-        if noted >= offsets.len() as i64 { offsets } else { Vec::new() }
-    }
-
-    /// Whether the note about unproven records is about a real loss.
-    pub(crate) fn notes_loss(&self, rows: &[Move]) -> bool {
-        self.places.iter().any(|place| !self.only_noted(place, rows).is_empty())
-    }
-
-    fn needing_warning(&self, place: &Place<'_>, rows: &[Move]) -> Vec<i64> {
-        let noted = self.only_noted(place, rows);
-        self.endangered(place, rows).into_iter().filter(|offset| !noted.contains(offset)).collect()
-    }
-
     fn unwarned_loss(&self, place: &Place<'_>, rows: &[Move]) -> Option<String> {
-        let offsets = self.needing_warning(place, rows);
+        let offsets = self.endangered(place, rows);
         let covers = |warning: &Value| {
             let message = text(&warning["message"]);
             let ranges = offsets_in_text(message);
@@ -281,7 +244,7 @@ impl Plan<'_> {
             let has_offsets = ranges.is_empty() || offsets.iter().all(is_named);
             // The number in a warning is the total of all its partitions.
             let named = self.places.iter().filter(|other| is_about(warning, other, rows));
-            let total: usize = named.map(|other| self.needing_warning(other, rows).len()).sum();
+            let total: usize = named.map(|other| self.endangered(other, rows).len()).sum();
             let stated = ["up to ", "SKIPS ", "skips "].iter().find_map(|words| number_after(message, words));
             let has_count =
                 stated.map_or(warning["code"] != "skips-records", |stated| stated >= total as i64);
@@ -291,41 +254,6 @@ impl Plan<'_> {
             return None;
         }
         Some(format!("no warning covers the unread offsets {offsets:?} of {place}"))
-    }
-
-    /// Checks what an undo says that it brings back, and what it says that the group reads twice.
-    fn wrong_effect(&self, place: &Place<'_>, rows: &[Move]) -> Option<String> {
-        let line =
-            self.notes.lines().find(|line| line.contains(&format!("{place}: the undo brings back")))?;
-        let (back, twice) = line.split_once("; ").unwrap_or((line, ""));
-        let has_record = |clause: &str, test: &dyn Fn(&Record) -> bool| {
-            let ranges = offsets_in_text(clause);
-            let mut records =
-                place.ledger.records_in(place.partition).filter(|record| !record.is_written_off);
-            records.any(|record| ranges.iter().any(|range| range.contains(&record.offset)) && test(record))
-        };
-        let is_unread = |record: &Record| {
-            record.deliveries.is_empty()
-                && place.ledger.is_needed(record)
-                && !self.may_look_read(place, record)
-        };
-        let is_read = |record: &Record| {
-            record.was_finished_before(self.begin_ms) && !self.may_look_unread(place, record)
-        };
-        let row = place.row(rows)?;
-        let replayed = row.new?..place.usable(row.old)?;
-        let count = |clause: &str| {
-            clause.split(' ').find_map(|word| word.replace(',', "").parse::<i64>().ok()).unwrap_or(0)
-        };
-        let unread = place
-            .unread(replayed.clone())
-            .filter(|record| !record.is_written_off && is_unread(record))
-            .count();
-        let is_wrong = count(back) < unread as i64
-            || count(back) + count(twice) != replayed.end - replayed.start
-            || has_record(twice, &is_unread)
-            || has_record(back, &is_read);
-        is_wrong.then(|| line.to_owned())
     }
 }
 

@@ -5,13 +5,14 @@ use std::ops::Range;
 
 use super::change::{Change, Move, Origin};
 use super::ledger::{Fallback, Ledger, Record};
+use super::table::{Claim, View};
 use super::{Failure, Symptom};
 
 /// The subject of a failure that no command explains. It points to a fault of a model or of the node.
 const NO_COMMAND: &str = "no command";
 
 /// Judges the records that had arrived by this time. The consumer must have passed them.
-pub(crate) fn judge(ledger: &Ledger, changes: &[Change], until_ms: i64) -> Vec<Failure> {
+pub(crate) fn judge(view: &View<'_>, ledger: &Ledger, until_ms: i64) -> Vec<Failure> {
     let mut harmed: BTreeMap<(Symptom, &str), Vec<&Record>> = BTreeMap::new();
     for record in &ledger.records {
         if record.arrived_ms > until_ms || record.is_bad || !record.is_committed() {
@@ -21,8 +22,8 @@ pub(crate) fn judge(ledger: &Ledger, changes: &[Change], until_ms: i64) -> Vec<F
         if record.is_written_off && record.was_sent_again() {
             continue;
         }
-        let fate = Fate { ledger, record, changes };
-        for kind in [fate.loss(), fate.repeat(), fate.damage()].into_iter().flatten() {
+        let fate = Fate { ledger, record, changes: view.changes };
+        for kind in [fate.loss(), fate.repeat(view), fate.damage()].into_iter().flatten() {
             harmed.entry(kind).or_default().push(record);
         }
     }
@@ -82,15 +83,15 @@ impl<'a> Fate<'a> {
         Some(blame(culprit.or(self.commands().next_back()), Symptom::Missed, Symptom::FixLostRecords))
     }
 
-    fn repeat(&self) -> Option<(Symptom, &'a str)> {
+    fn repeat(&self, view: &View<'_>) -> Option<(Symptom, &'a str)> {
         if self.record.deliveries.len() < 2 {
             return None;
         }
-        let planned = self.changes.iter().filter(|change| self.is_repeat_accepted(change)).count();
+        let planned = self.changes.iter().filter(|change| self.is_repeat_accepted(view, change)).count();
         let surplus = self.record.deliveries.get(1 + self.record.abandoned + planned)?;
         let earlier = || self.commands().filter(|change| change.begin_ms <= surplus.time_ms);
         let culprit =
-            earlier().rfind(|change| self.is_replayed_by(change) && !self.is_repeat_accepted(change));
+            earlier().rfind(|change| self.is_replayed_by(change) && !self.is_repeat_accepted(view, change));
         Some(blame(culprit.or_else(|| earlier().next_back()), Symptom::Repeated, Symptom::FixRepeatedRecords))
     }
 
@@ -119,22 +120,19 @@ impl<'a> Fate<'a> {
             || (self.is_skipped_by(change) && was_readable && !change.must_stay)
     }
 
-    fn is_repeat_accepted(&self, change: &Change) -> bool {
+    fn is_repeat_accepted(&self, view: &View<'_>, change: &Change) -> bool {
         if self.accepted_fallbacks(change).any(|fallback| fallback.offset <= self.record.offset) {
             return true;
         }
         let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
-        // A fix may go back only to a missed record, or to the offset from before an earlier change.
+        // A fix may go back only to the offset from before an earlier change, or to a record that is missed or
+        // that the table does not call read.
         let mut earlier = self.changes.iter().filter(|earlier| earlier.begin_ms < change.begin_ms);
-        let is_return = earlier.any(|earlier| {
-            let Some(old) = self.row(earlier).and_then(|row| row.old) else {
-                return self.ledger.is_polled_with(self.record.partition, new, earlier);
-            };
-            old == new || self.ledger.is_last_commit(self.record.partition, &(new..old), earlier)
-        });
         if change.origin == Origin::Fix
-            && !is_return
+            && !earlier.any(|earlier| self.row(earlier).is_some_and(|row| row.old == Some(new)))
             && !self.has_unprocessed(new..self.record.offset, change.begin_ms)
+            && view.claims(self.ledger, self.record.partition, new, change.begin_ms - 1)
+                == [Claim::Read].into()
         {
             return false;
         }

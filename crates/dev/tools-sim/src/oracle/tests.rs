@@ -3,15 +3,43 @@ use serde_json::json;
 use super::alerts::{Alert, Trouble, checks_off, must_be_on};
 use super::change::{Change, Move, Origin, names};
 use super::evidence::Evidence;
-use super::ledger::{Delivery, Fallback, Ledger, Record};
+use super::ledger::{Author, Commit, Delivery, Fallback, Ledger, Record};
 use super::mishap::flaw_of_undo;
 use super::plan::{Place, Plan};
+use super::table::{Claim, Undo, View};
 use super::{Symptom, records};
-use crate::setup::ClusterKind;
-use crate::time::MINUTE;
+use crate::operator::Machine;
+use crate::setup::{ClusterKind, Setup};
+use crate::time::{MINUTE, SECOND};
 
 /// The time of every change.
 const CHANGE_MS: i64 = 10;
+const KAFKA: Setup = Setup {
+    seed: 1,
+    cluster: ClusterKind::Kafka,
+    broker_outage: None,
+    watcher_outage: None,
+    is_watcher_killed: false,
+    states_retention: false,
+};
+
+fn view<'a>(setup: &'a Setup, ledger: &'a Ledger, changes: &'a [Change]) -> View<'a> {
+    View { setup, machine: Machine::Team, ledgers: vec![ledger], changes }
+}
+
+fn commit(time_ms: i64, offset: i64, author: Author) -> Commit {
+    let has_epoch = author == Author::Consumer;
+    Commit { time_ms, partition: 0, offset: Some(offset), has_epoch, author, log: 0..9 }
+}
+
+/// A member has committed each offset up to this one, and has stopped after a minute.
+fn read_to(offset: i64, records: Vec<Record>) -> Ledger {
+    Ledger {
+        commits: (0..=offset).map(|offset| commit(offset, offset, Author::Consumer)).collect(),
+        stays_ms: [("member".to_owned(), 0..MINUTE)].into(),
+        ..ledger(records)
+    }
+}
 
 fn change(origin: Origin, old: i64, new: i64) -> Change {
     Change {
@@ -43,14 +71,7 @@ fn ledger(records: Vec<Record>) -> Ledger {
 }
 
 fn evidence<'a>(ledger: &'a Ledger, changes: &'a [Change]) -> Evidence<'a> {
-    Evidence {
-        ledgers: vec![ledger],
-        changes,
-        troubles: &[],
-        lag_limit_ms: None,
-        acknowledgements_ms: &[],
-        sees_fetches: true,
-    }
+    Evidence { ledgers: vec![ledger], changes, troubles: &[], lag_limit_ms: None, acknowledgements_ms: &[] }
 }
 
 fn alert(rule: &str, status: &str, cost: &str, minute: i64) -> Alert {
@@ -64,7 +85,10 @@ fn alert(rule: &str, status: &str, cost: &str, minute: i64) -> Alert {
 }
 
 fn judge(ledger: &Ledger, changes: &[Change]) -> Vec<Symptom> {
-    records::judge(ledger, changes, i64::MAX).iter().map(|failure| failure.symptom).collect()
+    records::judge(&view(&KAFKA, ledger, changes), ledger, i64::MAX)
+        .iter()
+        .map(|failure| failure.symptom)
+        .collect()
 }
 
 fn symptoms(times_ms: &[i64], changes: &[Change]) -> Vec<Symptom> {
@@ -128,14 +152,9 @@ fn a_plan_must_count_its_records_and_warn_of_the_unread_ones() {
             asks_for_skip: false,
             begin_ms: CHANGE_MS,
             document: &document,
-            notes: "",
             group: "billing",
             places,
-            changes: &[],
-            unseen_changes: Vec::new(),
-            doubtful_changes: Vec::new(),
-            sees_reading: true,
-            polls: None,
+            view: view(&KAFKA, &ledger, &[]),
         };
         plan.judge().iter().map(|failure| failure.symptom).collect::<Vec<_>>()
     };
@@ -151,8 +170,10 @@ fn an_undo_must_return_to_the_first_skipped_record() {
     let ledger = ledger(vec![record(&[])]);
     let places = [Place { ledger: &ledger, partition: 0, committed: Some(8), log: 0..9 }];
     let reset = change(Origin::Staged, 5, 7);
-    let is_right =
-        |target: &i64| flaw_of_undo(&places, &reset, &[places[0].move_to(Some(*target))]).is_none();
+    let is_right = |target: &i64| {
+        flaw_of_undo(&view(&KAFKA, &ledger, &[]), &places, &reset, &[places[0].move_to(Some(*target))])
+            .is_none()
+    };
     assert_eq!((0..10).filter(is_right).collect::<Vec<_>>(), [5]);
 }
 
@@ -169,7 +190,7 @@ fn a_warning_covers_only_the_partitions_that_it_names() {
 #[test]
 fn a_fix_may_rewind_only_for_a_missed_record() {
     let rewind = [change(Origin::Fix, 6, 4)];
-    assert_eq!(symptoms(&[1, 20], &rewind), [Symptom::FixRepeatedRecords]);
+    assert_eq!(judge(&read_to(6, vec![record(&[1, 20])]), &rewind), [Symptom::FixRepeatedRecords]);
     let missed = Record { offset: 4, ..record(&[20]) };
     assert_eq!(judge(&ledger(vec![missed, record(&[1, 20])]), &rewind), []);
 }
@@ -212,13 +233,39 @@ fn an_alert_during_an_incident_must_fit_the_records() {
 
 #[test]
 fn skipped_offsets_must_have_been_missed() {
-    let ledger = ledger(vec![record(&[MINUTE]), Record { offset: 6, ..record(&[]) }]);
-    let is_true =
-        |cost| evidence(&ledger, &[]).false_skips(&[alert("skipped-records", "begins", cost, 5)]).is_empty();
+    let ledger = read_to(6, vec![record(&[MINUTE]), Record { offset: 6, ..record(&[]) }]);
+    let is_true = |cost| {
+        let alerts = [alert("skipped-records", "begins", cost, 5)];
+        evidence(&ledger, &[]).false_skips(&alerts, &view(&KAFKA, &ledger, &[])).is_empty()
+    };
     assert!(is_true("skipped 1 record of orders:0 (offsets 6 to 6)"));
     assert!(is_true("skipped up to 2 records of orders:0 (offsets 5 to 6; 4 in all)"));
     assert!(!is_true("skipped 2 records of orders:0 (offsets 5 to 6)"));
     assert!(!is_true("may have skipped up to 1 record of orders:0 (offsets 5 to 5)"));
+}
+
+#[test]
+fn a_reset_gets_the_claims_of_the_rows_that_the_cluster_may_show() {
+    let judge = |cluster, seconds_after_stop: i64, has_epoch| {
+        let time_ms = MINUTE + seconds_after_stop * SECOND;
+        let mut ledger = read_to(5, Vec::new());
+        ledger.commits.push(Commit { has_epoch, ..commit(time_ms, 8, Author::OtherTool) });
+        let reset = Change { begin_ms: time_ms, end_ms: time_ms, ..change(Origin::Staged, 5, 8) };
+        let setup = Setup { cluster, ..KAFKA };
+        let view = view(&setup, &ledger, &[]);
+        (Vec::from_iter(view.claims(&ledger, 0, 6, i64::MAX)), view.undo(&reset))
+    };
+    assert_eq!(judge(ClusterKind::Milepost, 60, true), (vec![Claim::Skipped], Undo::Plain));
+    assert_eq!(judge(ClusterKind::Kafka, 60, false), (vec![Claim::Skipped], Undo::Plain));
+    assert_eq!(judge(ClusterKind::Kafka, 60, true), (vec![Claim::MayHave], Undo::Plain));
+    assert_eq!(judge(ClusterKind::Hosted, 60, true), (vec![Claim::MayHave], Undo::Plain));
+    assert_eq!(judge(ClusterKind::Hosted, 3_600, false), (vec![Claim::MayHave], Undo::Plain));
+    // The last poll before the reset may still have the member.
+    assert!(judge(ClusterKind::Hosted, 5, true).0.contains(&Claim::Read));
+    assert_eq!(
+        judge(ClusterKind::Hosted, 3_600, true),
+        (vec![Claim::NotChecked, Claim::MayHave], Undo::WithEvent)
+    );
 }
 
 #[test]
@@ -238,8 +285,6 @@ fn an_alert_of_a_loss_ends_only_with_the_records_or_an_acknowledgement() {
 fn an_ignored_alert_of_an_expiry_may_only_give_way_to_the_loss() {
     let waiting = ledger(vec![record(&[])]);
     let mut alerts = vec![alert("near-expiry", "begins", "", 1), alert("near-expiry", "ends", "", 5)];
-    assert_eq!(evidence(&waiting, &[]).early_ends(&alerts), []);
-    alerts[0].cost = "the group has yet to read up to 1 record there".to_owned();
     assert_eq!(evidence(&waiting, &[]).early_ends(&alerts).len(), 1);
     alerts.push(alert("lost-offsets", "begins", "", 6));
     assert_eq!(evidence(&waiting, &[]).early_ends(&alerts), []);

@@ -69,6 +69,7 @@ pub(crate) const ACTIONS: &[Action] = actions! {
     Chore    healthy::pause                 1  3 NoTrouble Prompt Members;
     Chore    healthy::replay                1  5 Prompt LongRetention;
     Chore    healthy::restore_neighbour     1  3 NoTrouble Prompt Members LongRetention;
+    Chore    healthy::purge                 0 10 Purges;
     Chore    growth::own_growth             2  8 Prompt Members;
     Ending   healthy::rename                1  3 Prompt NoLimit;
     Opening  waiting::hang_before_commit   20 25 Members Limit LongRetention;

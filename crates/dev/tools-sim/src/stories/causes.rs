@@ -4,7 +4,6 @@ use crate::case::Case;
 use crate::operator::{Machine, Risk};
 use crate::oracle::Symptom;
 use crate::oracle::alerts::{self, Harm};
-use crate::oracle::mishap::Sight;
 use crate::time::MINUTE;
 
 /// Lets the consumers read this many times the regular traffic.
@@ -58,7 +57,7 @@ async fn stop_after_many_records(case: &mut Case) {
 pub(super) async fn foreign_rewind(case: &mut Case) {
     stop_after_many_records(case).await;
     let starts = vec![0; case.topic().ends.len()];
-    case.reset_with_other_tool(&starts, Sight::Plain);
+    case.reset_with_other_tool(&starts);
     case.wait(MINUTE / 2).await;
     case.start();
     expect_cause(case, Harm::MoveBack, 3, "went back by").await;

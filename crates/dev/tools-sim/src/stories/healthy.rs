@@ -13,8 +13,10 @@ const PEAK_FACTOR: usize = 12;
 pub(super) async fn ask_doctor(case: &mut Case) {
     case.wait_minutes(0..=2).await;
     case.draw_machine();
-    let fixes = case.fixes_from_doctor().await;
+    let mut fixes = case.fixes_from_doctor().await;
     if case.is_healthy() {
+        // The team knows that its job has read what it "may have skipped".
+        fixes.retain(|fix| fix.source != "skipped-records");
         case.follow_all(fixes.into_iter().map(Fix::without_move).collect()).await;
     }
 }
@@ -65,6 +67,13 @@ pub(super) async fn renew(case: &mut Case) {
 
 pub(super) async fn carry_on(case: &mut Case) {
     case.wait_minutes(8..=16).await;
+}
+
+/// The reader purges in any story. Here `doctor` looks often, so that it meets a pending commit.
+pub(super) async fn purge(case: &mut Case) {
+    for _ in 0..8 {
+        ask_doctor(case).await;
+    }
 }
 
 pub(super) async fn peak(case: &mut Case) {
@@ -121,10 +130,6 @@ pub(super) async fn transactions(case: &mut Case) {
     }
     if case.topic().records_per_write == 0 {
         case.note("the idle partitions get only aborted records");
-        // If the offset of an idle partition expires, milepost counts them as waiting.
-        if case.app.shape.idle_partitions > 0 {
-            case.permit(Harm::LostOffsets, case.now_ms()..=i64::MAX);
-        }
         let all = case.topic().partitions();
         let busy = std::mem::replace(&mut case.topic().busy, all);
         case.topic().begin_transaction();

@@ -6,8 +6,8 @@ use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::Symptom;
 use crate::oracle::alerts::Harm;
-use crate::oracle::mishap::Sight;
-use crate::setup::{ClusterKind, pick};
+use crate::oracle::ledger::Author;
+use crate::setup::pick;
 use crate::time::{MINUTE, SECOND};
 
 /// After a mishap the group stays stopped, reads a little, or catches up.
@@ -33,7 +33,7 @@ pub(super) async fn foreign_reset(case: &mut Case) {
             *offset = start.max(*offset - pick(&mut case.rng, &[1, 2, 10, 25]));
         }
     }
-    case.reset_with_other_tool(&offsets, Sight::Plain);
+    case.reset_with_other_tool(&offsets);
     aftermath(case).await;
 }
 
@@ -46,7 +46,7 @@ pub(super) async fn quick_foreign_reset(case: &mut Case) {
     case.stop();
     case.wait_seconds(15..=40).await;
     let ends = case.topic().ends.clone();
-    case.reset_with_other_tool(&ends, Sight::Doubtful);
+    case.reset_with_other_tool(&ends);
     case.wait_seconds(0..=2).await;
     case.catch_up().await;
     case.expect_findings().await;
@@ -56,7 +56,7 @@ pub(super) async fn quick_foreign_reset(case: &mut Case) {
 pub(super) async fn offset_outside_log(case: &mut Case) {
     case.stop_with_lag().await;
     let offset = pick(&mut case.rng, &[-1, 5_000, 5_000]);
-    case.reset_with_other_tool(&[offset], Sight::Plain);
+    case.reset_with_other_tool(&[offset]);
     aftermath(case).await;
 }
 
@@ -116,10 +116,6 @@ pub(super) async fn delete_on_purpose(case: &mut Case) {
     case.follow_all(fixes.into_iter().map(Fix::without_move).collect()).await;
     if case.app.has_membership() {
         case.expect_warning("group undo GROUP --live", "skips-records").await;
-    }
-    if case.world.setup.cluster != ClusterKind::Milepost {
-        case.trouble(&[Harm::Skip], "a replay that ends before its first commit leaves a fair doubt");
-        case.needs_acknowledgement = true;
     }
     case.app.behaviour.hung.clear();
     case.count_records().await;
@@ -181,6 +177,7 @@ pub(super) async fn recreate_topic(case: &mut Case) {
         case.trouble(&[Harm::BeyondEnd], "a mirror commits an offset of the old topic");
         let topic = case.topic().name().to_owned();
         case.admin.reset_offsets(&case.app.group, &topic, &[old_end + 1_000], false);
+        case.note_commits(Author::OtherTool, case.now_ms());
         case.expect_alert(Harm::BeyondEnd).await;
     }
     case.follow_all_advice().await;

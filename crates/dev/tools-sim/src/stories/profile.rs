@@ -22,6 +22,7 @@ pub(super) enum Need {
     /// The topic is not compacted.
     Deletable,
     Unkept,
+    Purges,
 }
 
 #[derive(Clone)]
@@ -76,6 +77,7 @@ impl Profile {
             Need::ShortRetention => self.shape.retention_ms < DAY,
             Need::Deletable => !self.shape.is_compacted,
             Need::Unkept => !self.is_kept,
+            Need::Purges => self.behaviour.purges,
         }
     }
 }

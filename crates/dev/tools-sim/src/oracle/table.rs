@@ -1,0 +1,376 @@
+//! Works out what the book's table lets milepost claim about an offset, and which steps an undo takes.
+//!
+//! The ledger has every commit with its true author. The tools see less: our server sees clients and fetches,
+//! the log has each commit and the members, and polls show only two states. The story does not know when the
+//! polls come, so it tries each pair of seconds around a commit, and accepts all rows that they give.
+//!
+//! For example, a job without leader epochs runs for one second in a stopped group. If a poll sees its member,
+//! the step has row 11, and otherwise row 9. So "not checked" and "may have" are right, and silence is not.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::change::Change;
+use super::ledger::{Author, Commit, Ledger};
+use super::plan::Place;
+use crate::operator::Machine;
+use crate::setup::{ClusterKind, Setup};
+use crate::time::{MINUTE, SECOND};
+
+/// The longest time between two polls, not counting outages.
+const POLL_GAP_MS: i64 = 16 * SECOND;
+const CLOSE_POLLS_MS: i64 = 3 * SECOND;
+/// The recorder polls a stopped group every second for at least this long.
+const CLOSELY_POLLED_MS: i64 = 14 * MINUTE;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Claim {
+    /// No commit has passed the offset.
+    Ahead,
+    Read,
+    NotChecked,
+    MayHave,
+    Skipped,
+    Acknowledged,
+}
+
+/// How an undo finds a step, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Undo {
+    Plain,
+    WithEvent,
+    Never,
+}
+
+/// Who was in the group during a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Members {
+    /// The log has members, or both polls have the same one.
+    Lasting,
+    InEitherPoll,
+    StoppedInLog,
+    StoppedInClosePolls,
+    /// The group never had any, or distant polls show none.
+    Unseen,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delivery {
+    All,
+    Miss,
+    Unknown,
+}
+
+/// One way in which the tools may see a commit.
+struct Step {
+    /// The number in the table, or `None` for a commit that is no step, and so counts as reading.
+    row: Option<u8>,
+    passed: Range<i64>,
+    members: Members,
+}
+
+impl Step {
+    fn claim(&self) -> Claim {
+        match self.row {
+            Some(1) => Claim::Acknowledged,
+            Some(5) => Claim::Skipped,
+            Some(8) if self.members == Members::StoppedInLog => Claim::Skipped,
+            Some(6 | 8 | 9) => Claim::MayHave,
+            Some(11) => Claim::NotChecked,
+            _ => Claim::Read,
+        }
+    }
+
+    fn undo(&self) -> Undo {
+        match self.row {
+            Some(1 | 3 | 5 | 6 | 8 | 9) => Undo::Plain,
+            Some(11) => Undo::WithEvent,
+            _ => Undo::Never,
+        }
+    }
+}
+
+/// The claim about an offset that has had the claim `old`, and that a step with the claim `new` passes.
+fn passed_again(old: Claim, new: Claim) -> Claim {
+    match (old, new) {
+        (Claim::Ahead, _) => new,
+        (Claim::Read, _) | (_, Claim::Read) => Claim::Read,
+        // The group may have read the offset in the doubtful one of the two steps.
+        (Claim::Skipped | Claim::MayHave, Claim::NotChecked)
+        | (Claim::NotChecked | Claim::MayHave, Claim::Skipped) => Claim::MayHave,
+        _ => new,
+    }
+}
+
+/// The last usable offset of these commits.
+fn position(commits: &[&Commit]) -> Option<i64> {
+    commits.iter().rev().find_map(|commit| commit.usable_offset())
+}
+
+/// A group, as the tools on one machine can know it.
+pub(crate) struct View<'a> {
+    pub(crate) setup: &'a Setup,
+    pub(crate) machine: Machine,
+    pub(crate) ledgers: Vec<&'a Ledger>,
+    pub(crate) changes: &'a [Change],
+}
+
+impl View<'_> {
+    /// The claims that the table allows for an offset, by the commits until this time.
+    pub(crate) fn claims(
+        &self,
+        ledger: &Ledger,
+        partition: i32,
+        offset: i64,
+        until_ms: i64,
+    ) -> BTreeSet<Claim> {
+        let commits = ledger.commits_in(partition);
+        let mut claims = BTreeSet::from([Claim::Ahead]);
+        for (index, commit) in commits.iter().enumerate() {
+            let from = position(&commits[..index]).unwrap_or(0);
+            if commit.time_ms > until_ms || !(from..commit.usable_offset().unwrap_or(0)).contains(&offset) {
+                continue;
+            }
+            // This is row 2. The story does not know who was in the group when retention passed it.
+            if offset < commit.log.start {
+                claims.extend([Claim::NotChecked, Claim::MayHave, Claim::Skipped]);
+            }
+
+            let earlier = claims.clone();
+            claims.retain(|claim| offset < commit.log.start && *claim != Claim::Ahead);
+            for step in self.steps(ledger, &commits, index) {
+                if !step.passed.contains(&offset) {
+                    claims.extend(&earlier);
+                    continue;
+                }
+                claims.extend(earlier.iter().map(|old| passed_again(*old, step.claim())));
+                // A miss ends where the consumer has begun to fetch.
+                if step.row == Some(5) && ledger.was_fetched(partition, offset, commit.time_ms) {
+                    claims.insert(Claim::Read);
+                }
+            }
+        }
+        claims
+    }
+
+    /// The worst way in which an undo may find this change. A later step that a plain undo takes hides it.
+    pub(crate) fn undo(&self, change: &Change) -> Undo {
+        let mut best = Undo::Never;
+        for ledger in &self.ledgers {
+            let partitions: BTreeSet<i32> = ledger.commits.iter().map(|commit| commit.partition).collect();
+            for commits in partitions.into_iter().map(|partition| ledger.commits_in(partition)) {
+                for index in (0..commits.len()).filter(|index| commits[*index].time_ms >= change.begin_ms) {
+                    let steps = self.steps(ledger, &commits, index);
+                    let commit = commits[index];
+                    if commit.time_ms <= change.end_ms && commit.author != Author::Consumer {
+                        best = best.min(steps.iter().map(Step::undo).max().unwrap_or(Undo::Never));
+                        continue;
+                    }
+                    // The first commit after an unusable offset is taken back with its cause.
+                    let has_cause = index > 0 && commits[index - 1].usable_offset().is_none();
+                    let is_later = commit.time_ms >= change.end_ms && !has_cause;
+                    if is_later && steps.iter().any(|step| step.undo() == Undo::Plain) {
+                        return Undo::Never;
+                    }
+                }
+            }
+        }
+        best
+    }
+
+    /// Whether the last poll before this time may have shown this offset.
+    pub(super) fn was_polled_before(&self, place: &Place<'_>, offset: i64, time_ms: i64) -> bool {
+        let commits = place.ledger.commits_in(place.partition);
+        self.polls(&commits, time_ms)
+            .iter()
+            .any(|(before, ..)| commits.get(*before).is_some_and(|commit| commit.offset == Some(offset)))
+    }
+
+    /// All ways in which the tools may see the commit with this index.
+    fn steps(&self, ledger: &Ledger, commits: &[&Commit], index: usize) -> Vec<Step> {
+        let commit = commits[index];
+        let from = position(&commits[..index]);
+        let passed = from.unwrap_or(0)..commit.usable_offset().unwrap_or(0);
+        let with_row = |row| Step { row, passed: passed.clone(), members: Members::Unseen };
+        if self.is_ours(commit) {
+            return vec![with_row(Some(1))];
+        }
+
+        let is_polled = self.setup.cluster.is_restricted();
+        // Such a machine has only its own operations, and the present offsets.
+        if is_polled && self.machine == Machine::Laptop {
+            return vec![with_row(None), with_row(Some(11))];
+        }
+        let mut steps = Vec::new();
+        if from.is_none() {
+            steps.extend([with_row(None), with_row(Some(11))]);
+            if self.deliveries(ledger, commit, &passed).contains(&Delivery::Miss) {
+                steps.push(with_row(Some(5)));
+            }
+            return steps;
+        }
+
+        let sightings = if is_polled { self.polls(commits, commit.time_ms) } else { self.log(commit, index) };
+        for (before, after, members) in sightings {
+            let is_across_ours = commits[before + 1..=after].iter().any(|commit| self.is_ours(commit));
+            if is_across_ours {
+                steps.extend([with_row(None), with_row(Some(11))]);
+            } else {
+                steps.extend(self.classify(ledger, &commits[..=before], commits[after], members));
+            }
+        }
+        steps
+    }
+
+    /// Finds the rows of the step from the last of the `earlier` commits to `after`.
+    fn classify(&self, ledger: &Ledger, earlier: &[&Commit], after: &Commit, members: Members) -> Vec<Step> {
+        let before = earlier[earlier.len() - 1];
+        let passed = position(earlier).unwrap_or(0)..after.usable_offset().unwrap_or(0);
+        let was_usable = before.usable_offset().is_some_and(|offset| offset >= after.log.start);
+        let drops_epoch = before.has_epoch && !after.has_epoch;
+        let keeps_epoch = after.has_epoch && (before.has_epoch || self.is_ours(before));
+
+        let mut deliveries = self.deliveries(ledger, after, &passed);
+        // After an unusable offset, our server stores a miss only by the first fetch after a removal.
+        let is_removed = before.offset.is_none() && before.author != Author::OtherTool;
+        let has_fetched = ledger.fetches.iter().any(|fetch| {
+            fetch.partition == after.partition && (before.time_ms..=after.time_ms).contains(&fetch.time_ms)
+        });
+        if !(was_usable || (is_removed && has_fetched)) {
+            deliveries.push(Delivery::Unknown);
+        }
+
+        let mut steps = Vec::new();
+        for delivery in deliveries {
+            let row = if was_usable && after.usable_offset().is_none_or(|offset| offset < passed.start) {
+                3
+            } else if delivery == Delivery::All && !drops_epoch {
+                4
+            } else if delivery == Delivery::Miss {
+                5
+            } else if !was_usable {
+                6
+            } else if members == Members::Lasting {
+                7
+            } else if drops_epoch && !self.is_ours(before) {
+                8
+            } else if matches!(members, Members::StoppedInLog | Members::StoppedInClosePolls) {
+                9
+            } else if keeps_epoch && members == Members::InEitherPoll {
+                10
+            } else {
+                11
+            };
+            steps.push(Step { row: Some(row), passed: passed.clone(), members });
+            // Row 6 does not check the return after a loss of one offset, which is often only a marker.
+            if row == 6 && before.offset == Some(after.log.start - 1) {
+                steps.push(Step { row: Some(11), passed: passed.clone(), members });
+            }
+
+            // The recorder does not store the steady commits of a consumer with `assign()`, also if one of
+            // them leaves the log. The commit after that one then has no cause.
+            if self.stays_ms().next().is_some() {
+                continue;
+            }
+            if after.offset >= before.offset && !drops_epoch && matches!(row, 3 | 11) {
+                steps.push(Step { row: None, passed: passed.clone(), members });
+            } else if row == 6 && before.offset > before.usable_offset() {
+                steps.push(Step { row: Some(11), passed: passed.clone(), members });
+            }
+        }
+        steps
+    }
+
+    fn is_ours(&self, commit: &Commit) -> bool {
+        let Author::Milepost(machine) = commit.author else { return false };
+        machine == self.machine || self.setup.cluster == ClusterKind::Milepost
+    }
+
+    fn deliveries(&self, ledger: &Ledger, commit: &Commit, passed: &Range<i64>) -> Vec<Delivery> {
+        if self.setup.cluster != ClusterKind::Milepost {
+            return vec![Delivery::Unknown];
+        }
+        let has_all =
+            passed.clone().all(|offset| ledger.was_fetched(commit.partition, offset, commit.time_ms));
+        let mut deliveries = vec![if has_all { Delivery::All } else { Delivery::Miss }];
+
+        // A server that has restarted does not know who was given the records from before.
+        let first = ledger.records_in(commit.partition).find(|record| record.offset >= passed.start);
+        let age_ms = first.map_or(0, |record| record.arrived_ms)..commit.time_ms;
+        if self.setup.broker_outage.as_ref().is_some_and(|outage| age_ms.contains(&outage.start)) {
+            deliveries.extend([Delivery::Unknown, Delivery::All]);
+        }
+        deliveries
+    }
+
+    fn stays_ms(&self) -> impl Iterator<Item = &Range<i64>> {
+        self.ledgers.iter().flat_map(|ledger| ledger.stays_ms.values())
+    }
+
+    /// Whether a command may have paused the group in this period. Its guest then replaces the members.
+    fn may_be_paused(&self, period_ms: &Range<i64>) -> bool {
+        self.changes.iter().any(|change| {
+            let is_live = self.stays_ms().any(|stay_ms| stay_ms.contains(&change.begin_ms));
+            is_live && change.begin_ms <= period_ms.end && period_ms.start <= change.end_ms + POLL_GAP_MS
+        })
+    }
+
+    /// What the log shows: the indexes of two commits, and the members.
+    fn log(&self, commit: &Commit, index: usize) -> BTreeSet<(usize, usize, Members)> {
+        let had_members = self.stays_ms().any(|stay_ms| stay_ms.start <= commit.time_ms);
+        let all: &[Members] = if !had_members {
+            &[Members::Unseen]
+        } else if self.may_be_paused(&(commit.time_ms..commit.time_ms)) {
+            &[Members::Lasting, Members::StoppedInLog]
+        } else if commit.author == Author::Consumer {
+            &[Members::Lasting]
+        } else {
+            &[Members::StoppedInLog]
+        };
+        all.iter().map(|members| (index - 1, index, *members)).collect()
+    }
+
+    /// The same for each pair of polls between which this time may lie.
+    fn polls(&self, commits: &[&Commit], time_ms: i64) -> BTreeSet<(usize, usize, Members)> {
+        let seconds = |first_ms: i64, step_ms: i64| {
+            let times_ms = (0..).map(move |count| first_ms + count * step_ms);
+            let watched = times_ms.filter(|time_ms| self.setup.blind_ms(*time_ms..time_ms + SECOND) == 0);
+            watched.take((POLL_GAP_MS / SECOND) as usize)
+        };
+        let index_at =
+            |time_ms| commits.partition_point(|commit| commit.time_ms <= time_ms).saturating_sub(1);
+
+        let mut sightings = BTreeSet::new();
+        for first_ms in seconds(time_ms - SECOND, -SECOND) {
+            let stop_ms = self.stays_ms().filter(|stay| stay.start <= first_ms).map(|stay| stay.end).max();
+            for second_ms in seconds(time_ms, SECOND) {
+                let is_close = second_ms - first_ms <= CLOSE_POLLS_MS;
+                let must_be_close = stop_ms.is_some_and(|stop_ms| {
+                    (POLL_GAP_MS..CLOSELY_POLLED_MS).contains(&(first_ms - stop_ms))
+                        && self.setup.blind_ms(stop_ms - POLL_GAP_MS..second_ms) == 0
+                });
+                if must_be_close && !is_close {
+                    break;
+                }
+
+                let seen = |stay: &Range<i64>| [first_ms, second_ms].map(|poll_ms| stay.contains(&poll_ms));
+                let members = if self.stays_ms().any(|stay| seen(stay) == [true, true]) {
+                    Members::Lasting
+                } else if self.stays_ms().any(|stay| seen(stay).contains(&true)) {
+                    Members::InEitherPoll
+                } else if stop_ms.is_some() && is_close {
+                    Members::StoppedInClosePolls
+                } else {
+                    Members::Unseen
+                };
+                let [before, after] = [first_ms, second_ms].map(index_at);
+                sightings.insert((before, after, members));
+                if self.may_be_paused(&(first_ms..second_ms)) {
+                    let others = [Members::Lasting, Members::StoppedInClosePolls, Members::Unseen];
+                    sightings.extend(others.map(|members| (before, after, members)));
+                }
+            }
+        }
+        sightings
+    }
+}
