@@ -319,7 +319,10 @@ impl Sequence {
         let is_unseen_start =
             |index: usize| self.worlds[index].starts != self.worlds[index + 1].starts && !is_seen(index);
         let has_short_run = view == View::ClosePolls && (0..self.actions.len()).any(is_unseen_start);
-        let is_healthy = self.actions.iter().copied().all(is_healthy) && !has_short_run;
+        // Row 2 doubts a loss to retention if polls have missed a commit before it.
+        let hides_commit = |index: usize| self.actions[index] == Action::MarkerDeleted && !is_seen(index - 1);
+        let has_hidden_commit = (1..self.actions.len()).any(hides_commit);
+        let is_healthy = self.actions.iter().copied().all(is_healthy) && !has_short_run && !has_hidden_commit;
         if is_healthy && let Some(skip) = findings.iter().find(|skip| skip.evidence != Evidence::Unverified) {
             return Err(format!("a healthy group has a finding about {:?}", skip.offsets));
         }

@@ -149,6 +149,7 @@ fn mark_exact(recorded: &mut [Event], own: &Move, time: Timestamp, ignores_polls
         let Some(moved) = event.move_in(&own.place) else { return false };
         is_commit
             && !(ignores_polls && event.is_polled())
+            && !(stays(own) && event.is_stop())
             && !moved.is_ours
             && usable_before(moved) == usable_before(own)
             && moved.offset_after() == own.offset_after()

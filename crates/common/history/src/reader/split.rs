@@ -159,6 +159,7 @@ fn take_within(
 
     let mut within: Vec<usize> = Vec::new();
     let mut offset = usable_before(polled);
+    let mut last_recent = None;
     while let Some(&index) = queue.front() {
         let time = operations[index].time;
         let own = own_move(&mut operations[index], &polled.place);
@@ -173,10 +174,13 @@ fn take_within(
             offset = own.offset_after();
             within.push(index);
         }
+        if event.previous.is_none_or(|previous| previous <= time.plus_ms(CLOCK_SKEW_MS)) {
+            last_recent = Some(index);
+        }
     }
 
     // A command takes its time before it commits. A poll in between still shows the offset that it has found.
-    if let Some(&last) = within.last() {
+    if let Some(last) = last_recent {
         let own = own_move(&mut operations[last], &polled.place);
         if usable_before(own) == polled.offset_after() && own.offset_after() != polled.offset_after() {
             operations[last].time = event.time.plus_ms(1);
@@ -194,9 +198,8 @@ fn follows_first_poll(own: &Move, time: Timestamp, event: &Event, polled: &Move)
     };
     let Some(previous) = event.previous else { return false };
     // Shortly before the poll, only the offsets tell whether the command had committed by then.
-    let found = usable_before(own);
-    let had_not_committed = found == polled.offset_after()
-        || (found.is_some_and(|found| polled_offset <= found) && own.offset_after() != Some(polled_offset));
+    let had_not_committed = usable_before(own).is_some_and(|found| polled_offset <= found)
+        && own.offset_after() != Some(polled_offset);
     previous < time || (had_not_committed && previous <= time.plus_ms(CLOCK_SKEW_MS))
 }
 

@@ -287,7 +287,7 @@ impl<'a> Fold<'a> {
         };
         if is_ours {
             self.own_offset = step.to;
-        } else if step.from != step.to {
+        } else if step.from != step.to || step.event.kind.is_removal() {
             self.own_offset = None;
         }
     }

@@ -155,7 +155,7 @@ fn an_undo_warns_of_exactly_the_records_that_were_never_read() {
 #[test]
 fn an_event_that_is_not_exact_deletes_no_offset() {
     let history = history([Event { is_exact: false, ..event(1, EventKind::Reset, None, Some(5)) }]);
-    let (plan, effects) = undone(&history, 5, (0, 10));
+    let (plan, effects) = undone_event(&history, &history.events[0], 5, (0, 10));
     assert!(plan.forgets.is_empty() && plan.left_out.len() == 1, "{plan:?}");
     assert!(effects.summary[1].contains("not exact"), "{effects:?}");
 }
