@@ -3,7 +3,6 @@
 
 mod circles;
 mod crates;
-mod debug_assertions;
 mod description;
 mod features;
 mod known_bugs;

@@ -188,7 +188,12 @@ fn undo_a_reset(server: &Server) {
     assert_says(
         &again,
         1,
-        &["WARNING: t:1: the undo skips up to 2 records", "nothing was changed", "add --event"],
+        &[
+            "WARNING: t:0: the undo skips up to 7 records",
+            "repeats the reset",
+            "nothing was changed",
+            "add --event",
+        ],
     );
     assert_eq!(committed(server, "g"), at(3));
     run_printed(server, line_with(&undone, "undo: "), &["--yes"]).ok();
@@ -494,25 +499,35 @@ pub(crate) fn server_with_hidden_log() -> Server {
 }
 
 #[test]
-fn without_a_history_an_undo_notices_that_the_group_has_moved_elsewhere() {
+fn without_a_history_an_undo_asks_only_if_the_present_offsets_show_a_newer_change() {
     let server = server_with_hidden_log();
     server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
     consume(&server, &[(0, 3), (1, 1)]);
     server.run(&["group", "reset", "g", "latest", "--topic", "t:0", "--yes"]).ok();
-    server.run(&["group", "undo", "g", "--dry-run"]).ok();
+    reset(&server, &[(1, 3)]);
+    server.run(&["group", "undo", "g", "--dry-run", "--strict"]).ok();
 
-    for offset in [3, 0] {
-        reset(&server, &[(1, offset)]);
-        let refused = server.run(&["group", "undo", "g", "--yes"]);
-        assert_says(
-            &refused,
-            1,
-            &["cannot tell whether another tool has moved", "offsets of t:1", "--event"],
-        );
-        assert_eq!(committed(&server, "g")[0].1, 10);
+    reset(&server, &[(0, 5)]);
+    let refused = server.run(&["group", "undo", "g", "--yes"]);
+    assert_says(&refused, 1, &["cannot tell whether another tool has moved", "repeats no record", "--event"]);
+    assert_eq!(committed(&server, "g")[0].1, 5);
+}
+
+#[test]
+fn a_second_undo_says_which_change_it_repeats_and_fails_strict() {
+    for server in [server(), server_without_history()] {
+        consume(&server, &[(0, 8)]);
+        reset(&server, &[(0, 0)]);
+        server.run(&["group", "undo", "g", "--yes", "--strict"]).ok();
+
+        let retried = server.run(&["group", "undo", "g", "--yes", "--strict"]);
+        assert_says(&retried, 1, &["WARNING: g: this takes back an undo, and so repeats the reset "]);
+        assert_eq!(committed(&server, "g")[0].1, 8);
+
+        let second = server.run(&["group", "undo", "g", "--yes", "--format", "json"]).json();
+        assert_eq!(second["warnings"][0]["code"], "repeats-change");
+        assert_eq!(committed(&server, "g")[0].1, 0);
     }
-    server.run(&["group", "undo", "g", "--topic", "t:0", "--yes"]).ok();
-    assert_eq!(committed(&server, "g")[0].1, 3);
 }
 
 #[test]

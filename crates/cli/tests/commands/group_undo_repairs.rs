@@ -149,12 +149,14 @@ fn among_unknown_steps_the_undo_lists_the_candidates() {
 
 #[test]
 fn every_fix_of_a_reset_beyond_the_end_is_its_undo() {
-    let server = server();
-    consume(&server, &[(0, 4)]);
-    reset(&server, &[(0, 5_000)]);
-    let found = run(&server, "doctor g --format csv --columns rule,fix").stdout;
-    run_printed(&server, line_with(&found, "beyond-log-end"), &["--yes"]).ok();
-    assert_eq!(committed(&server, "g"), at(4));
+    for server in [server(), server_without_history()] {
+        consume(&server, &[(0, 4)]);
+        reset(&server, &[(0, 5_000)]);
+        let found = run(&server, "doctor g --format csv --columns rule,fix").stdout;
+        assert!(!found.contains("skipped-records"), "{found}");
+        run_printed(&server, line_with(&found, "beyond-log-end"), &["--yes"]).ok();
+        assert_eq!(committed(&server, "g"), at(4));
+    }
 }
 
 #[test]
@@ -263,12 +265,12 @@ fn our_server_sees_where_a_new_group_begins() {
 }
 
 #[test]
-fn an_empty_undo_warns_if_a_later_commit_may_be_a_reset() {
+fn an_empty_undo_lists_a_later_commit_that_is_not_checked() {
     let server = server_without_history();
     reset(&server, &[(0, 3)]);
     change(&server, "group reset g 1 --topic t:0");
     reset(&server, &[(0, 9)]);
-    assert_says(&run(&server, "group undo g --yes"), 0, &["check that you mean that change", "from 1 to 9"]);
+    assert_says(&run(&server, "group undo g --yes"), 0, &["from 1 to 9", "repeats up to 8 records; run: "]);
 }
 
 /// Lets a recorder poll once, and store its samples.

@@ -29,8 +29,9 @@ pub struct Facts {
     pub removed: BTreeMap<String, Vec<RemovedFacts>>,
     /// The moves that a renewal of milepost has overwritten.
     pub overwritten: Vec<OverwrittenFacts>,
-    /// The ids of the events that have made a valid offset negative, by group and `topic:partition`.
-    pub negative_commits: BTreeMap<(String, String), String>,
+    /// The ids of the events that have set a usable offset outside its partition, by group and
+    /// `topic:partition`.
+    pub outside_commits: BTreeMap<(String, String), String>,
     /// The groups that have begun again after losing their offsets, and have skipped records ahead of them.
     pub useful_replays: BTreeSet<String>,
 }

@@ -35,8 +35,7 @@ pub use info::{Need, RuleInfo};
 pub use removed::{OverwrittenFacts, RemovedFacts};
 pub use rules::{
     CONSTANT_LAG_OF_ONE, EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, PARTLY_COMMITTED,
-    RULES, Rule, UNDER_REPLICATED, examine, examine_positions, has_better_fix, is_about_position,
-    is_about_setup, repeats,
+    RULES, Rule, UNDER_REPLICATED, examine, examine_positions, is_about_position, is_about_setup, repeats,
 };
 pub use time::moment;
 pub use words::size;

@@ -60,7 +60,7 @@ pub(crate) fn well() -> Facts {
         earlier: None,
         removed: BTreeMap::new(),
         overwritten: Vec::new(),
-        negative_commits: [].into(),
+        outside_commits: [].into(),
         useful_replays: [].into(),
         logs: vec![LogFacts { bytes: 4000, records: 40, live: 1, ..LogFacts::default() }],
     }

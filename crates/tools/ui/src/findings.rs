@@ -12,7 +12,7 @@ use milepost_ops::assess::visibility::{self, Obstacles};
 use milepost_ops::doctor::FixFlags;
 
 use crate::marks::Marks;
-use crate::model::{Checks, Finding, Statuses, WatchedCluster};
+use crate::model::{Check, Checks, Finding, Statuses, WatchedCluster};
 use crate::shared::Seen;
 
 /// In the list of each reader, the most severe finding comes first, and acknowledged or silenced findings
@@ -54,7 +54,9 @@ impl Findings {
         for (reader, findings) in &mut merged {
             marks.apply(place, Some(reader), findings, now_ms);
             remove_repeating_notices(place, findings);
-            prefer_undos(findings);
+            if let Some(check) = checks.value.as_ref().and_then(|checks| checks.readers.get(reader)) {
+                prefer_undos(findings, &check.undos);
+            }
         }
         marks.apply(place, None, &mut general, now_ms);
         Self { checks: checks.value.clone(), merged, general }
@@ -96,34 +98,31 @@ impl Findings {
     }
 }
 
-/// Merges the poll's findings about one reader with `checked`, and marks them.
+/// Merges the poll's findings about one reader with those of its check, and marks them.
 /// The view of a reader has a check of its own, which is newer than the check of the whole place.
 pub(crate) fn merge_for_reader(
     place: &WatchedCluster,
     reader: &str,
     poll: &Seen<Statuses>,
-    checked: &[Finding],
+    check: Option<&Check>,
     marks: &Marks,
     now_ms: i64,
 ) -> Vec<Finding> {
     let polled = poll.value.as_ref().and_then(|poll| poll.findings.get(reader));
     let mut findings = polled.cloned().unwrap_or_default();
-    findings.extend_from_slice(checked);
+    if let Some(check) = check {
+        prefer_undos(&mut findings, &check.undos);
+        findings.extend_from_slice(&check.findings);
+    }
     marks.apply(place, Some(reader), &mut findings, now_ms);
     remove_repeating_notices(place, &mut findings);
-    prefer_undos(&mut findings);
     findings
 }
 
 /// Replaces a reset by the undo that the history offers for the same lane.
-fn prefer_undos(findings: &mut [Finding]) {
-    let undos: Vec<Finding> =
-        findings.iter().filter(|other| other.is_command && other.read.is_some()).cloned().collect();
+fn prefer_undos(findings: &mut [Finding], undos: &[Finding]) {
     for finding in findings {
-        let is_better = |other: &&Finding| {
-            milepost_doctor::has_better_fix(finding.rule, other.rule) && other.lane == finding.lane
-        };
-        if let Some(undo) = undos.iter().find(is_better) {
+        if let Some(undo) = undos.iter().find(|undo| undo.rule == finding.rule && undo.lane == finding.lane) {
             finding.fix.clone_from(&undo.fix);
             finding.merged_fix.clone_from(&undo.merged_fix);
             finding.request.clone_from(&undo.request);

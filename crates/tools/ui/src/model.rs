@@ -151,6 +151,9 @@ impl Checks {
 pub struct Check {
     /// The findings, the most severe first.
     pub findings: Vec<Finding>,
+    /// The findings of the polls for which the history has an undo, each with that fix.
+    #[serde(skip)]
+    pub undos: Vec<Finding>,
     /// When its first position expires.
     pub expiry: When,
     /// The records that it has skipped.
@@ -173,6 +176,7 @@ impl Default for Check {
     fn default() -> Self {
         Self {
             findings: Vec::new(),
+            undos: Vec::new(),
             expiry: When::Unknown(Why::NotTold),
             skips: Vec::new(),
             removals: BTreeSet::new(),

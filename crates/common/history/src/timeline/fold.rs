@@ -17,7 +17,7 @@ pub(super) struct Fold<'a> {
     /// The last usable offset. It begins at 0, so the offsets before the history count as read.
     pub(super) position: Offset,
     /// The step that has made the offset unusable, until a commit replaces that offset.
-    cause: Option<Step<'a>>,
+    pub(super) cause: Option<Step<'a>>,
     /// The start of the log at the last overtaking.
     deleted_until: Offset,
     /// The offset of the last commit, if that was ours.

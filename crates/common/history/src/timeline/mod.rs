@@ -74,6 +74,13 @@ impl<'a> Timeline<'a> {
         self.fold.ranges.skips_behind(self.fold.position)
     }
 
+    /// The step that has replaced a usable offset with one outside the partition, unless a commit has
+    /// followed.
+    #[must_use]
+    pub fn outside_commit(&self) -> Option<Step<'a>> {
+        self.fold.cause.filter(|cause| cause.is_change() && cause.moved.after.is_some())
+    }
+
     /// Returns the claim that one more poll would get, if it found that the group has gone from its last
     /// known position to another offset.
     #[must_use]

@@ -22,10 +22,10 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    super::partitions(facts, hit)
+    super::partitions(facts, |group, partition| hit(facts, group, partition))
 }
 
-fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
+fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> {
     let (start, end) = partition.ends()?;
     let offset = partition.committed()?;
     if offset <= end {
@@ -40,7 +40,11 @@ fn hit(group: &GroupFacts, partition: &PartitionFacts) -> Option<(String, Fix)> 
             counted(left, "record")
         ),
     };
-    Some((message, moves::reset(&group.group, partition.name(), offset, "earliest").into()))
+    let fix = match facts.outside_commits.get(&(group.group.clone(), partition.name())) {
+        Some(event) => moves::undo(&group.group, event).with_topic(partition.name()),
+        None => moves::reset(&group.group, partition.name(), offset, "earliest"),
+    };
+    Some((message, fix.into()))
 }
 
 #[cfg(test)]

@@ -199,13 +199,6 @@ pub fn is_about_position(id: &str) -> bool {
     ABOUT_POSITIONS.iter().any(|rule| rule.info.id == id)
 }
 
-/// Whether a finding should take the command of another rule's finding about the same partition. A reset to
-/// `earliest` repeats the whole partition, where an undo is exact.
-#[must_use]
-pub fn has_better_fix(rule: &str, other_rule: &str) -> bool {
-    rule == beyond_log_end::RULE.info.id && other_rule == skipped_records::RULE.info.id
-}
-
 /// Whether the notices of this rule are advice on a lasting setup, which the person on call cannot act on.
 #[must_use]
 pub fn is_about_setup(rule: &str) -> bool {

@@ -27,7 +27,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
     if partition.position != Position::Negative {
         return None;
     }
-    let fix = match facts.negative_commits.get(&(group.group.clone(), partition.name())) {
+    let fix = match facts.outside_commits.get(&(group.group.clone(), partition.name())) {
         Some(event) => moves::undo(&group.group, event).with_topic(partition.name()),
         None => moves::begin_at_start(&group.group, partition.name()),
     };

@@ -32,8 +32,6 @@ struct Skip<'a> {
     partition: Option<&'a PartitionFacts>,
     /// Where the log began, if a loss to retention goes on with offsets that the consumer may have read.
     doubtful_from: Option<Offset>,
-    /// Whether the event has moved the group beyond the end of the log.
-    leaves_log: bool,
 }
 
 /// What one event has made a group skip in all partitions together.
@@ -64,8 +62,7 @@ impl<'a> Skip<'a> {
         if let Some((_, log_end)) = partition.and_then(PartitionFacts::ends) {
             facts.offsets.end = facts.offsets.end.min(log_end);
         }
-        let leaves_log = facts.offsets.end < recorded.offsets.end;
-        Self { facts, partition, doubtful_from: None, leaves_log }
+        Self { facts, partition, doubtful_from: None }
     }
 
     /// Extends a loss to retention by the offsets up to the next commit, if it is unknown whether the
@@ -128,9 +125,9 @@ impl<'a> Skip<'a> {
     }
 
     /// Whether the event has only skipped a single record. Most likely somebody has freed a stuck consumer,
-    /// and an undo would block it again. A group beyond the end of its log needs the undo all the same.
-    fn is_single_record(&self, total: &EventTotal) -> bool {
-        total.records == 1 && !self.leaves_log
+    /// and an undo would block it again.
+    fn is_single_record(total: &EventTotal) -> bool {
+        total.records == 1
     }
 
     /// Whether the skip is still worth a finding.
@@ -164,7 +161,7 @@ fn hits_in_group(group: &GroupFacts) -> Vec<Hit> {
         by_event.entry(skip.total_key()).or_default().push(skip);
     }
     let totals: BTreeMap<_, _> = by_event.iter().map(|(key, skips)| (*key, EventTotal::new(skips))).collect();
-    let worth_undoing = skips.iter().filter(|skip| !skip.is_single_record(&totals[&skip.total_key()]));
+    let worth_undoing = skips.iter().filter(|skip| !Skip::is_single_record(&totals[&skip.total_key()]));
     let fixes = fixes(&group.group, worth_undoing);
 
     let mut hits = Vec::new();
@@ -269,7 +266,7 @@ fn hit(group: &GroupFacts, skip: &Skip<'_>, total: &EventTotal, go_back: Option<
     let fix = if read.is_none() {
         acknowledge_after("produce the records again from their source, if the group needs them")
     } else if let Some(command) = go_back
-        && !skip.is_single_record(total)
+        && !Skip::is_single_record(total)
     {
         command.clone().into()
     } else {
@@ -497,11 +494,9 @@ mod tests {
     }
 
     #[test]
-    fn a_single_record_is_undone_with_a_larger_event_or_a_move_beyond_the_end() {
+    fn a_single_record_is_undone_with_a_larger_event() {
         let beside = SkipFacts { partition: PartitionIndex(1), ..skip(3, 9) };
-        for skips in [vec![skip(3, 4), beside], vec![skip(9, 5000)]] {
-            assert!(matches!(findings_of(skips)[0].fix, Fix::Milepost(_)));
-        }
+        assert!(matches!(findings_of(vec![skip(3, 4), beside])[0].fix, Fix::Milepost(_)));
     }
 
     #[test]

@@ -66,14 +66,15 @@ impl LedgerRead {
         Some(Reason::incomplete(format!("{TOPIC} takes too long to read; --strict waits for it")))
     }
 
-    /// Returns the events, such as resets and expiries.
+    /// Returns the events, such as resets and expiries. `complete` gets the reader after the last chunk.
     #[must_use]
-    pub fn events(&self) -> History {
-        let mut reader = Reader::new(Query::default());
+    pub fn events(&self, query: Query, complete: impl FnOnce(&mut Reader)) -> History {
+        let mut reader = Reader::new(query);
         let mut is_cut = self.lacks_events;
         for chunk in &self.event_chunks {
             is_cut |= reader.take(chunk).is_err();
         }
+        complete(&mut reader);
         let mut history = reader.finish();
         history.is_cut |= is_cut;
         // The chunks have the time of the reading, and not that of a recording.

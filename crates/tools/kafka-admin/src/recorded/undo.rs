@@ -55,7 +55,12 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
             }
             Some(committed) => committed,
             // Our commands remove single offsets in order to bring back all records before them.
-            None if chosen.is_ours() && !event.is_group_gone => Offset::ZERO,
+            None if chosen.is_ours() && !event.is_group_gone => {
+                let own = ranges.select(&(Offset::ZERO..planned.new.offset), |fate| {
+                    is_undo || fate != Fate::BeforeBeginning
+                });
+                own.first().map_or(planned.new.offset, |first| first.start)
+            }
             None => timeline.position(),
         };
         // The records before the start of the log are gone, with or without the undo.

@@ -6,7 +6,9 @@ use std::ops::Range;
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
 use milepost_doctor::{AddedPartition, GroupFacts, GroupKind, Log, Position};
-use milepost_history::{EventKind, Evidence, Fate, Gap, GapReason, Members, Place, SKIP_LASTS_MS, Skip};
+use milepost_history::{
+    EventKind, Evidence, Fate, Gap, GapReason, Members, Place, SKIP_LASTS_MS, Skip, Step,
+};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, few, shown_name};
@@ -162,14 +164,12 @@ fn note_groups_without_members(found: &Found, checkup: &mut Checkup) {
     }
 }
 
-/// Adds the events whose undo replaces a negative offset.
-fn note_negative_commits(found: &Found, checkup: &mut Checkup) {
-    for event in &found.history.events {
-        for moved in event.moves.iter().filter(|moved| moved.resumed.is_none()) {
-            if moved.offsets().is_some_and(|(before, after)| before.0 >= 0 && after.0 < 0) {
-                let key = (event.group.to_string(), moved.place.to_string());
-                checkup.facts.negative_commits.insert(key, event.id().to_string());
-            }
+/// Adds the events whose undo replaces an offset outside its partition.
+fn note_outside_commits(found: &Found, checkup: &mut Checkup) {
+    for timeline in found.history.all_timelines() {
+        if let Some(Step { event, moved, .. }) = timeline.outside_commit() {
+            let key = (event.group.to_string(), moved.place.to_string());
+            checkup.facts.outside_commits.insert(key, event.id().to_string());
         }
     }
 }
@@ -211,7 +211,7 @@ pub(super) fn note_lost_offsets(
     let removed = removed::find(scope.session, cluster, &found.history, is_wanted)?;
     checkup.facts.removed = removed.by_group;
     note_useful_replays(found, checkup);
-    note_negative_commits(found, checkup);
+    note_outside_commits(found, checkup);
     for (what, reason) in removed.unseen {
         checkup.miss(&what, reason);
     }

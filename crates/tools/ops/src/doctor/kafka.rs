@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{
     AddedPartition, EXPIRES_AT_STOP, Finding, Fix, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity,
-    examine, has_better_fix, is_about_position,
+    examine, is_about_position,
 };
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
 use milepost_kafka_admin::{Reason, counted, few, truncation};
@@ -146,7 +146,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
     }
     let lacks_history = lacks_history(scope, &logs, &checkup);
 
-    let mut found = findings(session, &checkup, watch.as_ref(), outages, growth.findings);
+    let (mut found, position_undos) = findings(session, &checkup, watch.as_ref(), outages, growth.findings);
     repeats::add_to(&mut found, &checkup.facts, &recorded.history);
     if query.is_for_people {
         note_rebalances(session, &checkup);
@@ -171,6 +171,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
     Ok(Examined {
         missed: first_unknown_group(groups, &checkup, &found).map(|name| Reason::no_such_group(name)),
         found,
+        position_undos,
         flags: FixFlags::for_cluster(session),
         undecided: watch.as_ref().map(Watch::undecided).unwrap_or_default(),
         pasts,
@@ -298,18 +299,21 @@ fn begin_watch(scope: &Scope<'_>) -> Result<Option<Watch>, Error> {
 }
 
 /// Returns the findings of the rules, the most severe first. With a watch, it adds those of the assessment,
-/// and those about outages.
+/// and those about outages. The second list is [`Examined::position_undos`].
 fn findings(
     session: &Session,
     checkup: &Checkup,
     watch: Option<&Watch>,
     outages: Outages,
     about_growth: Vec<Finding>,
-) -> Vec<Finding> {
+) -> (Vec<Finding>, Vec<Finding>) {
     let mut rule_findings = examine(&checkup.facts);
     rule_findings.extend(about_growth);
     // The assessment reports a position outside its log, once a second look has confirmed it.
-    rule_findings.retain(|finding| !is_about_position(finding.rule));
+    let about_positions = rule_findings.extract_if(.., |finding| is_about_position(finding.rule));
+    let is_undo =
+        |finding: &Finding| matches!(&finding.fix, Fix::Milepost(command) if command.name == "group undo");
+    let undos: Vec<_> = about_positions.filter(is_undo).collect();
 
     let is_kept = |finding: &Finding| {
         finding.subject.group.as_deref().is_some_and(|group| session.keeps_offsets_of(group))
@@ -324,27 +328,22 @@ fn findings(
         }
     }
     rule_findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let Some(watch) = watch else { return rule_findings };
+    let Some(watch) = watch else { return (rule_findings, undos) };
 
     // The 0 is the number of groups that are known to be missing. Only a process with earlier polls can count
     // those.
     let mut found =
         visibility::findings(&Obstacles { poll_gaps: &outages.sentences(0), ..Obstacles::default() });
     watch.watcher.with_monitor(|monitor| found.extend(monitor.findings().cloned()));
-    for finding in found.iter_mut().filter(|finding| is_about_position(finding.rule)) {
-        let is_better = |other: &&Finding| {
-            has_better_fix(finding.rule, other.rule)
-                && other.subject == finding.subject
-                && other.read.is_some()
-                && matches!(other.fix, Fix::Milepost(_))
-        };
-        if let Some(skip) = rule_findings.iter().find(is_better) {
-            finding.fix = skip.fix.clone();
+    for finding in &mut found {
+        let is_same = |undo: &&Finding| undo.rule == finding.rule && undo.subject == finding.subject;
+        if let Some(undo) = undos.iter().find(is_same) {
+            finding.fix = undo.fix.clone();
         }
     }
     found.append(&mut rule_findings);
     found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    found
+    (found, undos)
 }
 
 /// Reads the facts that the rules need, and shows each part of the groups to the watch. Also returns the

@@ -115,10 +115,7 @@ impl LogRequest {
             log.read(cluster, partitions, limit, Turn::AfterRecorder, &session.reporter.log_progress())?;
 
         if is_unrecorded {
-            // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
-            let acknowledgements = std::mem::take(&mut recorded.history.acknowledgements);
-            recorded.history = offsets_topic.events();
-            recorded.history.acknowledgements = acknowledgements;
+            recorded.take_events_of_log(session, cluster, &offsets_topic, self.groups.as_ref())?;
             if std::mem::take(&mut recorded.history.is_cut) {
                 let reason = Reason::incomplete(format!(
                     "{TOPIC} has too many events; `milepost record` can keep them"

@@ -98,6 +98,9 @@ struct Scope<'a> {
 pub struct Examined {
     /// The findings.
     pub found: Vec<Finding>,
+    /// The findings about a position outside its log for which the history has an undo. Polls report such a
+    /// position, and should offer that undo in place of a reset.
+    pub position_undos: Vec<Finding>,
     /// The flags for the commands that fix the findings.
     pub flags: FixFlags,
     /// The readers of which it is too early to tell whether they are stuck.

@@ -11,7 +11,7 @@ use crate::Session;
 
 /// Returns the logged changes of these groups, or of all. With `may_add`, a complete change stands in for an
 /// event that the history lacks.
-pub(crate) fn changes(
+pub(crate) fn own_changes(
     session: &Session,
     log: &Log,
     cluster_id: Option<&str>,

@@ -21,6 +21,7 @@ mod server;
 pub mod skipped;
 pub(crate) mod stops;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -29,18 +30,19 @@ use std::time::Duration;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{CONFIRMED_WITHIN_MS, Damage, History, Reader, Skip, Tier, Timelines};
+use milepost_history::{CONFIRMED_WITHIN_MS, Damage, History, Query, Reader, Skip, Tier, Timelines};
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
 use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
 use milepost_kafka_admin::history::tail::{TailRead, TailRequest};
-use milepost_kafka_admin::log_reader::Summarize;
+use milepost_kafka_admin::log_reader::{LedgerRead, Summarize};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, few, gather};
 use milepost_model::Timestamp;
 
 use crate::log::Log;
+use crate::log::recorded::own_changes;
 use crate::{Error, Session, ledger};
 
 pub use crate::ledger::seed;
@@ -127,6 +129,37 @@ impl Found {
             Some(error) if !skips.is_empty() => Err(Error::Failed(error.clone())),
             _ => Ok(skips),
         }
+    }
+
+    /// Takes the events of these groups, or of all, from a reading of `__consumer_offsets`, in place of a
+    /// recorded history.
+    pub(crate) fn take_events_of_log(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        read: &LedgerRead,
+        groups: Option<&BTreeSet<String>>,
+    ) -> Result<(), Error> {
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        let query = Query { groups: groups.cloned(), ..Query::default() };
+        let mut history = read.events(query, |reader| {
+            let Some(oldest) = reader.oldest_event() else { return };
+            let log = self.read_operations(session, oldest.plus_ms(-CONFIRMED_WITHIN_MS));
+            reader.add_operations(own_changes(session, &log, cluster_id.as_deref(), groups, false), None);
+        });
+
+        // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
+        history.acknowledgements = std::mem::take(&mut self.history.acknowledgements);
+        self.history = history;
+        losses::add_log_ends(cluster, &mut self.history)
+    }
+
+    /// Reads the log of operations. `Causes` reports the single files that cannot be read.
+    fn read_operations(&mut self, session: &Session, since: Timestamp) -> Log {
+        Log::read(session, Some(since)).unwrap_or_else(|error| {
+            self.operations_error = Some(error.to_string());
+            Log::default()
+        })
     }
 
     /// The timelines of a group up to its present offsets.
@@ -462,13 +495,9 @@ impl Loading<'_> {
             self.reader.oldest_event().unwrap_or(self.began).plus_ms(-CONFIRMED_WITHIN_MS)
         };
 
-        // `Causes` reports the single files that cannot be read.
-        let log = Log::read(self.session, Some(since)).unwrap_or_else(|error| {
-            self.found.operations_error = Some(error.to_string());
-            Log::default()
-        });
+        let log = self.found.read_operations(self.session, since);
         let groups = self.wanted.groups.as_ref();
-        let changes = crate::log::recorded::changes(self.session, &log, cluster_id, groups, may_add);
+        let changes = own_changes(self.session, &log, cluster_id, groups, may_add);
         if self.found.sources.is_empty() && changes.iter().any(|change| change.may_be_added) {
             self.found.sources.push(HistoryOrigin::Operations);
         }

@@ -17,7 +17,7 @@ use crate::model::{Check, Checks, Finding, Skip, When, Why};
 
 /// Converts a check of the groups of a Kafka cluster.
 pub(super) fn results_for_groups(checked: &Checked) -> Checks {
-    let Examined { facts, found, flags, .. } = &checked.examined;
+    let Examined { facts, found, position_undos, flags, .. } = &checked.examined;
     // Every message begins with the empty address, and all gaps of this check belong to this one cluster.
     let mut checks = with_only_gaps(checked, "");
     for group in &facts.groups {
@@ -28,6 +28,9 @@ pub(super) fn results_for_groups(checked: &Checked) -> Checks {
     let about_groups = found.iter().filter(|finding| finding.subject.group.is_some());
     for (group, findings) in by_reader(about_groups, flags, true) {
         checks.readers.entry(group).or_default().findings = findings;
+    }
+    for (group, undos) in by_reader(position_undos.iter(), flags, true) {
+        checks.readers.entry(group).or_default().undos = undos;
     }
     for (group, removals) in &facts.removed {
         if let Some(check) = checks.readers.get_mut(group) {
@@ -48,6 +51,7 @@ fn check_without_findings(checked: &Checked, group: &GroupFacts) -> Check {
         .any(|partition| partition.position != doctor::Position::Never && partition.commits.is_none());
     Check {
         findings: Vec::new(),
+        undos: Vec::new(),
         // Polls date only the commits of stopped groups, and a member ends their expiry.
         lacks_commits: lacks_commits && !checked.examined.facts.cluster.are_commits_polled,
         expiry: first_expiry(checked, group),

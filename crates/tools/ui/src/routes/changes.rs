@@ -227,7 +227,7 @@ fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<
         &board.place,
         &key.name,
         &board.poll,
-        &check.findings,
+        Some(&check),
         &marks,
         visit.collector.clock.now().0,
     );

@@ -266,16 +266,10 @@ impl<'a> Visit<'a> {
         self.check_login(poll.problem.as_ref())?;
         let story = pending_story.get();
 
-        let checked = story.value.as_ref().map_or(&[][..], |story| &story.check.findings);
+        let check = story.value.as_ref().map(|story| &story.check);
         let marks = self.collector.source.marks();
-        let findings = findings::merge_for_reader(
-            place,
-            &key.name,
-            &poll,
-            checked,
-            &marks,
-            self.collector.clock.now().0,
-        );
+        let findings =
+            findings::merge_for_reader(place, &key.name, &poll, check, &marks, self.collector.clock.now().0);
 
         // Only Kafka shows records without a change to the reader.
         let shows_records =
