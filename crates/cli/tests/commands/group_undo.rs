@@ -524,6 +524,11 @@ fn a_second_undo_says_which_change_it_repeats_and_fails_strict() {
         assert_says(&retried, 1, &["WARNING: g: this takes back an undo, and so repeats the reset "]);
         assert_eq!(committed(&server, "g")[0].1, 8);
 
+        let elsewhere = server.folder.path().join("colleague").display().to_string();
+        let by_colleague =
+            server.run(&["group", "undo", "g", "--yes", "--strict", "--snapshots", &elsewhere]);
+        assert_says(&by_colleague, 1, &["and so repeats the reset "]);
+
         let second = server.run(&["group", "undo", "g", "--yes", "--format", "json"]).json();
         assert_eq!(second["warnings"][0]["code"], "repeats-change");
         assert_eq!(committed(&server, "g")[0].1, 0);

@@ -139,9 +139,6 @@ pub struct Move {
 }
 
 impl Move {
-    /// From this many commits from outside in a row, the committer is a mirror or a consumer, and no person.
-    pub(crate) const LONG_ROW: u8 = 20;
-
     /// A move of which only the positions are known.
     #[must_use]
     pub fn new(place: Place, before: Option<Position>, after: Option<Position>) -> Self {

@@ -172,6 +172,21 @@ fn an_operation_is_found_although_the_clocks_differ() {
 }
 
 #[test]
+fn a_reset_with_the_very_offsets_is_ours_although_its_clock_is_minutes_off() {
+    for skew_ms in [-120_000, 120_000] {
+        let mut polls = Polls::reading(EPOCH);
+        for _ in 0..20 {
+            polls.poll(&[], 30);
+        }
+        polls.operate(30, 100);
+        polls.operations[0].event.time = polls.now.plus_ms(skew_ms);
+        polls.poll(&[], 100);
+        let history = polls.history();
+        assert_eq!((claims(&history), changes(&history)), (vec![], vec![(30, 100)]), "{skew_ms}");
+    }
+}
+
+#[test]
 fn a_poll_between_the_start_of_a_command_and_its_commit_changes_nothing() {
     let mut polls = Polls::reading(EPOCH);
     polls.operate(35, 100);

@@ -198,7 +198,8 @@ impl Sequence {
         Some(OwnChange { event: Event { previous: Some(time), ..event }, may_be_added: true })
     }
 
-    fn follow_log(&self) -> History {
+    /// Returns the history, and the time before the last action.
+    fn follow_log(&self) -> (History, Timestamp) {
         let mut rig = Rig::new();
         rig.leader_epoch = self.worlds[0].consumer_epoch;
         rig.join("g");
@@ -206,7 +207,9 @@ impl Sequence {
         rig.commit("g", &[(0, BATCH)]);
 
         let mut operations = Vec::new();
+        let mut before_last = rig.now;
         for (index, action) in self.actions.iter().enumerate() {
+            before_last = rig.now;
             let [before, after] = [&self.worlds[index], &self.worlds[index + 1]];
             rig.now = rig.now.plus_ms(10_000);
             operations.extend(self.operation(index, rig.now));
@@ -232,11 +235,11 @@ impl Sequence {
             reader.take(&chunk.bytes).unwrap();
         }
         reader.add_operations(operations, Some(rig.now));
-        reader.finish()
+        (reader.finish(), before_last)
     }
 
     /// Polls after each action whose bit is set in `polled`, and after the last one.
-    fn poll(&self, view: View, polled: u32) -> History {
+    fn poll(&self, view: View, polled: u32) -> (History, Timestamp) {
         let pause_ms = if view == View::ClosePolls { 300 } else { 60_000 };
         let mut polls = Polls::new();
         let observe = |polls: &mut Polls, world: &World| {
@@ -250,7 +253,9 @@ impl Sequence {
         observe(&mut polls, &self.worlds[0]);
 
         let mut operations = Vec::new();
+        let mut before_last = polls.now;
         for index in 0..self.actions.len() {
+            before_last = polls.now;
             polls.now = polls.now.plus_ms(pause_ms);
             operations.extend(self.operation(index, polls.now));
             if polled & (1 << index) != 0 || index + 1 == self.actions.len() {
@@ -260,11 +265,17 @@ impl Sequence {
 
         let mut reader = polls.reader();
         reader.add_operations(operations, None);
-        reader.finish()
+        (reader.finish(), before_last)
+    }
+
+    /// Whether the last commit is higher than the offset before it, which may be removed.
+    fn returns_higher(&self) -> bool {
+        let mut offsets = self.worlds.iter().rev().filter_map(World::offset);
+        offsets.next() > offsets.next()
     }
 
     /// The row that the last action must get from a recorder that has seen each action by itself. `None`
-    /// stands for no step, or for a step that passes nothing and that no undo needs.
+    /// stands for no step.
     fn expected_row(&self, view: View) -> Option<u8> {
         let action = *self.actions.last()?;
         let before = &self.worlds[self.actions.len() - 1];
@@ -278,7 +289,8 @@ impl Sequence {
             Action::OwnReset | Action::OwnRewind => return Some(1),
             Action::Retention | Action::MarkerDeleted => return before.committed.as_ref().map(|_| 2),
             Action::Expire => return Some(3),
-            Action::Rewind => return before.usable_offset().map(|_| 3),
+            Action::Rewind if before.usable_offset().is_some() => return Some(3),
+            _ if before.usable_offset().is_none() && !self.returns_higher() => return Some(11),
             _ if before.usable_offset().is_none() => return Some(6),
             Action::Read if view == View::Log || before.members == Members::Active => return None,
             _ => {}
@@ -295,7 +307,12 @@ impl Sequence {
     }
 
     /// Returns what is wrong with the claims of a history. `polled` has a bit for each action that it has seen.
-    fn judge(&self, history: &History, view: View, polled: u32) -> Result<(), String> {
+    fn judge(
+        &self,
+        (history, before_last): &(History, Timestamp),
+        view: View,
+        polled: u32,
+    ) -> Result<(), String> {
         let is_seen = |index: usize| polled & (1 << index) != 0 || index + 1 == self.actions.len();
         let sees_each = (0..self.actions.len()).all(is_seen);
         let world = self.last();
@@ -352,17 +369,23 @@ impl Sequence {
             return Err(format!("the group has skipped some of {range:?}, which is called read"));
         }
 
-        let row = timeline.steps.iter().rev().find_map(|step| {
-            // Another tool's first commit after a removal is a step of that removal.
-            let claim = step.return_claim.or(step.claim)?;
-            Some(claim.row)
+        // The first commit after an unusable offset is a part of the step that has caused that.
+        let rows = timeline.steps.iter().flat_map(|step| {
+            let resumed = step.moved.resumed.as_ref();
+            [
+                step.claim.map(|claim| (step.event.time, claim)),
+                resumed.map(|first| first.time).zip(step.return_claim),
+            ]
         });
-        match self.expected_row(view) {
-            Some(expected) if sees_each && row != Some(expected) => {
-                Err(format!("row {row:?} for {expected}"))
-            }
-            _ => Ok(()),
+        let row = rows.flatten().rfind(|(time, _)| before_last < time).map(|(_, claim)| claim.row);
+        let expected = self.expected_row(view);
+        // Retention that goes on only extends the loss that it has begun.
+        let extends_loss =
+            expected == Some(2) && self.worlds[self.actions.len() - 1].usable_offset().is_none();
+        if sees_each && row != expected && !extends_loss {
+            return Err(format!("row {row:?} for {expected:?}"));
         }
+        Ok(())
     }
 
     /// Judges this sequence in each view, and then all that continue it. Returns the number of histories.

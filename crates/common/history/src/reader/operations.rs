@@ -66,7 +66,10 @@ impl Reader {
         let addable: BTreeSet<_> = changes.iter().filter(|change| change.may_be_added).map(key).collect();
         shared.retain(|plan| !addable.contains(&key(plan)));
         let shared_keys: BTreeSet<_> = shared.iter().map(key).collect();
-        changes.retain(|change| !shared_keys.contains(&key(change)));
+        // A plan has neither deletions nor renewals, so those stay.
+        for change in changes.iter_mut().filter(|change| shared_keys.contains(&key(change))) {
+            change.event.moves.retain(|moved| moved.after.is_none() || stays(moved));
+        }
         changes.append(&mut shared);
         changes.sort_by_key(|change| change.event.time);
 

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use milepost_model::Timestamp;
 
-use super::operations::{CLOCK_SKEW_MS, stays, usable_before};
+use super::operations::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, stays, usable_before};
 use crate::event::{Event, EventKind, Move};
 use crate::position::{Members, Place};
 
@@ -25,9 +25,12 @@ type Queues = BTreeMap<Place, VecDeque<usize>>;
 /// Notes a renewal at this time in the polled advance that has seen it in place of the commit before.
 pub(super) fn note_renewal(recorded: &mut [Event], renewal: &Move, time: Timestamp) {
     let first = recorded.partition_point(|event| event.time < time);
-    for event in recorded[first..].iter_mut().filter(|event| event.is_polled()) {
+    for event in &mut recorded[first..] {
         if event.previous.is_some_and(|previous| time.plus_ms(CLOCK_SKEW_MS) < previous) {
             return;
+        }
+        if !event.is_polled() {
+            continue;
         }
         let Some(index) = event.index_of_move(&renewal.place) else { continue };
         let moved = &mut event.moves[index];
@@ -150,21 +153,23 @@ fn take_within(
     polled: &Move,
     later: &[Event],
 ) -> Vec<usize> {
-    // The clocks of two machines differ, so an operation with the very offsets may seem to be later. That is
-    // believed only while nothing else has happened to the partition.
-    let skew_end = event.time.plus_ms(CLOCK_SKEW_MS);
-    let mut soon = later.iter().take_while(|next| next.time <= skew_end);
+    // The clocks of two machines differ, so an operation with the very offsets may seem to be later. It then
+    // belongs to the nearer of this change and the next.
+    let latest_exact = event.time.plus_ms(CONFIRMED_WITHIN_MS);
+    let mut soon = later.iter().take_while(|next| next.time <= latest_exact);
     let is_change = |next: &&Event| next.move_in(&polled.place).is_some_and(|moved| !stays(moved));
-    let skew_end = soon.find(is_change).map_or(skew_end, |next| next.time);
+    let latest_exact =
+        soon.find(is_change).map_or(latest_exact, |next| Timestamp(event.time.0.midpoint(next.time.0)));
 
     let mut within: Vec<usize> = Vec::new();
     let mut offset = usable_before(polled);
     let mut last_recent = None;
+    let mut last_exact = None;
     while let Some(&index) = queue.front() {
         let time = operations[index].time;
         let own = own_move(&mut operations[index], &polled.place);
         let is_exact = usable_before(own) == offset && own.offset_after() == polled.offset_after();
-        let latest = if is_exact { skew_end } else { event.time };
+        let latest = if is_exact { latest_exact } else { event.time };
         if latest < time {
             break;
         }
@@ -177,6 +182,11 @@ fn take_within(
         if event.previous.is_none_or(|previous| previous <= time.plus_ms(CLOCK_SKEW_MS)) {
             last_recent = Some(index);
         }
+        last_exact = (is_exact && event.time <= time.plus_ms(CONFIRMED_WITHIN_MS)).then_some(index);
+    }
+    // Likewise, the last operation may seem to be earlier than both polls.
+    if within.is_empty() {
+        within.extend(last_exact);
     }
 
     // A command takes its time before it commits. A poll in between still shows the offset that it has found.

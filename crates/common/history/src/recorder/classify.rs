@@ -38,6 +38,8 @@ use crate::tier::{HOUR_MS, Rate};
 /// The recorder assumes a consumer with `assign()` after this number of outside commits for one partition
 /// without a rewind.
 const STEADY_COMMITS: u8 = 5;
+/// The same if nothing shows that the committer has read the records. No person commits so often.
+const STEADY_COMMITS_WITHOUT_READING: u8 = 20;
 /// The recorder drops that assumption after this time without a commit.
 const STEADY_PAUSE_MS: i64 = HOUR_MS;
 
@@ -215,7 +217,8 @@ impl Applier<'_> {
         let may_be_person =
             !has_read && (group.is_after_tool || group.series.membership.members() == Members::Empty);
         let has_miss = moves.iter().any(|moved| moved.delivery.is_miss());
-        let needed_commits = if may_be_person || has_miss { Move::LONG_ROW } else { STEADY_COMMITS };
+        let needed_commits =
+            if may_be_person || has_miss { STEADY_COMMITS_WITHOUT_READING } else { STEADY_COMMITS };
         self.run.longest_streak >= needed_commits
     }
 

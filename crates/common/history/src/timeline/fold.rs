@@ -215,6 +215,7 @@ impl<'a> Fold<'a> {
             self.position = to;
             return;
         }
+        let change = if step.enters_new_log() { Change::FirstInNewLog } else { self.change_after(step, to) };
         if step.event.kind == EventKind::Overtaken {
             self.position = step.moved.offset_after().unwrap_or(self.position).min(to);
         }
@@ -227,7 +228,6 @@ impl<'a> Fold<'a> {
             _ => {}
         }
 
-        let change = if step.enters_new_log() { Change::FirstInNewLog } else { self.change_after(step, to) };
         let delivery = self.delivery_of_return(step, resumed, change);
         let claim = claim(step.return_facts(change, delivery, resumed.is_ours));
         step.return_claim = Some(claim);

@@ -218,7 +218,7 @@ impl Part<'_> {
 }
 
 /// Whether a step belongs to the chosen event. A recorder can write one command of ours as several events.
-fn is_same_change(step: &Step<'_>, chosen: &Step<'_>) -> bool {
+pub(super) fn is_same_change(step: &Step<'_>, chosen: &Step<'_>) -> bool {
     let is_same_operation =
         step.is_ours() && chosen.event.operation.is_some_and(|time| step.event.operation == Some(time));
     std::ptr::eq(step.event, chosen.event) || is_same_operation
@@ -244,7 +244,7 @@ fn is_same_stop(expiry: &Event, moved: &Move, chosen: &Event) -> bool {
 }
 
 /// Returns the start of the log if retention has passed the group's offset, or if the log is newer than that.
-fn missed_log_start(step: &Step<'_>) -> Option<Offset> {
+pub(super) fn missed_log_start(step: &Step<'_>) -> Option<Offset> {
     let Step { event, moved, .. } = step;
     if event.kind == EventKind::Overtaken {
         return moved.after.as_ref().map(|log_start| log_start.offset);

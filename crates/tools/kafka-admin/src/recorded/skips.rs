@@ -79,6 +79,8 @@ fn harmless_reading(skip: &Skip<'_>) -> &'static str {
         "a consumer read from the start of the log before its first commit"
     } else if skip.event.members == Members::Active {
         "a member has read them between two polls"
+    } else if skip.event.kind == EventKind::Jump {
+        "another machine has renewed the offsets just after a consumer's last commit"
     } else if skip.event.members == Members::Empty {
         "a consumer committed just after losing its membership, or a job or mirror commits without joining"
     } else {

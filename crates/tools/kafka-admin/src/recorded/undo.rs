@@ -4,9 +4,10 @@
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{Event, Evidence, Fate, Ranges, Step, Timelines};
+use milepost_history::{Event, Evidence, Fate, Ranges, Step, Timeline, Timelines};
 use milepost_model::Offset;
 
+use super::scope::{self, is_same_change};
 use super::{count, words};
 use crate::plan::{Move, OffsetPlan};
 use crate::words::{counted, shown_name};
@@ -71,7 +72,8 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
         let is_skipped =
             |fate: Fate| fate.is_missed() || (is_undo && fate == Fate::Passed(Evidence::Unverified));
         let skipped = ranges.select(&passed, is_skipped);
-        effects.count_skipped_again(event, planned, &skipped);
+        let undone = timeline.steps.iter().rfind(|step| is_same_change(step, chosen));
+        effects.count_skipped_again(undone, planned, &skipped);
     }
 
     let group = shown_name(&event.group);
@@ -114,15 +116,23 @@ impl Risks {
     }
 }
 
+/// Returns the offsets over which the undo of an event takes a group back in one partition.
+#[must_use]
+pub fn way_back(timeline: &Timeline<'_>, event: &Event) -> Range<Offset> {
+    let position = timeline.position();
+    let Some(step) = timeline.steps.iter().find(|step| std::ptr::eq(step.event, event)) else {
+        return position..position;
+    };
+    scope::missed_log_start(step).or(step.from).unwrap_or_default()..position
+}
+
 /// Returns the most records that a group gets a second time after the undo of an event.
 #[must_use]
 pub fn repeats(timelines: &Timelines<'_>, event: &Event) -> u64 {
     let mut repeated = Vec::new();
-    for moved in &event.moves {
-        let Some(timeline) = timelines.get(&moved.place) else { continue };
-        let target = moved.before.as_ref().map_or(Offset::ZERO, |before| before.offset);
+    for timeline in timelines.values() {
         let is_unread = |fate| matches!(fate, Fate::Passed(Evidence::Certain) | Fate::Ahead);
-        repeated.extend(timeline.ranges().select(&(target..timeline.position()), |fate| !is_unread(fate)));
+        repeated.extend(timeline.ranges().select(&way_back(timeline, event), |fate| !is_unread(fate)));
     }
     count(&repeated)
 }
@@ -148,14 +158,13 @@ impl Effects {
         ));
     }
 
-    /// Counts the skipped records that the undo of `event` passes.
-    fn count_skipped_again(&mut self, event: &Event, planned: &Move, skipped: &[Range<Offset>]) {
+    /// Counts the skipped records that the undo of a step passes.
+    fn count_skipped_again(&mut self, undone: Option<&Step<'_>>, planned: &Move, skipped: &[Range<Offset>]) {
         self.skipped_again = self.skipped_again.saturating_add(count(skipped));
 
         // The undone event brought back only the offsets from this one on. Another event has brought back the
         // lower ones.
-        let undone_move = event.move_in(&planned.partition);
-        let after = undone_move.and_then(|moved| moved.after.as_ref());
+        let after = undone.and_then(|step| step.moved.after.as_ref());
         let brought_back_from = match after.filter(|after| after.offset >= Offset::ZERO) {
             Some(after) => after.offset,
             // The event removed the offset, and the partition still has none.

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
-use milepost_doctor::{AddedPartition, GroupFacts, GroupKind, Log, Position};
+use milepost_doctor::{AddedPartition, GroupFacts, GroupKind, Log, PartitionFacts, Position};
 use milepost_history::{
     EventKind, Evidence, Fate, Gap, GapReason, Members, Place, SKIP_LASTS_MS, Skip, Step,
 };
@@ -166,6 +166,13 @@ fn note_groups_without_members(found: &Found, checkup: &mut Checkup) {
 
 /// Adds the events whose undo replaces an offset outside its partition.
 fn note_outside_commits(found: &Found, checkup: &mut Checkup) {
+    let is_outside = |facts: &PartitionFacts| match (&facts.position, facts.log) {
+        (Position::Committed { offset, .. }, Log::Ends { end, .. }) => end < *offset,
+        (position, _) => *position == Position::Negative,
+    };
+    if !checkup.facts.groups.iter().flat_map(|group| &group.partitions).any(is_outside) {
+        return;
+    }
     for timeline in found.history.all_timelines() {
         if let Some(Step { event, moved, .. }) = timeline.outside_commit() {
             let key = (event.group.to_string(), moved.place.to_string());

@@ -146,8 +146,10 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
     }
     let lacks_history = lacks_history(scope, &logs, &checkup);
 
-    let (mut found, position_undos) = findings(session, &checkup, watch.as_ref(), outages, growth.findings);
+    let (mut found, mut position_undos) =
+        findings(session, &checkup, watch.as_ref(), outages, growth.findings);
     repeats::add_to(&mut found, &checkup.facts, &recorded.history);
+    repeats::add_to(&mut position_undos, &checkup.facts, &recorded.history);
     if query.is_for_people {
         note_rebalances(session, &checkup);
     }

@@ -4,11 +4,12 @@
 //! Of the 35 offsets, 30 were skipped, so it repeats up to 5 other records.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use milepost_doctor::{Facts, Finding, Fix, GroupFacts, Log, Position};
-use milepost_history::{Event, History, Move};
-use milepost_kafka_admin::{TopicFilter, counted};
-use milepost_model::Offset;
+use milepost_history::{Event, History, Place, Timeline};
+use milepost_kafka_admin::recorded::undo::way_back;
+use milepost_kafka_admin::{TopicFilter, counted, is_selected};
 
 /// The command of a fix that takes an event back.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,30 +120,35 @@ fn count_all<'a>(
         let Some(event) = events.get(&(undo.group.as_str(), id)) else { continue };
 
         let filters: Vec<TopicFilter> = undo.topics.iter().filter_map(|topic| topic.parse().ok()).collect();
-        for moved in &event.moves {
-            if filters.is_empty() || filters.iter().any(|filter| filter.takes(&moved.place)) {
-                total.add(count_in_partition(group, moved));
+        for (place, mut timeline) in history.timelines(&undo.group) {
+            if is_selected(&filters, &place) {
+                total.add(count_in_partition(group, &place, &mut timeline, event));
             }
         }
     }
     passed
 }
 
-/// Counts the offsets that the log has between the offset before a move and the group's present one.
-fn count_in_partition(group: &GroupFacts, moved: &Move) -> Passed {
-    let place = (&*moved.place.topic, moved.place.partition);
+/// Counts the offsets that the log has between the target of an undo and the group's present offset.
+fn count_in_partition(
+    group: &GroupFacts,
+    place: &Place,
+    timeline: &mut Timeline<'_>,
+    event: &Event,
+) -> Passed {
+    let place = (&*place.topic, place.partition);
     let Ok(index) = group.partitions.binary_search_by(|facts| (&*facts.topic, facts.partition).cmp(&place))
     else {
         return Passed::default();
     };
     let facts = &group.partitions[index];
-    let mut from = moved.before.as_ref().map_or(Offset::ZERO, |before| before.offset);
-    let mut until = match (&facts.position, facts.log) {
-        (Position::Committed { offset, .. }, _) => *offset,
+    match (&facts.position, facts.log) {
+        (Position::Committed { offset, .. }, _) => timeline.read_to(*offset),
         // The group may be anywhere in its log.
-        (Position::Pending | Position::Unknown, Log::Ends { end, .. }) => end,
+        (Position::Pending | Position::Unknown, Log::Ends { end, .. }) => timeline.read_to(end),
         _ => return Passed::default(),
-    };
+    }
+    let Range { start: mut from, end: mut until } = way_back(timeline, event);
     if let Log::Ends { start, end, .. } = facts.log {
         from = from.max(start);
         until = until.min(end);

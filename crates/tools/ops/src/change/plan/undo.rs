@@ -74,9 +74,7 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
 
     let id_text = id.map(|id| id.to_string());
     let (event, unfinished_attempts) = readers::to_undo(session, address, id_text.as_deref())?;
-    if let Some(undone) = &event.operation {
-        warn_of_second_undo(session, &address.to_string(), undone, None);
-    }
+    warn_of_second_undo(session, &address.to_string(), event.operation.as_ref().and_then(change_undone_by));
     if let Some(operation) = &event.operation
         && operation.kind == Kind::Skip
         && passed::was_deleted(session, operation)
@@ -112,17 +110,17 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     Ok(prepared)
 }
 
-/// Warns a user who retries an undo, or expects a second one to go further back. `first` is the event that
-/// the `undone` operation has taken back, if the history has it.
-pub(super) fn warn_of_second_undo(session: &Session, name: &str, undone: &Operation, first: Option<&Event>) {
-    if !undone.is_undo() {
-        return;
+/// Names the change that an operation has taken back, if it is an undo.
+pub(super) fn change_undone_by(operation: &Operation) -> Option<String> {
+    if !operation.is_undo() {
+        return None;
     }
-    let change = match (first, &undone.undoes) {
-        (Some(event), _) => words::headline(event),
-        (None, Some(id)) => format!("the change {id}"),
-        (None, None) => "the change before it".to_owned(),
-    };
+    Some(operation.undoes.as_ref().map_or("the change before it".to_owned(), |id| format!("the change {id}")))
+}
+
+/// Warns a user who retries an undo, or expects a second one to go further back, of the `repeated` change.
+pub(super) fn warn_of_second_undo(session: &Session, name: &str, repeated: Option<String>) {
+    let Some(change) = repeated else { return };
     let message = format!("{name}: this takes back an undo, and so repeats {change}");
     let remedy = "to go further back, choose an earlier event with --event";
     session.warn(Remark::manual(Code::RepeatsChange, message, remedy));
@@ -185,11 +183,10 @@ fn plan_for_group(
     let kind = cause.map(|cause| cause.kind);
     way_back::spare_first_offsets(session, &mut cluster, &mut plan, &scope.first_offsets(), kind)?;
     past.check_vanished_offsets(&chosen, &plan, id.is_some())?;
-    if id.is_none() {
-        past.check_later_steps(&chosen, &plan)?;
-    }
+    past.check_later_steps(&chosen, &plan, id.is_some())?;
 
-    let effects = undo::effects(&past.timelines, &chosen, &plan, past.may_be_undo(&chosen));
+    let undone = past.undone_by(&chosen);
+    let effects = undo::effects(&past.timelines, &chosen, &plan, undone.is_some() || causes.is_undo(event));
     report_effects(session, &effects);
     if settled_count > 0 {
         session.note(&format!(
@@ -199,11 +196,9 @@ fn plan_for_group(
         ));
     }
     let open_skip = if id.is_none() { report_open_skip(&past, &chosen, &plan) } else { None };
-    if let Some(undone) = cause
-        && !plan.is_noop()
-    {
-        let first = history.events_of(name).rfind(|event| Some(causes.undo_id(event)) == undone.undoes);
-        warn_of_second_undo(session, &shown_name(name), undone, first);
+    if !plan.is_noop() {
+        let repeated = undone.map(words::headline).or_else(|| cause.and_then(change_undone_by));
+        warn_of_second_undo(session, &shown_name(name), repeated);
     }
     let may_end_replay = matches!(event.kind, EventKind::Deletion | EventKind::Removal);
     if may_end_replay {

@@ -72,13 +72,23 @@ pub(super) struct GroupPast<'a> {
     pub(super) options: &'a Options,
 }
 
-impl GroupPast<'_> {
-    /// An undo on another machine shows only by restoring the very commit before a step.
-    pub(super) fn may_be_undo(&self, Step { event, moved, .. }: &Step<'_>) -> bool {
+impl<'a> GroupPast<'a> {
+    /// Returns the event that a step has taken back, if it is an undo. The log of operations says that of our
+    /// own. Another one shows by restoring the very commit from before an earlier step.
+    pub(super) fn undone_by(&self, step: &Step<'_>) -> Option<&'a Event> {
+        if let Some(cause) = self.causes.operation_behind(step.event) {
+            let mut events =
+                self.timelines.values().flat_map(|timeline| &timeline.steps).map(|step| step.event);
+            let undone = cause.undoes.as_ref()?;
+            return events.find(|event| self.causes.undo_id(event) == *undone);
+        }
+        let steps = self.timelines[&step.moved.place].steps.iter();
         let mut earlier =
-            self.timelines[&moved.place].steps.iter().filter(|step| step.event.time < event.time);
-        let restores = earlier.any(|step| step.is_forward() && step.moved.before == moved.after);
-        self.causes.is_undo(event) || (restores && !self.causes.is_own_change(event))
+            steps.filter(|earlier| earlier.event.time < step.event.time && earlier.from != earlier.to);
+        let restores =
+            |earlier: &&Step<'_>| step.moved.after.is_some() && earlier.moved.before == step.moved.after;
+        // A tool that repeats a reset after our undo restores a commit too, but that is no undo.
+        earlier.rfind(restores).map(|earlier| earlier.event).filter(|event| !self.causes.is_undo(event))
     }
 
     /// Offsets that have vanished are a newer event, and nobody knows how far the group had read by then. So
@@ -106,15 +116,32 @@ impl GroupPast<'_> {
         Ok(())
     }
 
-    /// Lists the steps after the chosen one that are not checked. Fails if the present offsets show a newer
-    /// change, or if such steps follow another tool's change that is over a week old.
-    pub(super) fn check_later_steps(&self, chosen: &Step<'_>, plan: &OffsetPlan) -> Result<(), Error> {
-        let Self { session, group, timelines, .. } = self;
+    /// Lists the steps after the chosen one that are not checked. Unless the event `is_named`, it fails if
+    /// the present offsets show a newer change, or if such steps follow another tool's change that is over a week old.
+    pub(super) fn check_later_steps(
+        &self,
+        chosen: &Step<'_>,
+        plan: &OffsetPlan,
+        is_named: bool,
+    ) -> Result<(), Error> {
+        let Self { session, group, timelines, found, .. } = self;
+        let unrecorded = self.unrecorded_steps(chosen.event, plan);
+        // A recorder that runs has seen the reading, and lacks only the last seconds.
+        let is_followed = found.is_followed_lately(session.clock.now());
+        let planned = plan.all_partitions();
+        let is_listed = |(moved, undo): &&(history::Move, PlainUndo)| {
+            *undo == PlainUndo::Yes || !(is_followed || planned.contains(&moved.place))
+        };
+        let notes = unrecorded.iter().filter(is_listed).filter_map(|(moved, _)| self.way_back(moved));
+        session.note_few(&notes.collect::<Vec<_>>());
+        if is_named {
+            return Ok(());
+        }
+
         let mut later = choice::unchecked_steps(timelines, &self.options.topics);
         later.retain(|step| step.event.time > chosen.event.time);
         past::offer(session, group, timelines, &later);
 
-        let unrecorded = self.unrecorded_steps(chosen.event, plan);
         let has_newer_change = unrecorded.iter().any(|(_, undo)| *undo == PlainUndo::Yes);
         let time = chosen.moved.resumed.as_ref().map_or(chosen.event.time, |resumed| resumed.time);
         let is_old = session.clock.now() > time.plus_ms(SKIP_LASTS_MS);
@@ -124,8 +151,6 @@ impl GroupPast<'_> {
         }
 
         let why = "milepost cannot tell whether another tool has moved the group since the last known change";
-        let notes = unrecorded.iter().filter_map(|(moved, _)| self.way_back(moved));
-        session.note_few(&notes.collect::<Vec<_>>());
         if has_newer_change || !self.causes.is_own_change(chosen.event) {
             return Err(self.refusal(why, chosen.event));
         }

@@ -13,6 +13,7 @@ use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, shown_name};
 use milepost_model::Timestamp;
 
+use super::undo::{change_undone_by, warn_of_second_undo};
 use super::{restore, way_back};
 use crate::change::{Options, Prepared};
 use crate::log::{Kind, Log, Operation, State, events};
@@ -85,7 +86,7 @@ pub(super) fn plan(
         session.warn(Remark::manual(Code::SkipsRecords, message, way_back::CHECK));
     }
 
-    super::undo::warn_of_second_undo(session, &shown, last, None);
+    warn_of_second_undo(session, &shown, change_undone_by(last));
 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.undoes = Some(last.id.clone());
