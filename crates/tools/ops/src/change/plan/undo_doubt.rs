@@ -128,7 +128,10 @@ impl<'a> GroupPast<'a> {
         let unrecorded = self.unrecorded_steps(chosen.event, plan);
         // A recorder that runs has seen the reading, and lacks only the last seconds.
         let is_followed = found.is_followed_lately(session.clock.now());
-        let planned = plan.all_partitions();
+        let stays =
+            |planned: &&Move| planned.old.as_ref().is_some_and(|old| old.offset == planned.new.offset);
+        let staying = plan.moves.iter().filter(stays).map(|planned| planned.partition.clone()).collect();
+        let planned = &plan.all_partitions() - &staying;
         let is_listed = |(moved, undo): &&(history::Move, PlainUndo)| {
             *undo == PlainUndo::Yes || !(is_followed || planned.contains(&moved.place))
         };
