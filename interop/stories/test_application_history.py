@@ -227,9 +227,9 @@ def undo_after_unseen_changes(kafka):
     cli.run(*undo).ok()
 
     move_from_outside(service.server, service.name, service.name, skipped_to)
-    assert "cannot prove that the group has read" in cli.run(*undo).err
+    assert "no history shows how the group came" in cli.run(*undo).err
     refused = cli.run("group", "undo", service.name, "--yes")
-    assert refused.code == 1 and f"--if-at {skipped_to}" in refused.err and "--event" not in refused.err, refused
+    assert refused.code == 1 and f"--if-at {skipped_to}" in refused.err and "would skip 10 records again" in refused.err, refused
     service.ask(wire_admin.delete_group)
     cli.run(*undo).ok()
     service.check.judge(service.run)

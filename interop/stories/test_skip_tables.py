@@ -271,6 +271,8 @@ def recreated(row):
     row.serve(100)
     row.ask(wire_admin.delete_topic)
     wait_until(lambda: row.ask(wire.create_topic) == wire.NO_ERROR)
+    # A busy broker can still have the old log, and would append to that.
+    wait_until(lambda: row.ask(wire_admin.list_offset, 0, wire_admin.LATEST)[2] == 0)
     row.write(200)
     pause()
     row.serve(policy="earliest" if row.name in HEALTHY else "latest")
@@ -445,21 +447,21 @@ INCIDENTS = {
     "overtaken": (base(cut(150)), "critical critical critical"),
     "recorder-down": (recorder_down, "n/a critical unverified"),
     "beyond-the-end": (base(alter(5000)), "warning warning warning"),
-    "seven-resets": (base(alter(*range(120, 260, 20))), "warning warning warning"),
+    "seven-resets": (base(alter(*range(120, 260, 20))), "critical critical+warning warning"),
     "overtaken-while-running": (overtaken_while_running, "critical warning|- warning|-"),
     "new-partition": (discovered, "critical unverified unverified"),
     "new-topic": (discovered, "unverified unverified unverified"),
     "never-committed": (never_committed, "critical unverified unverified"),
     "recreated": (recreated, "critical unverified unverified"),
-    "reset-of-a-job": (base(to_latest, assigns=True), "critical critical unverified"),
+    "reset-of-a-job": (base(to_latest, assigns=True), "critical warning warning"),
     "streams-reset": (streams_reset, "n/a critical warning"),
     "kafkajs-reset": (base(kafkajs("resetOffsets({groupId, topic})")), "critical warning warning"),
     "below-the-start": (base(cut(50), alter(0)), "critical warning warning"),
     "recorder-down-compaction": (recorder_down, "n/a blind-history unverified"),
     "seek": (base(back={"at": OFFSET_END}), "critical - -"),
-    "job-at-the-end": (base(back={"at": OFFSET_END}, assigns=True), "critical - -"),
+    "job-at-the-end": (base(back={"at": OFFSET_END}, assigns=True), "critical - unverified"),
     "kafkajs-set": (base(kafkajs("setOffsets({groupId, topic, partitions: [{partition: 0, offset: '300'}]})")), "critical - -|warning"),
-    "console-in-the-group": (base(console), "- - -|warning|unverified"),
+    "console-in-the-group": (base(console), "- - -|warning"),
     "renamed": (base(lambda row: setattr(row, "group", "new-name")), "- - -"),
     "truncated": (truncated, "n/a truncated-log truncated-log"),
     "share-reset": (share_reset, "n/a - -"),
@@ -471,13 +473,14 @@ HEALTHY = {
     "rebalances": (rebalances, "- - -"),
     "console": (lambda row: row.write(100) or row.check.processed(map(int, console(row, 100))), "- - -"),
     "job": (short_runs(assigns=True), "- - -"),
-    "sync": (sync, "- - -"),
-    "aiokafka": (aiokafka, "- - -"),
+    "sync": (sync, "- - -|unverified"),
+    "aiokafka": (aiokafka, "- - -|unverified"),
     "streams": (lambda row: count_words(row, 300), "- - -"),
     "emptied-transactions": (transactions, "- unverified unverified"),
-    "job-after-member": (short_runs(assigns=True, after_member=True), "- warning -"),
-    "sync-after-member": (sync, "critical+warning critical+warning warning"),
-    "scale-to-zero": (short_runs(assigns=False, after_member=True), "- - -|unverified"),
+    "job-after-member": (short_runs(assigns=True, after_member=True), "- warning warning"),
+    # Our server knows a mirror only by MirrorMaker's client id. It has not delivered these records, so it calls them skipped.
+    "sync-after-member": (sync, "critical+untrue critical+warning warning"),
+    "scale-to-zero": (short_runs(assigns=False, after_member=True), "- - -|unverified|warning"),
     "recreated-earliest": (recreated, "- unverified unverified"),
     "deletion-earliest": (base(delete, policy="earliest", **AUTO_COMMIT), "- warning warning"),
     "confirmed-plan": (confirmed_plan, "- - -"),

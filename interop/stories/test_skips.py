@@ -178,8 +178,8 @@ def mirror(scene: Scene) -> None:
 # What our server and a recorder that follows say. A recorder that polls may take any short run of a consumer for a reset.
 CASES: dict[str, tuple[Callable[[Scene], None], str, str]] = {
     "reset": (moved_to(30), "critical", "critical"),
-    "reset-of-a-job": (moved_to(30, assigns=True), "critical", "critical"),
-    "seven-resets": (moved_to(*range(12, 26, 2)), "warning", "warning"),
+    "reset-of-a-job": (moved_to(30, assigns=True), "critical", "warning"),
+    "seven-resets": (moved_to(*range(12, 26, 2)), "critical", "critical"),
     "beyond-the-end": (moved_to(5000), "warning", "warning"),
     "negative": (moved_to(-1), "critical", "warning"),
     "deletion": (deleted("latest"), "critical", "warning"),
@@ -189,7 +189,7 @@ CASES: dict[str, tuple[Callable[[Scene], None], str, str]] = {
     "job-at-the-end": (job_at_the_end, "critical", "-"),
     "healthy-deletion": (deleted("earliest"), "-", "warning"),
     "healthy-new-partition": (new_partition("earliest"), "-", "unverified"),
-    "healthy-job": (job_after_members, "unverified", "unverified"),
+    "healthy-job": (job_after_members, "-", "warning"),
     "healthy-mirror": (mirror, "-", "-"),
 }
 
@@ -253,8 +253,8 @@ def test_recorders_on_kafka_claim_only_what_they_see(kafka_server: Any, pytestco
                 if scene.name.startswith("healthy"):
                     assert verdict in ("-", "unverified", "warning"), scene.name
                 elif CASES[scene.name][2] in ("critical", "warning"):
-                    # Polls miss the repeated commits that show a consumer.
-                    assert verdict in (("unverified",) if "job" in scene.name else ("critical", "warning")), scene.name
+                    # Polls prove only a loss to retention.
+                    assert verdict in (("critical", "warning") if scene.name == "overtaken" else ("warning",)), scene.name
     finally:
         cli.end()
         server.end()
