@@ -112,7 +112,11 @@ def found_after_a_return(accident, rule, service):
     stop_with_backlog(service)
     accident(service)
     wait_for_finding(service, rule)
-    run_and_stop(service)
+    if rule == "lost-offsets":
+        # Polls may record no rebalance of a group without offsets. Its members do not matter for its first commits.
+        service.run()
+    else:
+        run_and_stop(service)
     assert len(service.check.skipped()) == 20
     wait_for_finding(service, "skipped-records")
     undo_and_judge(service, replays=frozenset(service.check.written[-2:]))
