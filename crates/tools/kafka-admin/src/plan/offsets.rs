@@ -428,9 +428,9 @@ impl OffsetPlan {
         for planned in &mut self.moves {
             let Some(old) = &planned.old else { continue };
             planned.new = old.clone();
-            if planned.clamped.take().is_some() {
-                planned.epoch = EpochSource::AsGiven;
-            }
+            planned.clamped = None;
+            // A consumer without leader epochs would drop one that we add, and so look like a tool.
+            planned.epoch = EpochSource::AsGiven;
         }
     }
 
