@@ -268,7 +268,9 @@ impl Polling {
                 Members::Empty => watched.stopped_at.or(Some(now.monotonic)),
                 // Somebody may restore its offsets, and start it at once.
                 Members::Never if !description.exists() => Some(now.monotonic),
-                Members::Active | Members::Never => None,
+                // A group whose offsets were restored has no members in Kafka's memory, but is still stopped.
+                Members::Never => watched.stopped_at,
+                Members::Active => None,
             };
             durable.with_context(cluster, |recorder, context| {
                 let member_ids = &member_ids(&description);
