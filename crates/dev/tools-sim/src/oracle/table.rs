@@ -127,8 +127,19 @@ impl View<'_> {
         let commits = ledger.commits_in(partition);
         let mut claims = BTreeSet::from([Claim::Ahead]);
         for (index, commit) in commits.iter().enumerate() {
-            let from = position(&commits[..index]).unwrap_or(0);
-            if commit.time_ms > until_ms || !(from..commit.usable_offset().unwrap_or(0)).contains(&offset) {
+            if commit.time_ms > until_ms || offset >= commit.usable_offset().unwrap_or(0) {
+                continue;
+            }
+            if offset < position(&commits[..index]).unwrap_or(0) {
+                // Without a usable offset, a consumer may have begun at the start of the log.
+                if commits[index - 1].usable_offset().is_none() && !self.is_ours(commit) {
+                    let doubted: Vec<_> =
+                        claims.iter().map(|old| passed_again(*old, Claim::NotChecked)).collect();
+                    claims.extend(doubted);
+                    if ledger.was_fetched(partition, offset, commit.time_ms) {
+                        claims.insert(Claim::Read);
+                    }
+                }
                 continue;
             }
             // This is row 2. The story does not know who was in the group when retention passed it.
