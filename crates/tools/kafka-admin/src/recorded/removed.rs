@@ -63,13 +63,20 @@ pub fn removed_offsets<'a>(
         if removals.peek().is_none() || present.contains(place) {
             continue;
         }
-        let Some(Step { event, moved, .. }) = removals.find(|step| step.from.is_some()) else {
+        let Some(removal @ Step { event, moved, .. }) = removals.find(|step| step.from.is_some()) else {
             let why = format!("{place}: the history does not have the offset before the removal");
             removed.earlier.leave_out(place.clone(), Reason::other(why));
             continue;
         };
 
-        removed.earlier.set(place, moved.before.as_ref());
+        // An offset beyond the end of the log would be restored as that end, past the records that wait.
+        let mut before = moved.before.as_ref();
+        if removal.leaves_invalid_offset()
+            && let Some(outside) = timeline.steps.iter().rfind(|step| step.to == removal.from)
+        {
+            before = outside.moved.before.as_ref().or(before);
+        }
+        removed.earlier.set(place, before);
         removed.earlier.leave_out_if_deleted(&deletions, place, event.time);
         let verb = match event.kind {
             EventKind::Expiry => "expired",

@@ -190,7 +190,8 @@ fn note_useful_replays(found: &Found, checkup: &mut Checkup) {
         let Some(removal) = timeline.steps.iter().rfind(|step| step.event.kind.is_removal()) else {
             continue;
         };
-        let Some(removed) = removal.from else { continue };
+        // Without a commit since the removal, there is no replay.
+        let (Some(removed), Some(_)) = (removal.from, removal.to) else { continue };
         let missed = timeline.ranges().select(&(timeline.position()..removed), Fate::is_missed);
         if !removal.enters_new_log() && !missed.is_empty() {
             checkup.facts.useful_replays.insert(removal.event.group.to_string());
