@@ -303,11 +303,23 @@ impl View<'_> {
         }
         let has_all =
             passed.clone().all(|offset| ledger.was_fetched(commit.partition, offset, commit.time_ms));
-        let mut deliveries = vec![if has_all { Delivery::All } else { Delivery::Miss }];
+        // The consumers may only have fetched ahead, so their fetches prove nothing about a tool's commit.
+        let mut deliveries = match (has_all, commit.author) {
+            (true, Author::Consumer) => vec![Delivery::All],
+            (true, _) => vec![Delivery::Unknown],
+            (false, _) => vec![Delivery::Miss],
+        };
+
+        // Without members, only a fetch right before the offsets tells our server that this is no mirror.
+        let has_read_before = ledger.was_fetched(commit.partition, passed.start - 1, commit.time_ms);
+        if self.stays_ms().next().is_none() && !has_read_before && !has_all {
+            deliveries.push(Delivery::Unknown);
+        }
 
         // A server that has restarted does not know who was given the records from before.
-        let first = ledger.records_in(commit.partition).find(|record| record.offset >= passed.start);
-        let age_ms = first.map_or(0, |record| record.arrived_ms)..commit.time_ms;
+        let last_read =
+            ledger.records_in(commit.partition).filter(|record| record.offset < passed.start).last();
+        let age_ms = last_read.map_or(0, |record| record.arrived_ms)..commit.time_ms;
         if self.setup.broker_outage.as_ref().is_some_and(|outage| age_ms.contains(&outage.start)) {
             deliveries.extend([Delivery::Unknown, Delivery::All]);
         }
