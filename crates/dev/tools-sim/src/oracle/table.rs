@@ -107,6 +107,18 @@ fn position(commits: &[&Commit]) -> Option<i64> {
     commits.iter().rev().find_map(|commit| commit.usable_offset())
 }
 
+/// Whether our server knows where a consumer has begun between an unusable offset and the next commit. It
+/// watches only after a removal, and needs a fetch of the only member that has looked for an offset.
+fn has_seen_return(ledger: &Ledger, unusable: &Commit, next: &Commit) -> bool {
+    let is_between = |partition, time_ms| {
+        partition == next.partition && (unusable.time_ms..=next.time_ms).contains(&time_ms)
+    };
+    unusable.offset.is_none()
+        && unusable.author != Author::OtherTool
+        && ledger.fetches.iter().any(|fetch| is_between(fetch.partition, fetch.time_ms))
+        && ledger.fallbacks.iter().filter(|start| is_between(start.partition, start.time_ms)).count() == 1
+}
+
 /// A group, as the tools on one machine can know it.
 pub(crate) struct View<'a> {
     pub(crate) setup: &'a Setup,
@@ -180,7 +192,13 @@ impl View<'_> {
                     // The first commit after an unusable offset is taken back with its cause.
                     let has_cause = index > 0 && commits[index - 1].usable_offset().is_none();
                     let is_later = commit.time_ms >= change.end_ms && !has_cause;
-                    if is_later && steps.iter().any(|step| step.undo() == Undo::Plain) {
+                    // The present offsets are one more poll, which may follow the last stored one directly.
+                    let may_drop_epoch = self.setup.cluster.is_restricted()
+                        && index > 0
+                        && commits[index - 1].has_epoch
+                        && commits[index - 1].author == Author::OtherTool
+                        && !commit.has_epoch;
+                    if is_later && (may_drop_epoch || steps.iter().any(|step| step.undo() == Undo::Plain)) {
                         return Undo::Never;
                     }
                 }
@@ -242,12 +260,7 @@ impl View<'_> {
         let keeps_epoch = after.has_epoch && (before.has_epoch || self.is_ours(before));
 
         let mut deliveries = self.deliveries(ledger, after, &passed);
-        // After an unusable offset, our server stores a miss only by the first fetch after a removal.
-        let is_removed = before.offset.is_none() && before.author != Author::OtherTool;
-        let has_fetched = ledger.fetches.iter().any(|fetch| {
-            fetch.partition == after.partition && (before.time_ms..=after.time_ms).contains(&fetch.time_ms)
-        });
-        if !(was_usable || (is_removed && has_fetched)) {
+        if !was_usable && !has_seen_return(ledger, before, after) {
             deliveries.push(Delivery::Unknown);
         }
 
@@ -311,7 +324,9 @@ impl View<'_> {
         };
 
         // Without members, only a fetch right before the offsets tells our server that this is no mirror.
-        let has_read_before = ledger.was_fetched(commit.partition, passed.start - 1, commit.time_ms);
+        // After a restart of the server, a running consumer's fetches no longer count for its group.
+        let has_read_before = ledger.was_fetched(commit.partition, passed.start - 1, commit.time_ms)
+            && self.setup.broker_outage.as_ref().is_none_or(|outage| commit.time_ms < outage.start);
         if self.stays_ms().next().is_none() && !has_read_before && !has_all {
             deliveries.push(Delivery::Unknown);
         }
