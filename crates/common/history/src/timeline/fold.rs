@@ -203,6 +203,10 @@ impl<'a> Fold<'a> {
     fn take_return(&mut self, step: &mut Step<'a>, resumed: &Resumed) {
         let to = resumed.position.offset;
         if step.is_outside(to) {
+            // The skips and the unusable offsets of an earlier topic mean nothing in the new log.
+            if step.enters_new_log() {
+                *self = Self::default();
+            }
             self.cause.get_or_insert(*step);
             return;
         }
