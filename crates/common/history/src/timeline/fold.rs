@@ -22,6 +22,8 @@ pub(super) struct Fold<'a> {
     deleted_until: Offset,
     /// The offset of the last commit, if that was ours.
     own_offset: Option<Offset>,
+    /// Whether any step was taken.
+    has_begun: bool,
 }
 
 impl<'a> Fold<'a> {
@@ -37,7 +39,7 @@ impl<'a> Fold<'a> {
     /// Takes the next step, and sets its claims.
     pub(super) fn take(&mut self, step: &mut Step<'a>) {
         self.ranges.log_end = step.log_end;
-        if self.ranges.is_empty() && self.position == Offset::ZERO {
+        if !self.has_begun {
             self.ranges.history_start = step.from.unwrap_or_default();
         }
         let is_from_usable = self.arrive(step);
@@ -56,6 +58,7 @@ impl<'a> Fold<'a> {
             self.take_return(step, resumed);
         }
         self.note_own_commit(step);
+        self.has_begun = true;
     }
 
     /// Brings the group to the offset before a step. Returns whether consumers could use that offset.
