@@ -148,12 +148,15 @@ fn shared_change(plan: &Acknowledgement) -> OwnChange {
 /// whether there is one.
 fn mark_exact(recorded: &mut [Event], own: &Move, time: Timestamp, ignores_polls: bool) -> bool {
     let is_same = |event: &&mut Event| {
-        let is_commit = !matches!(event.kind, EventKind::Overtaken | EventKind::SelfAssigned);
+        if matches!(event.kind, EventKind::Overtaken | EventKind::SelfAssigned) {
+            return false;
+        }
+        // A stop has the partitions that stayed, whether or not anybody has committed there.
+        if (ignores_polls && event.is_polled()) || (stays(own) && event.is_stop()) {
+            return false;
+        }
         let Some(moved) = event.move_in(&own.place) else { return false };
-        is_commit
-            && !(ignores_polls && event.is_polled())
-            && !(stays(own) && event.is_stop())
-            && !moved.is_ours
+        !moved.is_ours
             && usable_before(moved) == usable_before(own)
             && moved.offset_after() == own.offset_after()
     };

@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 
 use super::History;
-use crate::event::{Event, EventKind};
+use crate::event::{Event, EventKind, Move};
 use crate::position::Members;
 
 /// A poll of all groups ends within this time.
@@ -27,7 +27,7 @@ impl Event {
     pub(crate) fn is_jump_by_pace(&self) -> bool {
         self.kind == EventKind::Jump
             && self.is_polled()
-            && !self.moves.iter().any(|moved| moved.drops_epoch())
+            && !self.moves.iter().any(Move::drops_epoch)
     }
 }
 
