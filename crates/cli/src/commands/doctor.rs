@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use milepost_doctor::{Finding, Fix, Severity, is_about_setup, repeats};
+use milepost_doctor::{Command, Finding, Fix, Severity, is_about_setup, repeats};
 use milepost_kafka_admin::{Cause, Reason, counted, shown_name};
 use milepost_ops::doctor::{Examination, Examined, Ignored, Judge, LogTime, Query, examine};
 use milepost_ops::unmatched::warn_of_unused_limits;
@@ -323,6 +323,13 @@ fn folded_events<'a>(found: impl Iterator<Item = &'a Finding>) -> Vec<Finding> {
         if let (Some(summary), Some(fix)) = (&line.summary, Fix::merged(&fixes)) {
             line.message = format!("{summary} (--format csv shows each partition)");
             line.fix = fix;
+        }
+        // Each of the findings prints only the records of its own partition.
+        if let Some(group) = &line.subject.group
+            && alike.iter().any(|finding| finding.read != line.read)
+        {
+            let skipped = Command::new("consume", &[]).with("--skipped", group.clone());
+            line.read = Some(skipped.with("--isolation", "read-committed"));
         }
         line
     };

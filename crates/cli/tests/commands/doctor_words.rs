@@ -37,7 +37,7 @@ fn one_event_is_one_finding_for_people_and_its_undo_says_what_it_repeats() {
     assert_eq!(title, "critical: skipped-records in g");
     assert!(message.starts_with("  skipped 9 records in 2 partitions of t with the reset"), "{message}");
     assert!(message.contains("; they still exist; the undo repeats up to 5 other records"), "{message}");
-    assert!(read.starts_with("  read: milepost consume t --partition 0 --from 3 --until 7"), "{read}");
+    assert_eq!(run_printed(&server, read, &[]).ok().lines().count(), 9, "{read}");
     assert!(fix.starts_with("  fix: milepost group undo g --event"), "{fix}");
 
     let entries = skips(&server);

@@ -25,9 +25,7 @@ impl Event {
     /// Whether a recorder until 0.1.6 has written this polled jump for its size. Such a jump counts like one
     /// that drops a leader epoch, so that its finding outlasts an upgrade.
     pub(crate) fn is_jump_by_pace(&self) -> bool {
-        self.kind == EventKind::Jump
-            && self.is_polled()
-            && !self.moves.iter().any(Move::drops_epoch)
+        self.kind == EventKind::Jump && self.is_polled() && !self.moves.iter().any(Move::drops_epoch)
     }
 }
 

@@ -38,6 +38,8 @@ pub struct Skip<'a> {
     /// Whether the cause is that retention deleted the records. An overtaking can also cause a skip of the
     /// records after the deleted ones.
     pub is_deleted: bool,
+    /// Whether the group has gone back to the offsets, and a step that is not checked has passed them again.
+    pub is_passed_again: bool,
     /// Whether somebody has confirmed a plan of milepost that has shown the skip.
     pub(crate) is_acknowledged: bool,
 }
@@ -60,6 +62,7 @@ impl<'a> Skip<'a> {
             evidence,
             is_bound: evidence != Evidence::Certain || !step.event.is_exact,
             is_deleted: false,
+            is_passed_again: false,
             is_acknowledged: verdict == Verdict::Acknowledged,
         })
     }
@@ -278,7 +281,7 @@ fn passed_again<'a>(old: Option<&Skip<'a>>, new: Option<&Skip<'a>>) -> Option<Sk
     // A step that is not checked proves no reading, so the finding of the earlier skip returns.
     let had_finding = old.evidence != Evidence::Unverified && !old.is_acknowledged;
     let is_overwritten = had_finding && new.evidence == Evidence::Unverified;
-    let mut skip = if is_overwritten { old.clone() } else { new.clone() };
+    let mut skip = if is_overwritten { Skip { is_passed_again: true, ..old.clone() } } else { new.clone() };
     // The group may have read the offsets in either of the two steps.
     if old.is_bound || new.evidence != Evidence::Certain {
         skip.doubt(Evidence::Possible);

@@ -249,7 +249,9 @@ pub(super) fn missed_log_start(step: &Step<'_>) -> Option<Offset> {
     if event.kind == EventKind::Overtaken {
         return moved.after.as_ref().map(|log_start| log_start.offset);
     }
-    // A tool's first commit is taken back like any other, unless it has passed records that nobody got.
-    let is_plain_reset = step.from.is_none() && event.kind == EventKind::Reset && !moved.delivery.is_miss();
+    // A tool's first commit is taken back like any other, unless it has passed records that nobody got. Polls
+    // do not prove that there was no offset before it, so their undo deletes none.
+    let is_plain_reset =
+        step.from.is_none() && event.kind == EventKind::Reset && event.is_exact && !moved.delivery.is_miss();
     (step.enters_new_log() && step.to.is_some() && !is_plain_reset).then_some(Offset::ZERO)
 }

@@ -73,6 +73,8 @@ fn harmless_reading(skip: &Skip<'_>) -> &'static str {
 
     if skip.is_deleted {
         "a consumer had fetched them before their deletion"
+    } else if skip.is_passed_again {
+        "the group has read them since it was moved back, with a commit that looks like a reset"
     } else if delivery == Some(Delivery::ToOthers) {
         "the other client that got them reads for this group"
     } else if resumed.is_some() {

@@ -161,6 +161,16 @@ fn an_event_that_is_not_exact_deletes_no_offset() {
 }
 
 #[test]
+fn the_undo_of_a_polled_first_commit_in_a_new_log_goes_to_its_start_and_says_what_it_may_repeat() {
+    let mut first = Event { record: None, is_exact: false, ..event(1, EventKind::Reset, None, Some(30)) };
+    first.moves[0].is_new_log = true;
+    let history = history([first]);
+    let (plan, effects) = undone_event(&history, &history.events[0], 35, (0, 40));
+    assert_eq!(plan.moves[0].new.offset, Offset::ZERO);
+    assert_eq!(effects.summary[2], "g: the group may already have read 30 records that the undo recovers");
+}
+
+#[test]
 fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     let overtaken = history([moved(1, 10, 20), event(9, EventKind::Overtaken, Some(20), Some(30))]);
     assert_eq!(choose(&overtaken, None).unwrap().event.kind, EventKind::Reset);

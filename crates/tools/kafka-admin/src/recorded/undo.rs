@@ -38,6 +38,7 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
     let mut brought_back = Vec::new();
     let mut repeated = Vec::new();
     let mut unknown_count = 0;
+    let mut unchecked_count = 0;
     for planned in &plan.moves {
         let timeline = &timelines[&planned.partition];
         let ranges = timeline.ranges();
@@ -50,6 +51,8 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
                 let unread = ranges.select(&(planned.new.offset..end), |fate| !fate.is_read());
                 let read = ranges.select(&(planned.new.offset..end), Fate::is_read);
                 effects.replays.push(replay_in_words(&planned.partition, &unread, &read));
+                let is_unchecked = |fate| fate == Fate::Passed(Evidence::Unverified);
+                unchecked_count += count(&ranges.select(&(planned.new.offset..end), is_unchecked));
                 brought_back.extend(unread);
                 repeated.extend(read);
                 continue;
@@ -92,6 +95,12 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
         effects.summary.push(format!(
             "{group}: the event is not exact: commits before it may be missing, so the group goes to the last offsets that the history has"
         ));
+    }
+    if unchecked_count > 0 {
+        let records = counted(unchecked_count, "record");
+        effects
+            .summary
+            .push(format!("{group}: the group may already have read {records} that the undo recovers"));
     }
     effects.summary.extend(unknown_in_words(&event.group, unknown_count));
     effects

@@ -46,7 +46,9 @@ impl FixFlags {
         };
         let mut flags: String = command.flags.iter().map(flag).collect();
         // Only these commands read the history.
-        if matches!(command.name, "group undo" | "group undelete") {
+        if matches!(command.name, "group undo" | "group undelete")
+            || command.values("--skipped").next().is_some()
+        {
             flags += &self.history_flag;
         }
         flags += &self.cluster_flags;
