@@ -119,6 +119,7 @@ fn in_words(Claim { verdict, undo, .. }: Claim) -> String {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "the test reads and writes a page of the book")]
 fn the_book_has_the_claim_of_every_combination_of_facts() {
     let mut claims = vec![BTreeSet::new(); LINES.len()];
     for facts in all_facts() {

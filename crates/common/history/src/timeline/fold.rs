@@ -92,6 +92,11 @@ impl<'a> Fold<'a> {
         if step.from.is_none() && !step.event.kind.is_removal() && !step.is_ours() {
             return;
         }
+        // No undo can restore an offset of the earlier topic.
+        if step.moved.after.is_some() && step.enters_new_log() {
+            *self = Self::default();
+            return;
+        }
         // After a gap, the history may lack the offset that a removal has removed.
         let is_displaced = is_from_usable || step.from.is_none();
         let change = if is_displaced { Change::Displaced } else { Change::Other };
@@ -205,6 +210,9 @@ impl<'a> Fold<'a> {
     /// Takes the first commit after the step has made the offset unusable.
     fn take_return(&mut self, step: &mut Step<'a>, resumed: &Resumed) {
         let to = resumed.position.offset;
+        if step.enters_new_log() {
+            *self = Self::default();
+        }
         if step.is_outside(to) {
             // The skips and the unusable offsets of an earlier topic mean nothing in the new log.
             if step.enters_new_log() {
@@ -213,10 +221,7 @@ impl<'a> Fold<'a> {
             self.cause.get_or_insert(*step);
             return;
         }
-        let cause = self.cause.take();
-        if step.enters_new_log() {
-            *self = Self::default();
-        } else if cause.is_none() {
+        if self.cause.take().is_none() && !step.enters_new_log() {
             // Nobody knows which offset was removed, so nothing lies between that and the commit.
             self.read_to(to);
             self.position = to;

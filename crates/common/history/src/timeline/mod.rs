@@ -125,12 +125,23 @@ fn build<'a>(
     let mut all: Vec<_> = events.into_iter().map(|event| (event, false)).chain(stops).collect();
     all.sort_by_key(|(event, _)| event.time);
 
+    // The present end of a log says nothing about an earlier topic of the same name.
+    let mut recreated_at = BTreeMap::new();
+    for (event, _) in &all {
+        for moved in event.moves.iter().filter(|moved| moved.before.is_some()) {
+            if Step::new(event, moved).enters_new_log() {
+                recreated_at.insert(&moved.place, event.time);
+            }
+        }
+    }
+
     let mut timelines = Timelines::new();
     let mut had_members = false;
     for (event, is_stop) in all {
         had_members |= event.members != Members::Never && !event.is_from_operation();
         for moved in &event.moves {
-            let log_end = history.log_ends.get(&moved.place).copied();
+            let is_in_old_log = recreated_at.get(&moved.place).is_some_and(|time| event.time < *time);
+            let log_end = if is_in_old_log { None } else { history.log_ends.get(&moved.place).copied() };
             let mut step = Step { is_stop, had_members, log_end, ..Step::new(event, moved) };
             // A stop also has the partitions that have not moved, or were only renewed.
             if is_stop && step.from == step.to {

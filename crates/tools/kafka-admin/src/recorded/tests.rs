@@ -171,6 +171,19 @@ fn the_undo_of_a_polled_first_commit_in_a_new_log_goes_to_its_start_and_says_wha
 }
 
 #[test]
+fn the_end_of_a_recreated_log_puts_no_reset_in_the_old_one_outside() {
+    let mut history = history([
+        moved(1, 10, 100),
+        event(10, EventKind::TopicDeletion, Some(100), None),
+        event(20, EventKind::Reset, None, Some(1_260)),
+    ]);
+    history.log_ends.insert(place(), Offset(8));
+    let timeline = &history.timelines("g")[&place()];
+    assert_eq!(timeline.steps[0].claim.map(|claim| claim.row), Some(9));
+    assert!(timeline.outside_commit().is_none() && timeline.skips().is_empty());
+}
+
+#[test]
 fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     let overtaken = history([moved(1, 10, 20), event(9, EventKind::Overtaken, Some(20), Some(30))]);
     assert_eq!(choose(&overtaken, None).unwrap().event.kind, EventKind::Reset);
