@@ -2,7 +2,7 @@
 //!
 //! 1. Each stored event, polled stop and operation of ours is a [`Step`] from one offset to another. Between
 //!    two steps the group reads. Before the first step that is only assumed, and an undo says so.
-//! 2. One table, [`claim`], says what has become of the offsets that a step has passed, and whether a plain
+//! 2. One table, [`claim()`], says what has become of the offsets that a step has passed, and whether a plain
 //!    undo takes the step back. Nothing else judges that.
 //! 3. What the group has read once stays read. What it has skipped stays skipped until it is read.
 //!
