@@ -2,7 +2,7 @@
 
 services:
   milepost:
-    image: milepost:0.1.6
+    image: milepost:0.1.7
     entrypoint: [milepost, ui]
     command:
       - --profile=team

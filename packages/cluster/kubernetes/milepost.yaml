@@ -90,7 +90,7 @@ spec:
                     app.kubernetes.io/name: milepost
       containers:
         - name: milepost
-          image: milepost:0.1.6
+          image: milepost:0.1.7
           command: [milepost, serve]
           args:
             - --store=$(STORE)
