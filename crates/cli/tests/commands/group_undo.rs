@@ -549,6 +549,6 @@ fn without_a_history_a_reset_by_address_is_undone_and_its_restore_is_not() {
     server.run(&["group", "snapshot", "restore", skipped["snapshot"].as_str().unwrap(), "--yes"]).ok();
     reset(&server, &[(0, 5)]);
     let refused = server.run(&["group", "undo", "g", "--yes"]);
-    assert!(refused.code == 1 && !refused.stderr.contains("to undo only"), "{refused:?}");
+    assert!(refused.code == 1 && !refused.stderr.contains("if you mean"), "{refused:?}");
     assert_eq!(committed(&server, "g")[0].1, 5);
 }

@@ -7,6 +7,7 @@
 
 pub mod acknowledge;
 mod blindness;
+mod claims;
 mod freshness;
 mod losses;
 mod news;
@@ -21,7 +22,6 @@ mod server;
 pub mod skipped;
 pub(crate) mod stops;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -30,18 +30,17 @@ use std::time::Duration;
 
 use milepost_client::history::Doubt;
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{CONFIRMED_WITHIN_MS, Damage, History, Query, Reader, Skip, Tier, Timelines};
+use milepost_history::{CONFIRMED_WITHIN_MS, Damage, History, Reader, Tier};
+use milepost_kafka_admin::few;
 use milepost_kafka_admin::history::kept::{self, DEFAULT_TOPIC, HistoryError, Location, Logs};
 use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
 use milepost_kafka_admin::history::tail::{TailRead, TailRequest};
-use milepost_kafka_admin::log_reader::{LedgerRead, Summarize};
+use milepost_kafka_admin::log_reader::Summarize;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::time::write_time;
-use milepost_kafka_admin::{GroupFacts, few, gather};
 use milepost_model::Timestamp;
 
-use crate::log::Log;
 use crate::log::recorded::own_changes;
 use crate::{Error, Session, ledger};
 
@@ -121,58 +120,6 @@ pub struct Found {
 }
 
 impl Found {
-    /// The skips that nobody has confirmed or acknowledged. This fails if the log of operations cannot be
-    /// read, and there are skips that it might confirm.
-    pub(crate) fn unconfirmed_skips(&self, now: Timestamp) -> Result<Vec<Skip<'_>>, Error> {
-        let skips = self.history.unconfirmed_skips(now);
-        match &self.operations_error {
-            Some(error) if !skips.is_empty() => Err(Error::Failed(error.clone())),
-            _ => Ok(skips),
-        }
-    }
-
-    /// Takes the events of these groups, or of all, from a reading of `__consumer_offsets`, in place of a
-    /// recorded history.
-    pub(crate) fn take_events_of_log(
-        &mut self,
-        session: &Session,
-        cluster: &mut Cluster,
-        read: &LedgerRead,
-        groups: Option<&BTreeSet<String>>,
-    ) -> Result<(), Error> {
-        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        let query = Query { groups: groups.cloned(), ..Query::default() };
-        let mut history = read.events(query, |reader| {
-            let Some(oldest) = reader.oldest_event() else { return };
-            let log = self.read_operations(session, oldest.plus_ms(-CONFIRMED_WITHIN_MS));
-            reader.add_operations(own_changes(session, &log, cluster_id.as_deref(), groups, false), None);
-        });
-
-        // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
-        history.acknowledgements = std::mem::take(&mut self.history.acknowledgements);
-        self.history = history;
-        losses::add_log_ends(cluster, &mut self.history)
-    }
-
-    /// Reads the log of operations. `Causes` reports the single files that cannot be read.
-    fn read_operations(&mut self, session: &Session, since: Timestamp) -> Log {
-        Log::read(session, Some(since)).unwrap_or_else(|error| {
-            self.operations_error = Some(error.to_string());
-            Log::default()
-        })
-    }
-
-    /// The timelines of a group up to its present offsets.
-    pub(crate) fn timelines(&self, group: &GroupFacts) -> Timelines<'_> {
-        let mut timelines = self.history.timelines(&group.group);
-        for (partition, committed) in gather::committed(group) {
-            if let Some(timeline) = timelines.get_mut(&partition) {
-                timeline.read_to(committed.offset);
-            }
-        }
-        timelines
-    }
-
     /// The sentences about damage. `notes` has them too.
     pub(crate) fn damage(&self) -> Vec<String> {
         let damaged = self.history.damage.iter().copied().map(words::damage);
