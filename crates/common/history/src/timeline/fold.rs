@@ -210,14 +210,11 @@ impl<'a> Fold<'a> {
     /// Takes the first commit after the step has made the offset unusable.
     fn take_return(&mut self, step: &mut Step<'a>, resumed: &Resumed) {
         let to = resumed.position.offset;
+        // The skips and the unusable offsets of an earlier topic mean nothing in the new log.
         if step.enters_new_log() {
             *self = Self::default();
         }
         if step.is_outside(to) {
-            // The skips and the unusable offsets of an earlier topic mean nothing in the new log.
-            if step.enters_new_log() {
-                *self = Self::default();
-            }
             self.cause.get_or_insert(*step);
             return;
         }
