@@ -159,7 +159,9 @@ impl Case {
             let reads =
                 fixes.iter().filter(|fix| fix.source == "skipped-records" && fix.line.contains(" consume "));
             let skips: Vec<String> = reads.map(|fix| fix.line.clone()).collect();
-            if let Some(left) = skips.iter().find(|skip| repaired.contains(*skip)) {
+            if let Some(left) = skips.iter().find(|skip| repaired.contains(*skip))
+                && !self.returns_to_doubt(&fixes).await
+            {
                 self.fail(Symptom::FixFailed, "a skip outlasts its fix", left);
             }
             repaired = skips;
@@ -198,6 +200,18 @@ impl Case {
         if has_written && !fix.must_stay {
             self.fixes_to_repeat.push(fix.clone());
         }
+    }
+
+    /// Whether an undo among these fixes is due again, because a doubtful commit has followed the last one.
+    async fn returns_to_doubt(&mut self, fixes: &[Fix]) -> bool {
+        for undo in fixes.iter().filter(|fix| fix.source == "skipped-records" && fix.line.contains(" undo "))
+        {
+            let plan = self.dry_run(&undo.line).await;
+            if plan.is_some_and(|plan| self.plan(&plan).returns_to_doubt()) {
+                return true;
+            }
+        }
+        false
     }
 
     /// A second person runs the same commands, after the group has read on.
