@@ -252,7 +252,11 @@ impl<'a> Fold<'a> {
         if change == Change::Other || !step.event.is_exact {
             return Delivery::Unknown;
         }
-        let Some(began) = *began else { return *delivery };
+        let Some(began) = *began else {
+            // A full delivery may date from before the removal, and does not show where the group came back.
+            let is_after_removal = change == Change::Return && step.event.kind.is_removal();
+            return if is_after_removal { Delivery::Unknown } else { *delivery };
+        };
         if began <= self.position {
             return Delivery::All;
         }

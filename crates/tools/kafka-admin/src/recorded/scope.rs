@@ -195,7 +195,8 @@ impl Part<'_> {
         if !passed.is_empty() {
             // A consumer that could not use the new offset may have begun again at the start of the log.
             let has_fallen_back = later.first().is_some_and(|next| {
-                next.event.kind == EventKind::Rewind && !next.is_ours() && next.from == step.to
+                let may_be_consumer = next.event.kind == EventKind::Rewind || !next.is_change();
+                may_be_consumer && !next.is_ours() && next.from == step.to && next.moved.is_backward()
             });
             let is_replaying =
                 has_fallen_back && committed < Some(target) && !later[1..].iter().any(Step::is_change);

@@ -184,6 +184,13 @@ fn the_end_of_a_recreated_log_puts_no_reset_in_the_old_one_outside() {
 }
 
 #[test]
+fn the_undo_of_a_commit_beyond_the_end_ends_the_replay_of_a_consumer_without_membership() {
+    let mut history = history([moved(1, 52, 5_000), moved(9, 5_000, 3)]);
+    history.log_ends.insert(place(), Offset(61));
+    assert_eq!(undone(&history, 3, (0, 61)).0.moves[0].new.offset, Offset(52));
+}
+
+#[test]
 fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     let overtaken = history([moved(1, 10, 20), event(9, EventKind::Overtaken, Some(20), Some(30))]);
     assert_eq!(choose(&overtaken, None).unwrap().event.kind, EventKind::Reset);

@@ -60,9 +60,9 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
             Some(committed) => committed,
             // Our commands remove single offsets in order to bring back all records before them.
             None if chosen.is_ours() && !event.is_group_gone => {
-                let own = ranges.select(&(Offset::ZERO..planned.new.offset), |fate| {
-                    is_undo || fate != Fate::BeforeBeginning
-                });
+                let is_own =
+                    |fate| is_undo || !matches!(fate, Fate::BeforeBeginning | Fate::BeforeFirstCommit);
+                let own = ranges.select(&(Offset::ZERO..planned.new.offset), is_own);
                 own.first().map_or(planned.new.offset, |first| first.start)
             }
             None => timeline.position(),

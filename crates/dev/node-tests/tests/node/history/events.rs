@@ -220,7 +220,7 @@ fn a_reset_by_the_command_line_is_no_skip_and_others_end_after_seven_days() {
         consume(&mut broker, group, &[10]);
         set_as(&mut broker, (client, client_id), group, 50);
     }
-    assert_eq!(skipped(&mut broker), [("theirs".to_owned(), true, 40)]);
+    assert_eq!(skipped(&mut broker), [("theirs".to_owned(), false, 40)]);
     broker.pass_ms(7 * 24 * 3_600_000);
     assert_eq!(skipped(&mut broker), []);
 }
