@@ -194,7 +194,8 @@ pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
     Ok(())
 }
 
-/// What gets a line "not checked": all that is unseen, except what the line about the checks that are off covers.
+/// What gets a line "not checked": all that is unseen, except what the line about the checks that are off
+/// covers.
 fn not_checked(part: &Examined) -> impl Iterator<Item = &Reason> {
     part.unseen.iter().filter(|reason| !part.coverage.explains(reason))
 }

@@ -196,6 +196,16 @@ impl Move {
         }
     }
 
+    /// The offset before the move. To our commands, a negative offset is none.
+    pub(crate) fn usable_before(&self) -> Option<Offset> {
+        self.offset_before().filter(|offset| *offset >= Offset::ZERO)
+    }
+
+    /// Whether the move leaves the offset as it was.
+    pub(crate) fn stays(&self) -> bool {
+        self.offsets().is_some_and(|(before, after)| before == after)
+    }
+
     pub(crate) fn is_in_place(&self) -> bool {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return false };
         before.offset == after.offset && before.metadata == after.metadata

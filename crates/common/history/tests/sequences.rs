@@ -1,5 +1,6 @@
 //! Plays every sequence of up to four actions on one partition, and compares the history's claims with the
-//! records that the consumers have read. A recorder follows the log, or polls after any choice of the actions.
+//! records that the consumers have read. A recorder follows the log, or polls after any choice of the
+//! actions.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -306,7 +307,8 @@ impl Sequence {
         }
     }
 
-    /// Returns what is wrong with the claims of a history. `polled` has a bit for each action that it has seen.
+    /// Returns what is wrong with the claims of a history. `polled` has a bit for each action that it has
+    /// seen.
     fn judge(
         &self,
         (history, before_last): &(History, Timestamp),
@@ -318,7 +320,8 @@ impl Sequence {
         let world = self.last();
         let is_unread = |offset: i64| !world.read.contains(&offset);
         let findings = history.unconfirmed_skips(Timestamp(0));
-        // Row 8 is a guess. It takes a job without leader epochs for a tool if another tool has left an epoch.
+        // Row 8 is a guess. It takes a job without leader epochs for a tool if another tool has left an
+        // epoch.
         let is_guess_wrong = world.consumer_epoch.is_none()
             && self
                 .actions

@@ -190,7 +190,8 @@ pub struct Finding {
     pub subject: Subject,
     /// A description of the problem.
     pub message: String,
-    /// If one event has caused several findings of the rule: a description of them all, which each of them has.
+    /// If one event has caused several findings of the rule: a description of them all, which each of them
+    /// has.
     pub summary: Option<String>,
     /// Why it is a problem.
     pub why: &'static str,

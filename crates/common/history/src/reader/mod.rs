@@ -29,9 +29,10 @@ use crate::series::{ENDS, STARTS, Series};
 use crate::tier::Tier;
 
 pub use events::PARTS_WITHIN_MS;
-pub use operations::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, OwnChange};
+pub use operations::OwnChange;
 pub use past::{LogPoint, PastPosition, Point};
 pub use removed::RemovedOffset;
+pub use split::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS};
 
 /// The most moves of events that a reader keeps, about 200 MB. It drops the oldest.
 const MOVES_MAX: usize = 1_000_000;

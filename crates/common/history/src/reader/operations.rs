@@ -6,17 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use milepost_model::{Offset, Timestamp};
+use milepost_model::Timestamp;
 
-use super::{Reader, events, split};
+use super::split::{self, CONFIRMED_WITHIN_MS};
+use super::{Reader, events};
 use crate::acknowledgement::Acknowledgement;
 use crate::event::{Actor, Event, EventKind, Move, OWN_CLIENT_ID};
 use crate::position::{Members, Position};
-
-/// How far the time of an operation may be from the time of its commit. The two come from different clocks.
-pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
-/// How far the clocks of a command and a recorder may differ, with the time until the command commits.
-pub const CLOCK_SKEW_MS: i64 = 30_000;
 
 /// What an operation of ours has done to one group.
 #[derive(Clone, Debug)]
@@ -32,7 +28,7 @@ impl Event {
     #[must_use]
     pub fn from_operation(group: &str, time: Timestamp, mut moves: Vec<Move>) -> Self {
         moves.sort_by(|left, right| left.place.cmp(&right.place));
-        let changes: Vec<_> = moves.iter().filter(|moved| !stays(moved)).collect();
+        let changes: Vec<_> = moves.iter().filter(|moved| !moved.stays()).collect();
         let kind = if changes.is_empty() {
             EventKind::Reset
         } else if changes.iter().all(|moved| moved.after.is_none()) {
@@ -68,7 +64,7 @@ impl Reader {
         let shared_keys: BTreeSet<_> = shared.iter().map(key).collect();
         // A plan has neither deletions nor renewals, so those stay.
         for change in changes.iter_mut().filter(|change| shared_keys.contains(&key(change))) {
-            change.event.moves.retain(|moved| moved.after.is_none() || stays(moved));
+            change.event.moves.retain(|moved| moved.after.is_none() || moved.stays());
         }
         changes.append(&mut shared);
         changes.sort_by_key(|change| change.event.time);
@@ -109,11 +105,11 @@ impl Reader {
             let is_logged = logged_until.is_some_and(|until| time <= until) && !has_gap;
 
             event.moves.retain(|own| {
-                if stays(own) {
+                if own.stays() {
                     split::note_renewal(&mut recorded, own, time);
                 }
                 // An operation knows more than the polls that have seen it, so it takes their place.
-                let replaces_polls = may_be_added && !stays(own);
+                let replaces_polls = may_be_added && !own.stays();
                 let is_recorded = mark_exact(&mut recorded, own, time, replaces_polls);
                 replaces_polls && !is_recorded && (!is_logged || (hides_advances && own.is_forward()))
             });
@@ -125,16 +121,6 @@ impl Reader {
         split::around_operations(&mut missing, &mut recorded);
         self.events.extend(recorded.into_iter().chain(missing).filter(|event| !event.moves.is_empty()));
     }
-}
-
-/// Whether a move leaves the offset as it was.
-pub(super) fn stays(moved: &Move) -> bool {
-    moved.offsets().is_some_and(|(before, after)| before == after)
-}
-
-/// The offset before a move. To our commands, a negative offset is none.
-pub(super) fn usable_before(moved: &Move) -> Option<Offset> {
-    moved.offset_before().filter(|offset| *offset >= Offset::ZERO)
 }
 
 fn shared_change(plan: &Acknowledgement) -> OwnChange {
@@ -152,12 +138,12 @@ fn mark_exact(recorded: &mut [Event], own: &Move, time: Timestamp, ignores_polls
             return false;
         }
         // A stop has the partitions that stayed, whether or not anybody has committed there.
-        if (ignores_polls && event.is_polled()) || (stays(own) && event.is_stop()) {
+        if (ignores_polls && event.is_polled()) || (own.stays() && event.is_stop()) {
             return false;
         }
         let Some(moved) = event.move_in(&own.place) else { return false };
         !moved.is_ours
-            && usable_before(moved) == usable_before(own)
+            && moved.usable_before() == own.usable_before()
             && moved.offset_after() == own.offset_after()
     };
     let first = recorded.partition_point(|event| event.time < time.plus_ms(-CONFIRMED_WITHIN_MS));

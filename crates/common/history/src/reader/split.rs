@@ -15,9 +15,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use milepost_model::Timestamp;
 
-use super::operations::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, stays, usable_before};
 use crate::event::{Event, EventKind, Move};
 use crate::position::{Members, Place};
+
+/// How far the time of an operation may be from the time of its commit. The two come from different clocks.
+pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
+/// How far the clocks of a command and a recorder may differ, with the time until the command commits.
+pub const CLOCK_SKEW_MS: i64 = 30_000;
 
 /// For each partition: the indexes of the operations that no recorded move has come to yet, the oldest first.
 type Queues = BTreeMap<Place, VecDeque<usize>>;
@@ -84,7 +88,7 @@ fn split_event(
     let mut times = Vec::new();
     for mut moved in event.moves.clone() {
         let within = match queues.get_mut(&moved.place) {
-            Some(queue) if !stays(&moved) => take_within(queue, operations, event, &moved, later),
+            Some(queue) if !moved.stays() => take_within(queue, operations, event, &moved, later),
             _ => Vec::new(),
         };
         let (Some(&first), Some(&last)) = (within.first(), within.last()) else {
@@ -136,8 +140,8 @@ fn own_move<'a>(operation: &'a mut Event, place: &Place) -> &'a mut Move {
 
 /// Returns the way from the first poll to the offset that our operation has found, if the two differ.
 fn first_part(polled: &Move, own: &mut Move) -> Option<Move> {
-    let polled_offset = usable_before(polled)?;
-    if polled_offset == usable_before(own)? {
+    let polled_offset = polled.usable_before()?;
+    if polled_offset == own.usable_before()? {
         own.before.clone_from(&polled.before);
         return None;
     }
@@ -157,18 +161,18 @@ fn take_within(
     // belongs to the nearer of this change and the next.
     let latest_exact = event.time.plus_ms(CONFIRMED_WITHIN_MS);
     let mut soon = later.iter().take_while(|next| next.time <= latest_exact);
-    let is_change = |next: &&Event| next.move_in(&polled.place).is_some_and(|moved| !stays(moved));
+    let is_change = |next: &&Event| next.move_in(&polled.place).is_some_and(|moved| !moved.stays());
     let latest_exact =
         soon.find(is_change).map_or(latest_exact, |next| Timestamp(event.time.0.midpoint(next.time.0)));
 
     let mut within: Vec<usize> = Vec::new();
-    let mut offset = usable_before(polled);
+    let mut offset = polled.usable_before();
     let mut last_recent = None;
     let mut last_exact = None;
     while let Some(&index) = queue.front() {
         let time = operations[index].time;
         let own = own_move(&mut operations[index], &polled.place);
-        let is_exact = usable_before(own) == offset && own.offset_after() == polled.offset_after();
+        let is_exact = own.usable_before() == offset && own.offset_after() == polled.offset_after();
         let latest = if is_exact { latest_exact } else { event.time };
         if latest < time {
             break;
@@ -192,7 +196,7 @@ fn take_within(
     // A command takes its time before it commits. A poll in between still shows the offset that it has found.
     if let Some(last) = last_recent {
         let own = own_move(&mut operations[last], &polled.place);
-        if usable_before(own) == polled.offset_after() && own.offset_after() != polled.offset_after() {
+        if own.usable_before() == polled.offset_after() && own.offset_after() != polled.offset_after() {
             operations[last].time = event.time.plus_ms(1);
             within.pop();
             queue.push_front(last);
@@ -203,12 +207,12 @@ fn take_within(
 
 /// Whether an operation at this time has committed after the earlier poll of a move.
 fn follows_first_poll(own: &Move, time: Timestamp, event: &Event, polled: &Move) -> bool {
-    let Some(polled_offset) = usable_before(polled) else {
-        return usable_before(own).is_none() || own.offset_after() == polled.offset_after();
+    let Some(polled_offset) = polled.usable_before() else {
+        return own.usable_before().is_none() || own.offset_after() == polled.offset_after();
     };
     let Some(previous) = event.previous else { return false };
     // Shortly before the poll, only the offsets tell whether the command had committed by then.
-    let had_not_committed = usable_before(own).is_some_and(|found| polled_offset <= found)
+    let had_not_committed = own.usable_before().is_some_and(|found| polled_offset <= found)
         && own.offset_after() != Some(polled_offset);
     previous < time || (had_not_committed && previous <= time.plus_ms(CLOCK_SKEW_MS))
 }

@@ -1,7 +1,8 @@
 //! Follows the offset of one partition through its steps. It tells the table what each step has done to the
 //! offset, and notes the table's claim in the [`Ranges`].
 //!
-//! Our server adds where a consumer *began* to read before a commit. A claim ends there, and the rest is read.
+//! Our server adds where a consumer *began* to read before a commit. A claim ends there, and the rest is
+//! read.
 
 use milepost_model::Offset;
 
@@ -229,6 +230,12 @@ impl<'a> Fold<'a> {
             self.position = step.moved.offset_after().unwrap_or(self.position).min(to);
         }
 
+        // Deliveries from before a removal do not show where the group has come back.
+        let is_outdated = |began: &Offset| {
+            step.event.kind.is_removal() && resumed.delivery.is_miss() && *began <= self.position
+        };
+        let resumed =
+            &Resumed { began: resumed.began.filter(|began| !is_outdated(began)), ..resumed.clone() };
         match resumed.began {
             Some(began) if began < self.position && resumed.delivery == Delivery::Unknown => {
                 self.ranges.pass(began..self.position.min(to), None);
@@ -253,7 +260,7 @@ impl<'a> Fold<'a> {
             return Delivery::Unknown;
         }
         let Some(began) = *began else {
-            // A full delivery may date from before the removal, and does not show where the group came back.
+            // After a removal, only the place where the consumer has begun is evidence.
             let is_after_removal = change == Change::Return && step.event.kind.is_removal();
             return if is_after_removal { Delivery::Unknown } else { *delivery };
         };

@@ -125,8 +125,8 @@ impl<'a> Fate<'a> {
             return true;
         }
         let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
-        // A fix may go back only to the offset from before an earlier change, or to a record that is missed or
-        // that the table does not call read.
+        // A fix may go back only to the offset from before an earlier change, or to a record that is missed
+        // or that the table does not call read.
         let mut earlier = self.changes.iter().filter(|earlier| earlier.begin_ms < change.begin_ms);
         if change.origin == Origin::Fix
             && !earlier.any(|earlier| self.row(earlier).is_some_and(|row| row.old == Some(new)))

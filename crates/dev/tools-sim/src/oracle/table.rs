@@ -4,8 +4,9 @@
 //! the log has each commit and the members, and polls show only two states. The story does not know when the
 //! polls come, so it tries each pair of seconds around a commit, and accepts all rows that they give.
 //!
-//! For example, a job without leader epochs runs for one second in a stopped group. If a poll sees its member,
-//! the step has row 11, and otherwise row 9. So "not checked" and "may have" are right, and silence is not.
+//! For example, a job without leader epochs runs for one second in a stopped group. If a poll sees its
+//! member, the step has row 11, and otherwise row 9. So "not checked" and "may have" are right, and silence
+//! is not.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -339,11 +339,10 @@ fn the_undos_of_a_replay_take_each_other_back_and_say_so() {
     let bench = Bench::new();
     bench.succeed(reset(&["a"], 3));
     for (position, is_repeated) in [(10, false), (3, true), (10, true)] {
+        let prepared = plan(&bench.session(), undo("a"), &bench.options).unwrap();
+        let warns = prepared.warnings().iter().any(|warning| warning.code == crate::Code::RepeatsChange);
         bench.succeed(undo("a"));
-        assert_eq!(
-            (bench.positions()[0], bench.notes.take().concat().contains("takes back an undo")),
-            (position, is_repeated)
-        );
+        assert_eq!((bench.positions()[0], warns), (position, is_repeated));
     }
     let log = bench.operations();
     assert!(log.len() == 4 && log.windows(2).all(|pair| pair[1].undoes.as_ref() == Some(&pair[0].id)));

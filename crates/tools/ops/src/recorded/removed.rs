@@ -243,8 +243,9 @@ impl Removed {
     }
 }
 
-/// Whether an idle partition has lost the offset 0, while its group goes on in the same topic. That offset has
-/// passed no record, so the partition is like one without a first commit, which `partly-committed` reports.
+/// Whether an idle partition has lost the offset 0, while its group goes on in the same topic. That offset
+/// has passed no record, so the partition is like one without a first commit, which `partly-committed`
+/// reports.
 fn is_like_uncommitted(group: &GroupFacts, removed: &RemovedOffset<'_>) -> bool {
     let RemovedOffset { event, place, position } = removed;
     let mut in_topic = group.partitions.iter().filter(|facts| facts.partition.topic == place.topic);

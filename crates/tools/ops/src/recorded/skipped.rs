@@ -76,7 +76,8 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     all.retain(is_wanted);
     unconfirmed.retain(is_wanted);
 
-    // A move without evidence may be ordinary use. It is chosen only if milepost made it or the user names it.
+    // A move without evidence may be ordinary use. It is chosen only if milepost made it or the user names
+    // it.
     let may_be_chosen = |skip: &Skip<'_>| {
         skip.evidence != Evidence::Unverified || skip.event.is_ours() || query.event == Some(skip.event.id())
     };

@@ -10,8 +10,9 @@
 //!    the offset is missing.
 //! 3. *Warn* of a move forward over offsets that are skipped, may be, or are not checked.
 //!
-//! An undo is an event too, so a second undo takes back the first, and always warns of that. Without a person who reads the plan (`--yes`), an undo that would skip records
-//! again is refused, unless one's own last change or the event of `--event` has brought them back.
+//! An undo is an event too, so a second undo takes back the first, and always warns of that. Without a person
+//! who reads the plan (`--yes`), an undo that would skip records again is refused, unless one's own last
+//! change or the event of `--event` has brought them back.
 //!
 //! A reader in another system takes the same steps, but `recorded/readers.rs` finds its event, and its
 //! adapter plans the move. A share group has no history, so `undo_share.rs` restores the snapshot of its last
@@ -32,7 +33,7 @@ use milepost_kafka_admin::{Reason, TopicFilter, counted, gather, shown_name};
 use milepost_systems::kafka::logs::partition_of;
 
 use super::undo_doubt::{GroupPast, refuse_after_unfinished_change};
-use super::way_back::{self, CHECK};
+use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
@@ -108,22 +109,6 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     prepared.undoes = Some(event.operation.map_or(event.id, |operation| operation.id));
     prepared.finishes = unfinished_attempts;
     Ok(prepared)
-}
-
-/// Names the change that an operation has taken back, if it is an undo.
-pub(super) fn change_undone_by(operation: &Operation) -> Option<String> {
-    if !operation.is_undo() {
-        return None;
-    }
-    Some(operation.undoes.as_ref().map_or("the change before it".to_owned(), |id| format!("the change {id}")))
-}
-
-/// Warns a user who retries an undo, or expects a second one to go further back, of the `repeated` change.
-pub(super) fn warn_of_second_undo(session: &Session, name: &str, repeated: Option<String>) {
-    let Some(change) = repeated else { return };
-    let message = format!("{name}: this takes back an undo, and so repeats {change}");
-    let remedy = "to go further back, choose an earlier event with --event";
-    session.warn(Remark::manual(Code::RepeatsChange, message, remedy));
 }
 
 /// Plans the undo of the event `id` of a Kafka group, or else of its last event.

@@ -117,7 +117,8 @@ impl<'a> GroupPast<'a> {
     }
 
     /// Lists the steps after the chosen one that are not checked. Unless the event `is_named`, it fails if
-    /// the present offsets show a newer change, or if such steps follow another tool's change that is over a week old.
+    /// the present offsets show a newer change, or if such steps follow another tool's change that is over a
+    /// week old.
     pub(super) fn check_later_steps(
         &self,
         chosen: &Step<'_>,

@@ -13,7 +13,7 @@ use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, shown_name};
 use milepost_model::Timestamp;
 
-use super::undo::{change_undone_by, warn_of_second_undo};
+use super::way_back::{change_undone_by, warn_of_second_undo};
 use super::{restore, way_back};
 use crate::change::{Options, Prepared};
 use crate::log::{Kind, Log, Operation, State, events};

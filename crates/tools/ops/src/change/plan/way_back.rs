@@ -72,6 +72,22 @@ pub(super) fn spare_first_offsets(
     Ok(())
 }
 
+/// Names the change that an operation has taken back, if it is an undo.
+pub(super) fn change_undone_by(operation: &Operation) -> Option<String> {
+    if !operation.is_undo() {
+        return None;
+    }
+    Some(operation.undoes.as_ref().map_or("the change before it".to_owned(), |id| format!("the change {id}")))
+}
+
+/// Warns a user who retries an undo, or expects a second one to go further back, of the `repeated` change.
+pub(super) fn warn_of_second_undo(session: &Session, name: &str, repeated: Option<String>) {
+    let Some(change) = repeated else { return };
+    let message = format!("{name}: this takes back an undo, and so repeats {change}");
+    let remedy = "to go further back, choose an earlier event with --event";
+    session.warn(Remark::manual(Code::RepeatsChange, message, remedy));
+}
+
 /// Warns if the undo of a deletion ends a replay, because people delete offsets in order to fill a sink
 /// again. Once a consumer is back, a partition without an offset has all its records still to come.
 pub(super) fn warn_of_ended_replay(session: &Session, group: &GroupFacts, plan: &OffsetPlan, was_gone: bool) {
