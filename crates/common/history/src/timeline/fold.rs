@@ -132,7 +132,8 @@ impl<'a> Fold<'a> {
             *self = Self::default();
             Change::FirstInNewLog
         } else if has_no_offset && cause.is_none() {
-            if !delivery.is_miss() {
+            // The step that has made the offset negative has already taken this commit as its return.
+            if !delivery.is_miss() || self.position == to {
                 return self.take_beginning(step, to);
             }
             // The group may have come to this topic late on purpose, so the miss proves nothing.
@@ -230,9 +231,9 @@ impl<'a> Fold<'a> {
             self.position = step.moved.offset_after().unwrap_or(self.position).min(to);
         }
 
-        // Deliveries from before a removal do not show where the group has come back.
+        // Deliveries from before the loss of an offset do not show where the group has come back.
         let is_outdated = |began: &Offset| {
-            step.event.kind.is_removal() && resumed.delivery.is_miss() && *began <= self.position
+            step.event.kind != EventKind::Overtaken && resumed.delivery.is_miss() && *began <= self.position
         };
         let resumed =
             &Resumed { began: resumed.began.filter(|began| !is_outdated(began)), ..resumed.clone() };
@@ -262,7 +263,11 @@ impl<'a> Fold<'a> {
         let Some(began) = *began else {
             // After a removal, only the place where the consumer has begun is evidence.
             let is_after_removal = change == Change::Return && step.event.kind.is_removal();
-            return if is_after_removal { Delivery::Unknown } else { *delivery };
+            return if is_after_removal || (delivery.is_miss() && change == Change::Return) {
+                Delivery::Unknown
+            } else {
+                *delivery
+            };
         };
         if began <= self.position {
             return Delivery::All;
@@ -280,7 +285,8 @@ impl<'a> Fold<'a> {
     /// Moves the group to `to`. Without a skip, it has read the offsets on its way.
     fn pass(&mut self, skip: Option<Skip<'a>>, delivery: Delivery, began: Option<Offset>, to: Offset) {
         if let Some(mut skip) = skip {
-            let began = if skip.is_acknowledged { to } else { began.unwrap_or(to).min(to) };
+            let began =
+                if skip.is_acknowledged { to } else { began.unwrap_or(to).max(self.position).min(to) };
             skip.is_bound |= delivery == Delivery::Part && !skip.is_acknowledged;
             self.ranges.pass(self.position..began, Some(&skip));
             self.position = began;
