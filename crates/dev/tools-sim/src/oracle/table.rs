@@ -108,6 +108,21 @@ fn position(commits: &[&Commit]) -> Option<i64> {
     commits.iter().rev().find_map(|commit| commit.usable_offset())
 }
 
+/// The highest start of the log that the tools may see with this commit. They poll the starts, so they cannot
+/// tell whether an overtaken group has got ahead just before retention moved on, or just after.
+fn seen_log_start(commits: &[&Commit], index: usize) -> i64 {
+    let commit = commits[index];
+    let is_near = |other: &Commit| (other.time_ms - commit.time_ms).abs() <= POLL_GAP_MS;
+    let was_overtaken = commits[..=index]
+        .windows(2)
+        .any(|pair| is_near(pair[1]) && pair[0].offset.is_some_and(|offset| offset < pair[1].log.start));
+    if !was_overtaken {
+        return commit.log.start;
+    }
+    let near = commits.iter().filter(|other| is_near(other));
+    near.map(|other| other.log.start).max().unwrap_or(commit.log.start)
+}
+
 /// Whether our server knows where a consumer has begun between an unusable offset and the next commit. It
 /// watches only after a removal, and needs a fetch of the only member that has looked for an offset.
 fn has_seen_return(ledger: &Ledger, unusable: &Commit, next: &Commit) -> bool {
@@ -156,12 +171,13 @@ impl View<'_> {
                 continue;
             }
             // This is row 2. The story does not know who was in the group when retention passed it.
-            if offset < commit.log.start {
+            let is_overtaken = offset < seen_log_start(&commits, index);
+            if is_overtaken {
                 claims.extend([Claim::NotChecked, Claim::MayHave, Claim::Skipped]);
             }
 
             let earlier = claims.clone();
-            claims.retain(|claim| offset < commit.log.start && *claim != Claim::Ahead);
+            claims.retain(|claim| is_overtaken && *claim != Claim::Ahead);
             for step in self.steps(ledger, &commits, index) {
                 if !step.passed.contains(&offset) {
                     claims.extend(&earlier);
