@@ -358,6 +358,12 @@ const FIRST: &[Setting] = &[
         "Whether to refuse an offset that a member commits for a partition that another member owns. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.fetch.crowd.size",
+        Kind::Int { min: 0, max: INT_MAX },
+        "1000",
+        "Number of waiting fetches from which those of idle consumers wait up to 1.5 seconds longer than they asked, which saves processor time. A record still ends the wait at once. 0 turns this off. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.group.commits.per.second",
         COUNT,
         "2147483647",

@@ -37,6 +37,8 @@ pub struct BrokerSettings {
     pub delete_topics: bool,
     /// Maximum bytes of records in a Fetch response.
     pub fetch_max_bytes: usize,
+    /// Number of waiting fetches from which idle ones wait longer than they asked. 0: they never do.
+    pub fetch_crowd_size: usize,
     /// Maximum number of fetch sessions.
     pub fetch_sessions_max: usize,
     /// The id of this broker.
@@ -179,6 +181,7 @@ impl BrokerSettings {
             accepts_any_replication_factor: false,
             delete_topics: text("delete.topic.enable") == "true",
             fetch_max_bytes: size("fetch.max.bytes"),
+            fetch_crowd_size: size("milepost.fetch.crowd.size"),
             fetch_sessions_max: size("max.incremental.fetch.session.cache.slots"),
             node_id: int("node.id"),
             num_partitions: int("num.partitions"),

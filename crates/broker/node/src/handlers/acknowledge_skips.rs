@@ -120,7 +120,15 @@ impl UnfinishedFetch<Node> for PendingAcknowledgement {
             Ok(page) if may_wait && page.is_worth_waiting => {
                 let awaited = Awaited::Download { since: node.fetch_waits().last_wake() };
                 let partitions = vec![history_logs::partition(Tier::Events)];
-                node.park_fetch(FetchWait { key, deadline, awaited, partitions, session: None, fetch: self });
+                node.park_fetch(FetchWait {
+                    key,
+                    deadline,
+                    end: deadline,
+                    awaited,
+                    partitions,
+                    session: None,
+                    fetch: self,
+                });
             }
             Ok(_) => refuse(node, &key, &ErrorCode::RequestTimedOut.into()),
             Err(refusal) => refuse(node, &key, &refusal),

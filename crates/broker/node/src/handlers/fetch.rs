@@ -23,12 +23,16 @@ use crate::cluster::placement::Broker;
 use crate::fetch_sessions::{SessionId, SessionPartition};
 use crate::node::Node;
 use crate::request::{ConnectionId, RequestKey};
+use crate::schedule::crowd::Patience;
 use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
 use plan::{FetchPlan, PlanSession, refuse_session};
 use read::{Answer, Answers, Found, Progress};
 
 /// The first version whose answers name the leader and its address beside NOT_LEADER and FENCED_LEADER_EPOCH.
 const ENDPOINTS_FROM: i16 = 16;
+/// The first version whose clients tolerate a late response. kafka-go sends version 10 at most, and gives up
+/// soon after the time that it asked for.
+const LONGER_WAITS_FROM: i16 = 12;
 /// A response copies this many bytes of records even if they were read in earlier steps, because that is
 /// quicker than to avoid it.
 const COPIED_BYTES_MAX: usize = 64 << 10;
@@ -66,11 +70,14 @@ fn end_earlier(node: &mut Node, connection: ConnectionId, session: SessionId) {
 struct Unfinished {
     plan: FetchPlan,
     found: Vec<Found>,
+    /// Whether it waits longer than it asked.
+    has_added_wait: bool,
 }
 
 impl UnfinishedFetch<Node> for Unfinished {
     fn may_be_enough(&self, node: &Node, logs: &LogSet, key: &RequestKey) -> bool {
-        let (_, min_bytes) = bounds(node, key, &self.plan, 0);
+        // Any record ends the added wait, also if the fetch wants more bytes.
+        let min_bytes = if self.has_added_wait { 1 } else { bounds(node, key, &self.plan, 0).1 };
         read::may_be_enough(logs, &self.plan, &self.found, min_bytes)
     }
 
@@ -158,17 +165,33 @@ impl Look {
             && !self.answers.is_complete(min_bytes)
             && let Some(found) = read::too_little(&self.plan, &self.answers, min_bytes)
         {
-            let Self { plan, since, .. } = self;
-            let is_downloading = self.answers.partitions.iter().any(|answer| answer.is_downloading);
-            let awaited =
-                if is_downloading { Awaited::Download { since } } else { Awaited::Records { since } };
-            let partitions = plan.partitions();
-            let session = plan.continues();
-            let fetch = Box::new(Unfinished { plan, found });
-            return node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch });
+            return self.wait(node, key, deadline, found);
         }
         self.charge(node, &key);
         respond(node, &key, self);
+    }
+
+    /// Waits for more records than this look has found.
+    fn wait(self, node: &mut Node, key: RequestKey, deadline: Instant, found: Vec<Found>) {
+        let Self { plan, since, answers, .. } = self;
+        let is_downloading = answers.partitions.iter().any(|answer| answer.is_downloading);
+        let awaited = if is_downloading { Awaited::Download { since } } else { Awaited::Records { since } };
+
+        let mut end = deadline;
+        if let Some(crowd) = node.crowd() {
+            let is_idle = answers.bytes == 0 && !is_downloading && node.is_idle_consumer(&key);
+            let patience = if is_idle && key.version >= LONGER_WAITS_FROM {
+                Patience::Longer
+            } else {
+                Patience::AsAsked
+            };
+            end = crowd.end_of_wait(key.admitted, deadline, patience);
+        }
+
+        let partitions = plan.partitions();
+        let session = plan.continues();
+        let fetch = Box::new(Unfinished { plan, found, has_added_wait: end > deadline });
+        node.park_fetch(FetchWait { key, deadline, end, awaited, partitions, session, fetch });
     }
 
     fn pause(self, node: &mut Node, key: RequestKey, deadline: Instant) {
@@ -176,7 +199,8 @@ impl Look {
         let awaited = self.begun.map_or(Awaited::FirstTurn, |begun| Awaited::NextTurn { begun, read_bytes });
         let partitions = Vec::new();
         let session = self.plan.continues();
-        node.park_fetch(FetchWait { key, deadline, awaited, partitions, session, fetch: Box::new(self) });
+        let fetch = Box::new(self);
+        node.park_fetch(FetchWait { key, deadline, end: deadline, awaited, partitions, session, fetch });
     }
 
     fn charge(&mut self, node: &mut Node, key: &RequestKey) {
@@ -238,6 +262,7 @@ fn respond(node: &mut Node, key: &RequestKey, look: Look) {
             return;
         }
     };
+    node.note_fetched(key, answers.bytes);
     if answers.bytes > 0 {
         node.note_delivered(key, answers.delivered(&plan));
     }

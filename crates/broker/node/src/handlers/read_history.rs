@@ -89,6 +89,7 @@ impl UnfinishedFetch<Node> for Reading {
             node.park_fetch(FetchWait {
                 key,
                 deadline,
+                end: deadline,
                 awaited,
                 partitions: Vec::new(),
                 session: None,
@@ -102,7 +103,15 @@ impl UnfinishedFetch<Node> for Reading {
             Ok(page) if may_wait && page.is_worth_waiting => {
                 let awaited = Awaited::Download { since: node.fetch_waits().last_wake() };
                 let partitions = vec![history_logs::partition(self.query.tier)];
-                node.park_fetch(FetchWait { key, deadline, awaited, partitions, session: None, fetch: self });
+                node.park_fetch(FetchWait {
+                    key,
+                    deadline,
+                    end: deadline,
+                    awaited,
+                    partitions,
+                    session: None,
+                    fetch: self,
+                });
             }
             Ok(page) => respond(node, &key, &self.query, &page),
             Err(refusal) => refuse(node, &key, &refusal),

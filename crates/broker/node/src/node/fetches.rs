@@ -13,6 +13,7 @@ use crate::fetch_sessions::{FetchSessions, Seen, SessionId, SessionPartition, To
 use crate::history::pages::{HistoryPage, HistoryQuery};
 use crate::node::Node;
 use crate::request::RequestKey;
+use crate::schedule::crowd::Crowd;
 use crate::schedule::fetches::{FetchWait, FetchWaits, WaitPolicy};
 
 impl Node {
@@ -27,6 +28,21 @@ impl Node {
             self.connections.get_mut().hold(wait.key.connection, held_bytes);
         }
         self.fetch_waits.add(wait);
+    }
+
+    /// `None` while few fetches wait.
+    pub(crate) fn crowd(&self) -> Option<Crowd> {
+        Crowd::of(self.fetch_waits.len(), self.settings().fetch_crowd_size)
+    }
+
+    /// Whether the latest fetches of this client were empty, and it waits for nothing but this one.
+    pub(crate) fn is_idle_consumer(&self, key: &RequestKey) -> bool {
+        self.connections.borrow().is_idle_consumer(key.connection)
+    }
+
+    /// The response to a Fetch has this many bytes of records.
+    pub(crate) fn note_fetched(&mut self, key: &RequestKey, bytes: usize) {
+        self.connections.get_mut().note_fetched(key.connection, bytes);
     }
 
     /// Continues a fetch that was taken from the waits.

@@ -81,7 +81,10 @@ pub(crate) trait UnfinishedFetch<N> {
 /// A fetch that found too few bytes, or is paused because the budget of a step was used up.
 pub(crate) struct FetchWait<N> {
     pub(crate) key: RequestKey,
+    /// The end of the wait that the client asked for.
     pub(crate) deadline: Instant,
+    /// When the wait ends. Only in a [crowd](super::crowd) does that differ from the deadline.
+    pub(crate) end: Instant,
     pub(crate) awaited: Awaited,
     /// The partitions that it watches. A paused fetch watches none.
     pub(crate) partitions: Vec<TopicPartition>,
@@ -192,6 +195,10 @@ impl<N> FetchWaits<N> {
         self.waits.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.waits.len()
+    }
+
     pub(crate) fn hold_count(&self) -> usize {
         self.holds
     }
@@ -210,7 +217,7 @@ impl<N> FetchWaits<N> {
         }
         // A fetch that is reading gets its response soon, whatever its deadline is.
         if wait.awaited.paused_bytes().is_none() {
-            self.by_deadline.insert((wait.deadline, self.next));
+            self.by_deadline.insert((wait.end, self.next));
         }
         match wait.awaited {
             Awaited::NextTurn { begun, .. } => _ = self.paused.insert((begun, self.next)),
@@ -340,6 +347,18 @@ impl<N> FetchWaits<N> {
         ids.into_iter().filter_map(|id| self.take(id)).collect()
     }
 
+    /// Lets the fetches of a connection wait no longer than they asked.
+    pub(crate) fn end_added_waits(&mut self, connection: ConnectionId) {
+        for &(_, id) in self.by_connection.range((connection, 0)..=(connection, u64::MAX)) {
+            let wait = self.waits.get_mut(&id).expect("the index has only fetches that wait");
+            if wait.end > wait.deadline {
+                self.by_deadline.remove(&(wait.end, id));
+                wait.end = wait.deadline;
+                self.by_deadline.insert((wait.end, id));
+            }
+        }
+    }
+
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.by_deadline.first().map(|(deadline, _)| *deadline)
     }
@@ -354,7 +373,7 @@ impl<N> FetchWaits<N> {
         if let Awaited::NextTurn { begun, .. } = wait.awaited {
             self.paused.remove(&(begun, id));
         }
-        self.by_deadline.remove(&(wait.deadline, id));
+        self.by_deadline.remove(&(wait.end, id));
         self.by_connection.remove(&(wait.key.connection, id));
         if let Some(session) = wait.session {
             self.by_session.remove(&session);

@@ -12,6 +12,7 @@
 pub(crate) mod batch_checks;
 pub(crate) mod budgets;
 pub(crate) mod coordinators;
+pub(crate) mod crowd;
 pub(crate) mod disk;
 pub(crate) mod fetches;
 pub(crate) mod job;

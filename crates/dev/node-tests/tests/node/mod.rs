@@ -14,6 +14,7 @@ mod consumer_groups;
 mod coordinator_trouble;
 mod costly_patterns;
 mod counters;
+mod crowds;
 mod damaged_partition;
 mod deleted_topic_offsets;
 mod deleting_records;

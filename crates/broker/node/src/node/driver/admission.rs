@@ -115,6 +115,8 @@ fn queue(
 /// their responses.
 fn begins_now(node: &mut Node, context: Context<'_>) -> bool {
     let key = context.key;
+    // Responses leave in order, so even a request that begins now waits for an earlier fetch.
+    node.fetch_waits.end_added_waits(key.connection);
     if node.connections.get_mut().begin(key) {
         return true;
     }
