@@ -58,6 +58,8 @@ def test_consumers_get_each_record_once_through_a_hand_over_and_a_kill(bench):
     assert done.returncode == 0, done.stdout + done.stderr
     lost = dict(re.findall(r"^(hand-over|kill -9) .* (\d+) lost connections", done.stdout, re.MULTILINE))
     assert lost.keys() == {"hand-over", "kill -9"} and int(lost["kill -9"]) >= 40, done.stdout
+    after_kill = done.stdout.partition("kill -9")[2]
+    assert "0 expired sessions" in after_kill and "new connections served" in after_kill and "loaded its groups" in after_kill
 
 
 def test_store(bench):

@@ -1,10 +1,11 @@
 //! TLS for the load. The servers listen on loopback and get the certificate of the client's tests.
 
-use std::io::{self, BufRead as _, Read, Write};
+use std::io::{self, BufRead as _, Write};
 use std::net::TcpStream;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
@@ -18,33 +19,40 @@ const AUTHORITY: &[u8] = include_bytes!("../../../tools/client/tests/fixtures/ca
 /// How long a server may be silent in a handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The configuration of all connections.
+static CONFIG: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| {
+    let mut roots = RootCertStore::empty();
+    let authority = CertificateDer::from_pem_slice(AUTHORITY).expect("the fixture is in PEM");
+    roots.add(authority).expect("the fixture is a certificate");
+    let mut config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("the provider has suites for these versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    // Real clients cannot resume each other's sessions.
+    config.resumption = Resumption::disabled();
+    Arc::new(config)
+});
+
 /// The client's side of one connection.
 pub(crate) struct Session(ClientConnection);
 
 impl Session {
-    /// Completes a handshake on a blocking socket.
-    pub(crate) fn handshake(stream: &mut TcpStream) -> io::Result<Self> {
-        let mut roots = RootCertStore::empty();
-        roots
-            .add(CertificateDer::from_pem_slice(AUTHORITY).map_err(io::Error::other)?)
-            .map_err(io::Error::other)?;
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("the provider has suites for these versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+    /// A session whose handshake proceeds with [`Session::send`] and [`Session::decrypt`].
+    pub(crate) fn new() -> io::Result<Self> {
         let name = ServerName::try_from("localhost").expect("a valid name");
-        let mut connection = ClientConnection::new(Arc::new(config), name).map_err(io::Error::other)?;
+        let mut connection = ClientConnection::new(Arc::clone(&CONFIG), name).map_err(io::Error::other)?;
         // The number of requests in flight bounds what waits for the socket.
         connection.set_buffer_limit(None);
-        stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
-        connection.complete_io(stream)?;
         Ok(Self(connection))
     }
 
-    /// Reads and writes through a blocking socket.
-    pub(crate) fn over<'a>(&'a mut self, stream: &'a mut TcpStream) -> impl Read + Write {
-        rustls::Stream::new(&mut self.0, stream)
+    /// Completes a handshake on a blocking socket.
+    pub(crate) fn handshake(stream: &mut TcpStream) -> io::Result<Self> {
+        let mut session = Self::new()?;
+        stream.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
+        session.0.complete_io(stream)?;
+        Ok(session)
     }
 
     /// Appends the content of received bytes to `input`.

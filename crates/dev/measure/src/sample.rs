@@ -9,6 +9,8 @@ use std::collections::BTreeMap;
 pub enum Metric {
     /// Processor time of the server, as a share of one core.
     ServerCpuPercent,
+    /// The part of it that the node's thread has used.
+    NodeThreadCpuPercent,
     /// Memory that each committed offset added.
     BytesPerOffset,
     /// From the start of the process to the first answer about a group.
@@ -61,6 +63,7 @@ impl Metric {
     pub fn name(self) -> &'static str {
         match self {
             Self::ServerCpuPercent => "server CPU, % of a core",
+            Self::NodeThreadCpuPercent => "CPU of the node's thread, % of a core",
             Self::BytesPerOffset => "memory per offset, bytes",
             Self::FirstAnswerMs => "first answer, ms",
             Self::AllAnswersMs => "all groups answer, ms",

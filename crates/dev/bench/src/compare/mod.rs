@@ -35,6 +35,8 @@ use crate::report::{Report, Verdict};
 const DISK_TIME: Duration = Duration::from_secs(1);
 /// Bytes of each write to the disk.
 const DISK_BYTES: u64 = 4096;
+/// How long each rate is measured while Kafka warms up.
+const JVM_WARM_UP_SLICE: Duration = Duration::from_secs(2);
 
 /// The flags of `compare`.
 #[derive(Debug, clap::Args)]
@@ -51,7 +53,7 @@ pub(crate) struct Compare {
     /// Seconds of each measurement
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
-    /// Most seconds that each server warms up. Kafka stops when its rate is steady, the others after two
+    /// Most seconds that each server warms up. Kafka stops when its rate is steady, the others after a few
     /// seconds
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u64).range(0..=3600))]
     warm_up_seconds: u64,
@@ -212,7 +214,9 @@ impl Contestant {
 
     /// Runs the workload until it no longer gets faster.
     fn warm_up(&mut self, longest: Duration) -> Result<(), BenchError> {
-        const SLICE: Duration = Duration::from_secs(2);
+        // Only a JVM still gets faster after its caches are filled.
+        let is_jvm = matches!(self.subject, Subject::Kafka | Subject::KafkaFlushing);
+        let slice = if is_jvm { JVM_WARM_UP_SLICE } else { self.workload.warm_up_time() };
         let begin = Instant::now();
         let mut speeds = Vec::new();
         while !is_steady(&speeds) {
@@ -220,9 +224,8 @@ impl Contestant {
                 self.is_steady = false;
                 break;
             }
-            speeds.push(self.workload.measure(&mut self.server, SLICE)?.speed());
-            // Only a JVM still gets faster after its caches are filled.
-            if !matches!(self.subject, Subject::Kafka | Subject::KafkaFlushing) {
+            speeds.push(self.workload.measure(&mut self.server, slice)?.speed());
+            if !is_jvm {
                 break;
             }
         }

@@ -125,6 +125,11 @@ impl Server {
             .collect()
     }
 
+    /// Everything that it has printed so far.
+    pub(crate) fn log(&self) -> String {
+        self.keeper.log()
+    }
+
     /// Starts a server with further flags, and does not wait for it. `wrapper` is a command that runs it in
     /// the same process.
     pub(crate) fn launch(

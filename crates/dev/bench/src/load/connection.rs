@@ -1,65 +1,51 @@
-//! One connection of a load: it opens with blocking calls, and then sends and receives frames without them.
+//! One connection of a load. Once it is open, it sends and receives frames without blocking.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Instant;
 
 use mio::net::TcpStream;
 use mio::{Interest, Poll, Token};
 
+use super::greeting::Greeting;
 use super::{Arrived, Traffic};
 use crate::client::FRAME_BYTES_MAX;
 use crate::error::BenchError;
+use crate::scram::ScramUser;
 use crate::tally::Tally;
 use crate::tls::Session;
 
-/// A blocking connection that no load uses yet.
-pub(crate) struct Socket {
+/// A connection that no load uses yet.
+pub(super) struct Socket {
     address: String,
-    stream: std::net::TcpStream,
+    stream: TcpStream,
     /// `None` without TLS.
     session: Option<Box<Session>>,
 }
 
 impl Socket {
-    pub(crate) fn connect(address: &str) -> Result<Self, BenchError> {
-        let fail = |source| BenchError::Connect { address: address.to_owned(), source };
-        let stream = std::net::TcpStream::connect(address).map_err(fail)?;
-        stream.set_nodelay(true).map_err(fail)?;
-        Ok(Self { address: address.to_owned(), stream, session: None })
+    pub(super) fn connect(address: &str) -> Result<Self, BenchError> {
+        Self::connect_with(address, |_| Ok(None))
     }
 
     /// Connects to a listener that has the certificate of [`crate::tls`].
-    pub(crate) fn connect_encrypted(address: &str) -> Result<Self, BenchError> {
-        let mut socket = Self::connect(address)?;
-        let session = Session::handshake(&mut socket.stream)
-            .map_err(|source| BenchError::Connect { address: address.to_owned(), source })?;
-        socket.session = Some(Box::new(session));
-        Ok(socket)
+    pub(super) fn connect_encrypted(address: &str) -> Result<Self, BenchError> {
+        Self::connect_with(address, |stream| Session::handshake(stream).map(Some))
     }
 
-    /// Sends a whole frame, and returns the response without its length.
-    pub(crate) fn call(&mut self, request: &[u8]) -> Result<Vec<u8>, BenchError> {
-        let response = match &mut self.session {
-            Some(session) => exchange(&mut session.over(&mut self.stream), request),
-            None => exchange(&mut self.stream, request),
-        };
-        response.map_err(|source| BenchError::Broken { address: self.address.clone(), source })
+    fn connect_with(
+        address: &str,
+        handshake: fn(&mut std::net::TcpStream) -> io::Result<Option<Session>>,
+    ) -> Result<Self, BenchError> {
+        let fail = |source| BenchError::Connect { address: address.to_owned(), source };
+        let mut stream = std::net::TcpStream::connect(address).map_err(fail)?;
+        stream.set_nodelay(true).map_err(fail)?;
+        let session = handshake(&mut stream).map_err(fail)?.map(Box::new);
+        stream.set_nonblocking(true).map_err(fail)?;
+        Ok(Self { address: address.to_owned(), stream: TcpStream::from_std(stream), session })
     }
-}
-
-fn exchange(stream: &mut (impl Read + Write), request: &[u8]) -> io::Result<Vec<u8>> {
-    stream.write_all(request)?;
-    let mut length = [0; 4];
-    stream.read_exact(&mut length)?;
-    let response_bytes = u32::from_be_bytes(length) as usize;
-    if response_bytes > FRAME_BYTES_MAX {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-
-    let mut response = vec![0; response_bytes];
-    stream.read_exact(&mut response)?;
-    Ok(response)
 }
 
 pub(super) struct Connection {
@@ -69,6 +55,8 @@ pub(super) struct Connection {
     stream: TcpStream,
     /// `None` without TLS.
     session: Option<Box<Session>>,
+    /// `None` once the traffic can use the connection.
+    greeting: Option<Greeting>,
     /// The beginning of a frame that is not complete yet.
     input: Vec<u8>,
     /// What the socket did not accept yet.
@@ -82,10 +70,8 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn register(poll: &Poll, index: usize, socket: Socket) -> Result<Self, BenchError> {
-        let Socket { address, stream, session } = socket;
+        let Socket { address, mut stream, session } = socket;
         let fail = |source| BenchError::Connect { address: address.clone(), source };
-        stream.set_nonblocking(true).map_err(fail)?;
-        let mut stream = TcpStream::from_std(stream);
         let interest = Interest::READABLE | Interest::WRITABLE;
         poll.registry().register(&mut stream, Token(index), interest).map_err(fail)?;
         Ok(Self {
@@ -93,12 +79,36 @@ impl Connection {
             address,
             stream,
             session,
+            greeting: None,
             input: Vec::new(),
             output: Vec::new(),
             in_flight: VecDeque::new(),
             last_correlation_id: 0,
             timer: None,
         })
+    }
+
+    /// Begins to connect, and waits for nothing. With a user, the connection has TLS and a login.
+    pub(super) fn dial(
+        poll: &Poll,
+        index: usize,
+        address: SocketAddr,
+        user: Option<Arc<ScramUser>>,
+    ) -> Result<Self, BenchError> {
+        let fail = |source| BenchError::Connect { address: address.to_string(), source };
+        let stream = TcpStream::connect(address).map_err(fail)?;
+        stream.set_nodelay(true).map_err(fail)?;
+        let session = if user.is_some() { Some(Box::new(Session::new().map_err(fail)?)) } else { None };
+
+        let mut connection =
+            Self::register(poll, index, Socket { address: address.to_string(), stream, session })?;
+        connection.greeting = Some(Greeting::begin(user, &mut connection.output)?);
+        Ok(connection)
+    }
+
+    /// Whether the traffic can use it.
+    pub(super) fn is_open(&self) -> bool {
+        self.greeting.is_none()
     }
 
     /// Reads everything that has arrived.
@@ -152,6 +162,15 @@ impl Connection {
             let size = usize::try_from(announced).ok().filter(|size| *size <= FRAME_BYTES_MAX);
             let size = size.ok_or(BenchError::FrameSize(announced))?;
             let Some(frame) = bytes.get(used + 4..used + 4 + size) else { break };
+            used += 4 + size;
+            if let Some(greeting) = self.greeting.take() {
+                self.greeting = greeting.go_on(frame, &mut self.output)?;
+                if self.is_open() {
+                    traffic.connected(now);
+                }
+                continue;
+            }
+
             let id = frame.first_chunk::<4>().ok_or(BenchError::FrameSize(announced))?;
             let found = i32::from_be_bytes(*id);
             match self.in_flight.pop_front() {
@@ -163,7 +182,6 @@ impl Connection {
                     return Err(BenchError::OutOfOrder { found, expected });
                 }
             }
-            used += 4 + size;
         }
         Ok(used)
     }

@@ -1,53 +1,57 @@
-//! Opens the connections of a load in the background. Each has a thread meanwhile, so a server gets all
-//! handshakes at once, as from real clients.
+//! Replaces the connections of a load. All that are missing share one search for the server, and then open
+//! together, so the server gets all handshakes at once, as from real clients.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use std::thread;
 
 use mio::{Poll, Token, Waker};
 
-use super::Socket;
 use crate::error::BenchError;
+use crate::scram::ScramUser;
 
-/// Finds the server and connects to it. An error ends the run, so the function repeats its own attempts.
-pub(crate) type Dial = Arc<dyn Fn() -> Result<Socket, BenchError> + Send + Sync>;
-
-/// The index of a connection, and its socket.
-type Dialed = (usize, Result<Socket, BenchError>);
+/// Finds the server. An error ends the run, so the function repeats its own attempts.
+pub(crate) type Locate = Box<dyn Fn() -> Result<SocketAddr, BenchError> + Send>;
 
 pub(super) struct Dialer {
-    dial: Dial,
-    waker: Arc<Waker>,
-    /// The channel holds at most one entry for each connection.
-    sender: mpsc::Sender<Dialed>,
-    dialed: mpsc::Receiver<Dialed>,
+    /// With a user, connections use TLS and SCRAM.
+    pub(super) user: Option<Arc<ScramUser>>,
+    /// The connections that wait for the search. One is under way unless this is empty.
+    missing: Vec<usize>,
+    /// Each channel holds at most one entry.
+    searches: mpsc::Sender<()>,
+    found: mpsc::Receiver<Result<SocketAddr, BenchError>>,
 }
 
 impl Dialer {
-    /// The token of the event that announces opened connections.
+    /// The token of the event that announces the end of a search.
     pub(super) const TOKEN: Token = Token(usize::MAX);
 
-    pub(super) fn new(poll: &Poll, dial: Dial) -> Result<Self, BenchError> {
+    pub(super) fn new(poll: &Poll, locate: Locate, user: Option<ScramUser>) -> Result<Self, BenchError> {
         let waker = Waker::new(poll.registry(), Self::TOKEN).map_err(BenchError::Poll)?;
-        let (sender, dialed) = mpsc::channel();
-        Ok(Self { dial, waker: Arc::new(waker), sender, dialed })
-    }
-
-    pub(super) fn start(&self, index: usize) -> Result<(), BenchError> {
-        let dial = Arc::clone(&self.dial);
-        let waker = Arc::clone(&self.waker);
-        let sender = self.sender.clone();
-        let open = move || {
-            // Sending fails only after the load has ended.
-            if sender.send((index, dial())).is_ok() {
+        let (searches, wanted) = mpsc::channel();
+        let (report, found) = mpsc::channel();
+        let search = move || {
+            // Both channels close when the load has ended.
+            while wanted.recv().is_ok() && report.send(locate()).is_ok() {
                 waker.wake().expect("the load still polls");
             }
         };
-        let started = thread::Builder::new().spawn(open);
-        started.map(drop).map_err(|source| BenchError::Run { program: "a thread".to_owned(), source })
+        let started = thread::Builder::new().spawn(search);
+        started.map_err(|source| BenchError::Run { program: "a thread".to_owned(), source })?;
+        Ok(Self { user: user.map(Arc::new), missing: Vec::new(), searches, found })
     }
 
-    pub(super) fn take_dialed(&self) -> Option<Dialed> {
-        self.dialed.try_recv().ok()
+    pub(super) fn add_missing(&mut self, index: usize) {
+        if self.missing.is_empty() {
+            self.searches.send(()).expect("the thread runs as long as the dialer exists");
+        }
+        self.missing.push(index);
+    }
+
+    /// The server, and the connections to open. `None` while the search is under way.
+    pub(super) fn take_found(&mut self) -> Result<Option<(SocketAddr, Vec<usize>)>, BenchError> {
+        let Ok(found) = self.found.try_recv() else { return Ok(None) };
+        Ok(Some((found?, std::mem::take(&mut self.missing))))
     }
 }

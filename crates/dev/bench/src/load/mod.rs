@@ -5,6 +5,7 @@
 
 mod connection;
 mod dialer;
+mod greeting;
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,11 +18,11 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::error::BenchError;
 use crate::generator::{Shares, Stopwatch};
+use crate::scram::ScramUser;
 use crate::tally::Tally;
-use connection::Connection;
-pub(crate) use connection::Socket;
-pub(crate) use dialer::Dial;
+use connection::{Connection, Socket};
 use dialer::Dialer;
+pub(crate) use dialer::Locate;
 
 /// How much is read at once.
 const READ_BYTES: usize = 64 * 1024;
@@ -67,6 +68,9 @@ pub(crate) trait Traffic {
 
     /// A connection has ended, and its requests in flight get no responses. A new one will replace it.
     fn disconnected(&mut self, _connection: usize) {}
+
+    /// The server has answered the first requests of a new connection, including its login.
+    fn connected(&mut self, _now: Instant) {}
 
     /// Whether everything has happened that [`Load::finish`] waits for.
     fn is_done(&self) -> bool {
@@ -122,7 +126,7 @@ pub(crate) struct Measured {
 pub(crate) struct Load<T> {
     traffic: T,
     poll: Poll,
-    /// `None` while the dialer opens it.
+    /// `None` while the dialer looks for the server.
     connections: Vec<Option<Connection>>,
     /// Without one, the end of a connection ends the run.
     dialer: Option<Dialer>,
@@ -158,18 +162,20 @@ impl<T: Traffic> Load<T> {
         Self::open_with(&vec![address.to_owned(); count], Socket::connect_encrypted, in_flight, traffic)
     }
 
-    /// Opens connections side by side while the first run begins, and replaces each one that ends.
+    /// Opens connections side by side while the first run begins, and replaces each one that ends. With a
+    /// user, they have TLS and a login.
     pub(crate) fn dialing(
-        dial: Dial,
+        locate: Locate,
+        user: Option<ScramUser>,
         count: usize,
         in_flight: usize,
         traffic: T,
     ) -> Result<Self, BenchError> {
         let mut load = Self::open(&[], in_flight, traffic)?;
-        let dialer = Dialer::new(&load.poll, dial)?;
+        let mut dialer = Dialer::new(&load.poll, locate, user)?;
         for index in 0..count {
             load.connections.push(None);
-            dialer.start(index)?;
+            dialer.add_missing(index);
         }
         load.dialer = Some(dialer);
         Ok(load)
@@ -277,7 +283,7 @@ impl<T: Traffic> Load<T> {
             }
             for event in &events {
                 if event.token() == Dialer::TOKEN {
-                    self.add_dialed(until)?;
+                    self.dial_missing()?;
                     continue;
                 }
                 let index = event.token().0;
@@ -305,12 +311,12 @@ impl<T: Traffic> Load<T> {
         self.connections.iter().flatten().all(|connection| connection.in_flight.is_empty())
     }
 
-    fn add_dialed(&mut self, until: Until) -> Result<(), BenchError> {
-        while let Some((index, socket)) = self.dialer.as_ref().and_then(Dialer::take_dialed) {
-            self.connections[index] = Some(Connection::register(&self.poll, index, socket?)?);
-            if until != Until::Drained {
-                self.send(index)?;
-            }
+    fn dial_missing(&mut self) -> Result<(), BenchError> {
+        let Some(dialer) = &mut self.dialer else { return Ok(()) };
+        let Some((address, missing)) = dialer.take_found()? else { return Ok(()) };
+        for index in missing {
+            self.connections[index] =
+                Some(Connection::dial(&self.poll, index, address, dialer.user.clone())?);
         }
         Ok(())
     }
@@ -341,10 +347,12 @@ impl<T: Traffic> Load<T> {
     }
 
     fn replace(&mut self, index: usize, cause: BenchError) -> Result<(), BenchError> {
-        let Some(dialer) = &self.dialer else { return Err(cause) };
-        self.connections[index] = None;
-        self.traffic.disconnected(index);
-        dialer.start(index)
+        let Some(dialer) = &mut self.dialer else { return Err(cause) };
+        if self.connections[index].take().is_some_and(|connection| connection.is_open()) {
+            self.traffic.disconnected(index);
+        }
+        dialer.add_missing(index);
+        Ok(())
     }
 
     fn send_unblocked(&mut self) -> Result<(), BenchError> {
@@ -373,6 +381,10 @@ impl<T: Traffic> Load<T> {
     /// Sends the requests that a connection has now, as far as its limit and the socket allow.
     fn send(&mut self, index: usize) -> Result<(), BenchError> {
         let Some(connection) = &mut self.connections[index] else { return Ok(()) };
+        if !connection.is_open() {
+            return self.flush(index);
+        }
+
         let now = Instant::now();
         while connection.in_flight.len() < self.in_flight && connection.output.len() < READ_BYTES {
             let id = connection.last_correlation_id.wrapping_add(1) & i32::MAX;

@@ -3,7 +3,9 @@
 //! The clients stay on their connections as long as those work. After a hand-over, the first owner therefore
 //! forwards all of them, which is the most expensive case.
 
-use std::path::Path;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::thread;
@@ -11,25 +13,26 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use super::{ClusterFlags, Clusters, LIMIT, groups, repeat, wait_until_whole};
+use super::{ClusterFlags, Clusters, groups, repeat, wait_until_whole};
+use crate::client::Client;
 use crate::compare::progress;
 use crate::compare::server::{Server, free_address};
-use crate::compare::workloads::consumers::{self, Crowd, IN_FLIGHT, WAIT_LIMIT};
+use crate::compare::workloads::consumers::{self, Crowd, Habits, IN_FLIGHT, WAIT_LIMIT};
 use crate::error::BenchError;
-use crate::load::{Load, Measured, Socket};
+use crate::load::{Load, Measured};
 use crate::report::{Report, Verdict, line};
 use crate::scram::{self, ScramUser};
 use crate::tls;
 
 /// The default of Kafka's consumers.
 const SESSION_TIMEOUT_MS: i32 = 45_000;
-/// The first and the longest pause of Java's clients before they connect again.
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The first pause of Java's clients before they connect again.
+const BACKOFF: Duration = Duration::from_millis(50);
 /// With the smallest segments, compaction runs beside the hand-overs.
 const SMALL_SEGMENTS: &str = "--set=offsets.topic.segment.bytes=1048576";
 /// A fault begins after this part of its run.
 const FAULT_SHARE: f64 = 0.2;
+const DAY_MS: i64 = 86_400_000;
 
 /// The flags of `consumers`.
 #[derive(Debug, clap::Args)]
@@ -40,9 +43,9 @@ pub(crate) struct Consumers {
     /// Number of consumers, each with two connections
     #[arg(long, default_value_t = 3_000, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     consumers: u32,
-    /// The consumers send the requests of this many real ones
-    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    requests_of: u32,
+    /// The consumers send the requests of this many real ones [default: their own number]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    requests_of: Option<u32>,
     /// Connect with TLS and SCRAM
     #[arg(long)]
     secure: bool,
@@ -58,6 +61,12 @@ pub(crate) struct Consumers {
     /// Set a setting of the servers; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     settings: Vec<String>,
+    /// Afterwards, measure this other build of milepost in the same way
+    #[arg(long, value_name = "FILE", requires = "other_store")]
+    other_binary: Option<PathBuf>,
+    /// Use this second empty store for the other build
+    #[arg(long, value_name = "ADDRESS", requires = "other_binary")]
+    other_store: Option<String>,
     #[command(flatten)]
     cluster: ClusterFlags,
 }
@@ -84,22 +93,40 @@ impl Stage {
 
 /// Measures and reports.
 pub(crate) fn run(flags: &Consumers) -> Result<Report, BenchError> {
-    let clusters = Clusters::new(&flags.cluster)?;
+    let mut report = Report { text: String::new(), verdict: Verdict::Complete };
+    measure(flags, &Clusters::new(&flags.cluster)?, &flags.store, &mut report)?;
+    if let (Some(binary), Some(store)) = (&flags.other_binary, &flags.other_store) {
+        report.text.push_str("\nother build\n");
+        let other = ClusterFlags { binary: Some(binary.clone()), ..flags.cluster };
+        measure(flags, &Clusters::new(&other)?, store, &mut report)?;
+    }
+    Ok(report)
+}
+
+/// Starts a cluster, and adds the lines of all its runs to the report.
+fn measure(
+    flags: &Consumers,
+    clusters: &Clusters,
+    store: &str,
+    report: &mut Report,
+) -> Result<(), BenchError> {
     let key_store = write_key_store()?;
     let mut listeners = Listeners::default();
-    let mut servers = clusters.milepost_with(&flags.store, |address| {
+    let mut servers = clusters.milepost_with(store, |address| {
         let mut server_flags = vec![SMALL_SEGMENTS.to_owned()];
         server_flags.extend(flags.settings.iter().map(|setting| format!("--set={setting}")));
         server_flags.extend(listeners.add(address, flags.secure.then(|| key_store.path()))?);
         Ok(server_flags)
     })?;
 
-    let speed = f64::from(flags.requests_of) / f64::from(flags.consumers);
-    let crowd = consumers::join(&servers[0], flags.consumers, speed, SESSION_TIMEOUT_MS)?;
+    let speed = f64::from(flags.requests_of.unwrap_or(flags.consumers)) / f64::from(flags.consumers);
+    let habits = Habits { speed, ..Habits::DEFAULT };
+    let crowd = consumers::join(&servers[0], flags.consumers, habits, SESSION_TIMEOUT_MS)?;
     let listeners = Arc::new(listeners);
-    let dialed = Arc::clone(&listeners);
+    let searched = Arc::clone(&listeners);
+    let user = flags.secure.then(ScramUser::default);
     let mut load =
-        Load::dialing(Arc::new(move || dialed.dial()), crowd.connection_count(), IN_FLIGHT, crowd)?;
+        Load::dialing(Box::new(move || searched.locate()), user, crowd.connection_count(), IN_FLIGHT, crowd)?;
     let time = Duration::from_secs(flags.seconds);
     load.traffic().set_run_time(time);
 
@@ -109,28 +136,38 @@ pub(crate) fn run(flags: &Consumers) -> Result<Report, BenchError> {
     stages.push(Stage::Steady);
 
     let binary = clusters.launcher.binary()?;
-    let mut report = Report { text: String::new(), verdict: Verdict::Complete };
     for stage in stages {
-        let owner = &mut servers[repeat(|| listeners.owner())?];
+        let earlier_logs: Vec<_> = servers.iter().map(Server::log).collect();
+        let owner = repeat(|| listeners.owner())?;
+        let mut event_at = Instant::now();
         let measured = thread::scope(|scope| {
             let running = scope.spawn(|| load.finish(time + WAIT_LIMIT));
-            thread::sleep(time.mul_f64(FAULT_SHARE));
+            if matches!(stage, Stage::HandOver | Stage::Kill) {
+                thread::sleep(time.mul_f64(FAULT_SHARE));
+                event_at = Instant::now();
+            }
             match stage {
                 Stage::Connecting | Stage::Steady => {}
-                Stage::HandOver => hand_over(binary, owner)?,
-                Stage::Kill => owner.signal(Signal::KILL)?,
+                Stage::HandOver => hand_over(binary, &servers[owner])?,
+                Stage::Kill => servers[owner].signal(Signal::KILL)?,
             }
             running.join().expect("the load does not panic")
         })?;
-        add_run(&mut report, stage, &measured, load.traffic());
+
+        add_run(report, stage, &measured, load.traffic());
+        add_connections(report, event_at, &load.traffic().figures.connected_at);
+        for (server, earlier_log) in servers.iter().zip(&earlier_logs) {
+            if let Some(ms) = loading_time_ms(&server.log()[earlier_log.len()..]) {
+                add_line(report, "", &format!("the new owner loaded its groups in {ms} ms"));
+            }
+        }
         if stage == Stage::Kill {
-            owner.restart()?;
+            servers[owner].restart()?;
             wait_until_whole(&servers)?;
         }
     }
 
-    add_findings(&mut report, binary, &servers[0])?;
-    Ok(report)
+    add_findings(report, binary, &servers[0])
 }
 
 fn write_key_store() -> Result<tempfile::NamedTempFile, BenchError> {
@@ -146,7 +183,6 @@ struct Listeners {
     plaintext: Vec<String>,
     /// Empty without `--secure`.
     secure: Vec<String>,
-    user: ScramUser,
 }
 
 impl Listeners {
@@ -174,24 +210,17 @@ impl Listeners {
             .ok_or_else(|| BenchError::Unexpected("no server names one of the three as the owner".to_owned()))
     }
 
-    fn dial(&self) -> Result<Socket, BenchError> {
-        let begin = Instant::now();
-        let mut backoff = BACKOFF_MIN;
-        loop {
-            thread::sleep(backoff);
-            match self.dial_once() {
-                Err(_) if begin.elapsed() < LIMIT => backoff = (backoff * 2).min(BACKOFF_MAX),
-                outcome => return outcome,
-            }
-        }
-    }
-
-    fn dial_once(&self) -> Result<Socket, BenchError> {
-        let owner = self.owner()?;
-        let Some(address) = self.secure.get(owner) else { return Socket::connect(&self.plaintext[owner]) };
-        let mut socket = Socket::connect_encrypted(address)?;
-        self.user.authenticate(&mut socket)?;
-        Ok(socket)
+    /// The owner's listener for the load.
+    fn locate(&self) -> Result<SocketAddr, BenchError> {
+        let owner = repeat(|| {
+            thread::sleep(BACKOFF);
+            let owner = self.owner()?;
+            // For a moment, the other servers still name an owner that was killed.
+            Client::connect(&self.plaintext[owner])?;
+            Ok(owner)
+        })?;
+        let address = self.secure.get(owner).unwrap_or(&self.plaintext[owner]);
+        Ok(address.parse().expect("a free address has an IP address and a port"))
     }
 }
 
@@ -218,22 +247,60 @@ fn add_run(report: &mut Report, stage: Stage, measured: &Measured, crowd: &Crowd
     let named: Vec<_> = errors.iter().map(|(code, count)| format!("{} × {count}", code.name())).collect();
     let figures = format!(
         "{:5.0} requests/s   commits p99 {:5.0} ms   slowest record {:5.0} ms   longest without a heartbeat {:5.0} ms   \
-         {} lost connections   {} silent members   errors: {}",
+         {} lost connections   {} silent members   {} expired sessions   generator {:.0} % busy   errors: {}",
         measured.tally.requests() as f64 / measured.time.as_secs_f64(),
         seen.commits.latency_ms(99.0),
         seen.records.latency_ms(100.0),
         seen.longest_silence.as_secs_f64() * 1e3,
         seen.lost_connections,
         crowd.silent_count(),
+        seen.expired.len(),
+        measured.shares.busy * 100.0,
         if named.is_empty() { "none".to_owned() } else { named.join(", ") },
     );
-    progress(stage.name(), &figures);
-    line(&mut report.text, stage.name(), &figures);
+    add_line(report, stage.name(), &figures);
 
     let has_not_recovered = stage == Stage::Steady && (crowd.silent_count() > 0 || !errors.is_empty());
     if has_not_recovered || errors.keys().any(|code| !code.is_retriable()) {
         report.verdict = Verdict::ServerErrors;
     }
+}
+
+/// When the owner had served the new connections, counted from the fault or from the start of the run.
+fn add_connections(report: &mut Report, event_at: Instant, connected_at: &[Instant]) {
+    let Some(last) = connected_at.len().checked_sub(1) else { return };
+    let after_ms = |index: usize| connected_at[index].saturating_duration_since(event_at).as_millis();
+    let figures = format!(
+        "{} new connections served: the first after {} ms, half after {} ms, all after {} ms",
+        connected_at.len(),
+        after_ms(0),
+        after_ms(last / 2),
+        after_ms(last),
+    );
+    add_line(report, "", &figures);
+}
+
+/// The time from the first read of any coordinator to the last, according to this part of a server's log.
+fn loading_time_ms(log: &str) -> Option<i64> {
+    let loads: Vec<_> = log.lines().filter_map(logged_load).collect();
+    let (last_ended_ms, _) = loads.last()?;
+    loads.iter().map(|(ended_ms, took_ms)| took_ms + (last_ended_ms - ended_ms).rem_euclid(DAY_MS)).max()
+}
+
+/// The time of day at which a coordinator was loaded, and how long that took, both in milliseconds.
+fn logged_load(line: &str) -> Option<(i64, i64)> {
+    let (start, fields) = line.split_once("loaded a coordinator")?;
+    let took_ms = fields.split(' ').find_map(|field| field.strip_prefix("took_ms="))?.parse().ok()?;
+
+    let (_date, time) = start.split_once('T')?;
+    let number = |digits: Range<usize>| time.get(digits)?.parse::<i64>().ok();
+    let seconds = number(0..2)? * 3600 + number(3..5)? * 60 + number(6..8)?;
+    Some((seconds * 1000 + number(9..12)?, took_ms))
+}
+
+fn add_line(report: &mut Report, name: &str, figures: &str) {
+    progress(if name.is_empty() { "consumers" } else { name }, figures);
+    line(&mut report.text, name, figures);
 }
 
 /// `doctor` reports a gap in the history as `blind-history`. No consumer has skipped a record.
@@ -260,4 +327,18 @@ fn add_findings(report: &mut Report, binary: &Path, server: &Server) -> Result<(
         report.verdict = Verdict::ServerErrors;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loading_lasts_from_the_first_read_to_the_last_also_over_midnight() {
+        let log = "2027-01-03T23:59:59.900000Z  INFO runtime: loaded a coordinator records=9 took_ms=30\n\
+                   2027-01-04T00:00:00.150000Z  INFO runtime: loaded a coordinator records=9 took_ms=5\n\
+                   2027-01-04T00:00:09.000000Z  INFO server: stopping\n";
+        assert_eq!(loading_time_ms(log), Some(280));
+        assert_eq!(loading_time_ms(""), None);
+    }
 }

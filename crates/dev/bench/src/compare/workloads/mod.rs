@@ -31,6 +31,9 @@ pub(crate) const ALL: &[Workload] = &[
     offset_fetch::WORKLOAD,
     consumers::WORKLOAD,
     consumers::DOUBLED,
+    consumers::PATIENT,
+    consumers::FETCHING,
+    consumers::FRANZ_GO,
     rebalance::CLASSIC,
     rebalance::CONSUMER,
     tail::ONE_PARTITION,
@@ -86,6 +89,11 @@ pub(crate) enum Rounds {
 pub(crate) trait Measure {
     /// Measures once. Workloads that do not end by themselves run for `time`.
     fn measure(&mut self, server: &mut Server, time: Duration) -> Result<Sample, BenchError>;
+
+    /// How long a server without a JVM warms up.
+    fn warm_up_time(&self) -> Duration {
+        Duration::from_secs(2)
+    }
 }
 
 /// The share of a workload's full size that is used.

@@ -4,7 +4,7 @@
 //! The producers are idempotent, as Java's are. So they can repeat their requests on a new connection, and
 //! each record must still arrive exactly once.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use milepost_batch::{BatchBuilder, BatchOptions};
@@ -20,7 +20,6 @@ use crate::schedule::latency_begin;
 use crate::tally::{Outcome, Tally};
 
 /// The defaults of Kafka's consumers.
-const FETCH_WAIT: Duration = Duration::from_millis(500);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// The time between two records of a partition.
@@ -29,6 +28,22 @@ const PRODUCERS: usize = 10;
 /// Each partition has one producer, so all can have the same id. No server hands out one that is so high.
 const PRODUCER: ProducerIdentity = ProducerIdentity { id: ProducerId(1 << 40), epoch: ProducerEpoch(0) };
 const RECORD_VALUE: [u8; 100] = [b'x'; 100];
+
+/// What the consumers of a workload do differently.
+#[derive(Clone, Copy)]
+pub(in crate::compare) struct Habits {
+    /// Each consumer sends the requests of this many real ones: all its intervals are divided by this.
+    pub(in crate::compare) speed: f64,
+    pub(in crate::compare) fetch_wait: Duration,
+    /// Whether the consumers send heartbeats and commits.
+    pub(in crate::compare) asks_coordinator: bool,
+}
+
+impl Habits {
+    /// Those of Java's consumer.
+    pub(in crate::compare) const DEFAULT: Self =
+        Self { speed: 1.0, fetch_wait: Duration::from_millis(500), asks_coordinator: true };
+}
 
 pub(super) struct Consumer {
     member: Classic,
@@ -95,8 +110,7 @@ pub(in crate::compare) struct Crowd {
     /// In the order of their partitions.
     consumers: Vec<Consumer>,
     producing: Producing,
-    /// All intervals are divided by this.
-    speed: f64,
+    pub(super) habits: Habits,
     began: Instant,
     run_time: Duration,
     producers: [Producer; PRODUCERS],
@@ -115,14 +129,18 @@ pub(in crate::compare) struct RunFigures {
     /// The longest time between two accepted heartbeats of a member.
     pub(in crate::compare) longest_silence: Duration,
     pub(in crate::compare) lost_connections: usize,
+    /// When the server had answered the first requests of each new connection, the earliest first.
+    pub(in crate::compare) connected_at: Vec<Instant>,
+    /// The consumers that their coordinator no longer knew.
+    pub(in crate::compare) expired: BTreeSet<usize>,
 }
 
 impl Crowd {
-    pub(super) fn new(consumers: Vec<Consumer>, producing: Producing, speed: f64) -> Self {
+    pub(super) fn new(consumers: Vec<Consumer>, producing: Producing, habits: Habits) -> Self {
         Self {
             consumers,
             producing,
-            speed,
+            habits,
             began: Instant::now(),
             run_time: Duration::ZERO,
             producers: Default::default(),
@@ -155,7 +173,7 @@ impl Crowd {
 
     /// The time of a turn, if each consumer has one turn in each interval.
     fn turn_at(&self, turn: usize, interval: Duration) -> Instant {
-        self.began + interval.mul_f64(turn as f64 / self.consumers.len() as f64 / self.speed)
+        self.began + interval.mul_f64(turn as f64 / self.consumers.len() as f64 / self.habits.speed)
     }
 
     fn produce(
@@ -212,6 +230,9 @@ impl Crowd {
         now: Instant,
         out: &mut Vec<u8>,
     ) -> Result<Next, EncodeError> {
+        if !self.habits.asks_coordinator {
+            return Ok(Next::Idle);
+        }
         let consumer = &mut self.consumers[index];
         let due = consumer.heartbeat_at.min(consumer.commit_at);
         if due > now {
@@ -219,11 +240,11 @@ impl Crowd {
         }
 
         let action = if due == consumer.commit_at {
-            consumer.commit_at = next_turn(due, COMMIT_INTERVAL.div_f64(self.speed), now);
+            consumer.commit_at = next_turn(due, COMMIT_INTERVAL.div_f64(self.habits.speed), now);
             consumer.member.set_position(consumer.fetcher.partition, consumer.fetcher.position);
             Action::Commit
         } else {
-            consumer.heartbeat_at = next_turn(due, HEARTBEAT_INTERVAL.div_f64(self.speed), now);
+            consumer.heartbeat_at = next_turn(due, HEARTBEAT_INTERVAL.div_f64(self.habits.speed), now);
             Action::Heartbeat
         };
         consumer.member.request(action, correlation_id, out)?;
@@ -244,7 +265,7 @@ impl Crowd {
             return Ok(Next::At(due));
         }
         consumer.fetch_at = None;
-        consumer.fetcher.request(FETCH_WAIT.div_f64(self.speed), correlation_id, out)?;
+        consumer.fetcher.request(self.habits.fetch_wait.div_f64(self.habits.speed), correlation_id, out)?;
         Ok(Next::Send)
     }
 
@@ -256,6 +277,9 @@ impl Crowd {
             Reply::Then(_) => Outcome::from_code(ErrorCode::RebalanceInProgress),
             Reply::Error(code) => Outcome::from_code(code),
         };
+        if outcome.error == Some(ErrorCode::UnknownMemberId) {
+            self.figures.expired.insert(index);
+        }
         if action == Action::Commit {
             self.figures.commits.add(response.now.saturating_duration_since(began), &outcome);
         } else if outcome.error.is_none() {
@@ -311,7 +335,7 @@ impl Traffic for Crowd {
         }
         for index in 0..self.consumers.len() {
             self.consumers[index].heartbeat_at = self.turn_at(index, HEARTBEAT_INTERVAL);
-            self.consumers[index].fetch_at = Some(self.turn_at(index, FETCH_WAIT));
+            self.consumers[index].fetch_at = Some(self.turn_at(index, self.habits.fetch_wait));
             // Commits lie between the records. Otherwise each would share its sync with a record.
             self.consumers[index].commit_at = self.turn_at(2 * index + 1, COMMIT_INTERVAL / 2);
         }
@@ -365,8 +389,18 @@ impl Traffic for Crowd {
         }
     }
 
+    fn connected(&mut self, now: Instant) {
+        self.figures.connected_at.push(now);
+    }
+
     fn is_done(&self) -> bool {
-        let is_acknowledged = self.producers.iter().all(|producer| producer.unacknowledged.is_empty());
-        self.unread_count == 0 && is_acknowledged && self.began.elapsed() >= self.run_time
+        // A producer without a connection has not even begun its last records.
+        let has_finished = |producer: &Producer| {
+            let next_due = self.turn_at(producer.next_record, RECORD_INTERVAL);
+            producer.unacknowledged.is_empty() && next_due >= self.began + self.run_time
+        };
+        self.began.elapsed() >= self.run_time
+            && self.unread_count == 0
+            && self.producers.iter().all(has_finished)
     }
 }

@@ -2,6 +2,7 @@
 
 mod crowd;
 mod fetcher;
+mod franz_go;
 
 use std::sync::Arc;
 use std::thread;
@@ -19,7 +20,7 @@ use crate::error::BenchError;
 use crate::load::Load;
 use crate::produce::Producing;
 use crowd::Consumer;
-pub(in crate::compare) use crowd::Crowd;
+pub(in crate::compare) use crowd::{Crowd, Habits};
 use fetcher::Fetcher;
 
 const TOPIC: &str = "bench-consumers";
@@ -32,6 +33,8 @@ pub(in crate::compare) const IN_FLIGHT: usize = 100;
 pub(in crate::compare) const WAIT_LIMIT: Duration = Duration::from_secs(120);
 /// How long new connections are used before they are measured.
 const SETTLING_TIME: Duration = Duration::from_secs(1);
+/// In this time each partition gets a record, and milepost creates its file.
+const WARM_UP_TIME: Duration = Duration::from_secs(10);
 /// The default session timeout of real consumers. Ours is longer, to outlast the rounds of other servers.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
 
@@ -43,26 +46,56 @@ pub(super) const WORKLOAD: Workload = Workload {
     rounds: Rounds::Warm,
     // With Kafka's default of 50, many attempts to connect would be repeated after a second.
     settings: &["socket.listen.backlog.size=4096"],
-    prepare: |server, scale| prepare(server, scale.apply(3_000), 1.0),
+    prepare: |server, scale| prepare(server, scale.apply(3_000), Habits::DEFAULT),
 };
 
+/// This is fair also while idle fetches wait longer. From 4,000 waiting fetches on, every wait of up to
+/// 500 ms is four times as long, so half the wait still gives twice the fetches.
 pub(super) const DOUBLED: Workload = Workload {
     name: "consumers-doubled",
     description: "5,000 such consumers do everything twice as often, and so send the requests of 10,000.",
-    prepare: |server, scale| prepare(server, scale.apply(5_000), 2.0),
+    prepare: |server, scale| prepare(server, scale.apply(5_000), Habits { speed: 2.0, ..Habits::DEFAULT }),
     ..WORKLOAD
 };
 
-fn prepare(server: &Server, count: u32, speed: f64) -> Prepared {
-    let crowd = join(server, count, speed, SESSION_TIMEOUT_MS)?;
+pub(super) const PATIENT: Workload = Workload {
+    name: "consumers-patient",
+    description: "3,000 such consumers let their fetches wait 2 s.",
+    prepare: |server, scale| {
+        prepare(server, scale.apply(3_000), Habits { fetch_wait: Duration::from_secs(2), ..Habits::DEFAULT })
+    },
+    ..WORKLOAD
+};
+
+pub(super) const FETCHING: Workload = Workload {
+    name: "consumers-fetching",
+    description: "3,000 such consumers send no heartbeats and no commits.",
+    prepare: |server, scale| {
+        prepare(server, scale.apply(3_000), Habits { asks_coordinator: false, ..Habits::DEFAULT })
+    },
+    ..WORKLOAD
+};
+
+pub(super) const FRANZ_GO: Workload = Workload {
+    name: "consumers-franz-go",
+    description: "3,000 real consumers of franz-go in groups of ten have a partition each, let their fetches wait 500 ms, and get a \
+                  record every 5 s. Latencies are from producer to consumer.",
+    // Each round starts new clients, which warm up by themselves.
+    rounds: Rounds::Cold,
+    prepare: |server, scale| franz_go::prepare(server, scale.apply(3_000)),
+    ..WORKLOAD
+};
+
+fn prepare(server: &Server, count: u32, habits: Habits) -> Prepared {
+    let crowd = join(server, count, habits, SESSION_TIMEOUT_MS)?;
     Ok(Box::new(Disconnected(Some(crowd))))
 }
 
-/// Creates the topic and the groups. Each of `count` consumers will send the requests of `speed` real ones.
+/// Creates the topic and the groups.
 pub(in crate::compare) fn join(
     server: &Server,
     count: u32,
-    speed: f64,
+    habits: Habits,
     session_timeout_ms: i32,
 ) -> Result<Crowd, BenchError> {
     let partitions = count.next_multiple_of(GROUP_MEMBERS);
@@ -85,7 +118,7 @@ pub(in crate::compare) fn join(
             Ok::<(), BenchError>(())
         })?;
     }
-    Ok(Crowd::new(consumers, producing, speed))
+    Ok(Crowd::new(consumers, producing, habits))
 }
 
 /// Forms the group that reads the partitions from `first_partition` on.
@@ -120,6 +153,10 @@ fn join_group(
 struct Disconnected(Option<Crowd>);
 
 impl Measure for Disconnected {
+    fn warm_up_time(&self) -> Duration {
+        WARM_UP_TIME
+    }
+
     fn measure(&mut self, server: &mut Server, time: Duration) -> Result<Sample, BenchError> {
         let mut crowd = self.0.take().expect("a workload ends at its first error");
         crowd.forget_silence();
@@ -130,21 +167,30 @@ impl Measure for Disconnected {
 
         load.traffic().set_run_time(time);
         let mut sample = measure_run(server, Metric::RequestsPerSecond, || load.finish(time + WAIT_LIMIT))?;
-        let crowd = &self.0.insert(load.into_traffic()).figures;
-        if crowd.longest_silence > SILENCE_MAX {
-            return Err(BenchError::StarvedMember(crowd.longest_silence));
+        let crowd = self.0.insert(load.into_traffic());
+        let seen = &crowd.figures;
+        if seen.longest_silence > SILENCE_MAX {
+            return Err(BenchError::StarvedMember(seen.longest_silence));
         }
 
+        // The number of requests differs between servers, so the time for each says little.
         let figures = &mut sample.figures;
-        let cpu_us_per_second = figures[&Metric::ServerCpuUsPerRequest] * figures[&Metric::RequestsPerSecond];
+        let rate = figures[&Metric::RequestsPerSecond];
+        let percent = |us_per_request: f64| us_per_request * rate / 1e4;
+        figures.insert(Metric::ServerCpuPercent, percent(figures[&Metric::ServerCpuUsPerRequest]));
+        if let Some(&node_us) = figures.get(&Metric::NodeThreadCpuUsPerRequest) {
+            figures.insert(Metric::NodeThreadCpuPercent, percent(node_us));
+        }
+
         figures.extend([
-            (Metric::ServerCpuPercent, cpu_us_per_second / 1e4),
-            (Metric::P50Ms, crowd.records.latency_ms(50.0)),
-            (Metric::P99Ms, crowd.records.latency_ms(99.0)),
-            (Metric::P999Ms, crowd.records.latency_ms(99.9)),
-            (Metric::CommitP50Ms, crowd.commits.latency_ms(50.0)),
-            (Metric::CommitP99Ms, crowd.commits.latency_ms(99.0)),
+            (Metric::P50Ms, seen.records.latency_ms(50.0)),
+            (Metric::P99Ms, seen.records.latency_ms(99.0)),
+            (Metric::P999Ms, seen.records.latency_ms(99.9)),
         ]);
+        if crowd.habits.asks_coordinator {
+            figures.insert(Metric::CommitP50Ms, seen.commits.latency_ms(50.0));
+            figures.insert(Metric::CommitP99Ms, seen.commits.latency_ms(99.0));
+        }
         Ok(sample)
     }
 }
