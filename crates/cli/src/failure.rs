@@ -9,11 +9,16 @@ use milepost_doctor::Severity;
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::history::kept::HistoryError;
 use milepost_kafka_admin::snapshot::StoreError;
-use milepost_ops::{ClusterError, Error};
+use milepost_ops::{ClusterError, Error, LastCluster};
 use milepost_positions::Problem;
 
 use crate::visible::{visible, visible_lines};
 use crate::{exit_code, host, remarks, typed};
+
+thread_local! {
+    /// The sessions of a command share this, so that [`exit`] can name a store that fails.
+    pub(crate) static LAST_CLUSTER: LastCluster = LastCluster::default();
+}
 
 /// Why a command did not succeed. Each kind has an exit code of its own.
 #[derive(Clone, Debug)]
@@ -116,6 +121,9 @@ pub(crate) fn exit(outcome: Result<(), Failure>) -> ExitCode {
         Err(Failure::Unreachable(message)) => (message, exit_code::unreachable()),
     };
     say(&message);
+    if let Some(store_failure) = LAST_CLUSTER.with(LastCluster::take_store_failure) {
+        say(&store_failure);
+    }
     code
 }
 

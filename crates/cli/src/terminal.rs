@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use milepost_ops::{Remark, Reporter, Session};
 
-use crate::failure::{say, say_wrapped};
+use crate::failure::{LAST_CLUSTER, say, say_wrapped};
 use crate::host::{self, Invocation};
 use crate::progress::Progress;
 use crate::{confirm, remarks};
@@ -53,6 +53,7 @@ pub(crate) fn session() -> Session {
     let terminal = Terminal { invocation: host::current(), ..Terminal::default() };
     Session {
         clock: host::clock(),
+        last_cluster: LAST_CLUSTER.with(Clone::clone),
         #[cfg(feature = "kerberos")]
         kerberos: Some(crate::kerberos::KERBEROS.clone()),
         ..Session::new(host::environment(), Arc::new(terminal))

@@ -33,7 +33,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use milepost_engine::{AcquireError, Engine, LocalEngine, RealFileSystem};
 use milepost_engine_shared::VolumeSettings;
@@ -44,15 +44,18 @@ pub use claims::JoinError;
 pub use identity::{name_cluster, named_cluster};
 pub use member::{Address, Member, Run};
 pub use messages::{Client, Login};
-pub use probe::running_owner;
+pub use probe::{OwnProbe, running_owner};
 pub use protection::Checks;
-pub use state::{Cause, Standby, View};
+pub use state::{Cause, Outage, Standby, View};
 
 use identity::Identity;
 use keys::Keys;
 use litter::Litter;
 use messages::{Hello, Role};
 use state::State;
+
+/// A cluster that has had no owner for this many failover times has an [`Outage`].
+const OUTAGE_FAILOVERS: u32 = 2;
 
 /// Opens a connection to the store of the cluster.
 pub type Connect = Arc<dyn Fn() -> Box<dyn Store> + Send + Sync>;
@@ -168,7 +171,7 @@ impl Cluster {
             failover_time: settings.failover_time,
             cache_folder: settings.cache_folder,
             volumes: settings.volumes,
-            state: Mutex::new(State { names, ..State::default() }),
+            state: Mutex::new(State { names, owner_seen_at: Some(Instant::now()), ..State::default() }),
             version: AtomicU64::new(1),
             changed: Condvar::new(),
             missed_calls: AtomicU64::new(0),
@@ -188,6 +191,30 @@ impl Cluster {
     #[must_use]
     pub fn store_requests(&self) -> [(&'static str, u64); 4] {
         self.0.requests.by_kind()
+    }
+
+    /// The last error of the store, if it has failed this server in the last seconds, or ever since.
+    #[must_use]
+    pub fn store_error(&self) -> Option<String> {
+        self.0.requests.present_error()
+    }
+
+    /// Whether any request of this server to the store has succeeded within this time.
+    #[must_use]
+    pub fn has_reached_store_within(&self, time: Duration) -> bool {
+        self.0.requests.has_succeeded_within(time)
+    }
+
+    /// `None` while this server owns the journal or hears from its owner, and during an ordinary failover.
+    #[must_use]
+    pub fn outage(&self) -> Option<Outage> {
+        let state = self.0.state();
+        let duration = state.owner_seen_at?.elapsed();
+        if state.role == Role::Owner || duration < self.0.failover_time * OUTAGE_FAILOVERS {
+            return None;
+        }
+        let store_error = self.store_error().or_else(|| state.successor_store_error.clone());
+        Some(Outage { duration, store_error })
     }
 
     /// A number that all servers of the cluster share. A restored cluster has another one, although its id is
@@ -276,17 +303,37 @@ impl Cluster {
         self.0.change(|state| state.required = checks);
     }
 
-    /// Asks the standbys to test the store, until [`Cluster::end_probe`]; see [`Standby::reaches_store`].
-    pub fn begin_probe(&self) {
+    /// The size for a test of the store: that of the largest object that this owner has not got into it.
+    #[must_use]
+    pub fn probe_bytes(&self) -> usize {
+        let state = self.0.state();
+        // The tests of two servers can only be compared if they have the same size.
+        if state.links.values().any(|(_, report)| !report.heeds_probe_bytes) {
+            return probe::TINY_PROBE_BYTES;
+        }
+        state.progress.largest_unwritten_bytes().max(probe::PROBE_BYTES_MIN)
+    }
+
+    /// Begins to test whether this server can write an object of this size.
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub fn begin_own_probe(&self, size_bytes: usize) -> io::Result<OwnProbe> {
+        OwnProbe::start(&self.0, size_bytes)
+    }
+
+    /// Asks the standbys to write an object of this size, until [`Cluster::end_probe`]; see
+    /// [`Standby::reaches_store`].
+    pub fn begin_probe(&self, size_bytes: usize) {
         self.0.change(|state| {
             state.probes += 1;
-            state.is_probing = true;
+            state.probe_bytes = Some(size_bytes);
         });
     }
 
     /// Ends the tests of the store.
     pub fn end_probe(&self) {
-        self.0.change(|state| state.is_probing = false);
+        self.0.change(|state| state.probe_bytes = None);
     }
 
     /// Tells the successor to take over at once, and the other standbys to wait for it. This server must have
@@ -299,7 +346,7 @@ impl Cluster {
             state.handed_to = Some(line.clone());
             state.handed_at = state.progress.end();
             state.successor = line.first().cloned();
-            state.role = Role::Waiting;
+            state.set_role(Role::Waiting, Instant::now());
             state.successors = Some(line);
         });
     }
@@ -321,12 +368,8 @@ pub fn receive_any(bytes: &[u8]) {
     let watchers =
         all(bytes).filter_map(|hello| if let Hello::Watch(watch) = hello { Some(watch) } else { None });
     let members: Vec<_> = watchers.chain(all(bytes).flat_map(|beat: messages::Beat| beat.line)).collect();
-    let report = all(bytes).last().unwrap_or(messages::Report {
-        is_warm: true,
-        is_leaving: false,
-        probed: 0,
-        lacks_space: false,
-    });
+    let report =
+        all(bytes).last().unwrap_or(messages::Report { is_warm: true, ..messages::Report::default() });
     let mut state = State::default();
     for (link, member) in (0..).zip(&members) {
         assert_eq!(Member::decode(&member.encode()).as_ref(), Some(member));
@@ -380,7 +423,7 @@ impl Shared {
 
     fn set_role(&self, role: Role) {
         self.change(|state| {
-            state.role = role;
+            state.set_role(role, Instant::now());
             if role != Role::Waiting {
                 state.successors = None;
                 state.handed_to = None;

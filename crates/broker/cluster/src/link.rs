@@ -73,7 +73,11 @@ fn beat(shared: &Shared, mut channel: Channel, member: &Member, number: u64) -> 
     let mut told = Role::Waiting;
     loop {
         let version = shared.version();
-        let beat = shared.state().beat_after(told, &shared.me);
+        let mut beat = shared.state().beat_after(told, &shared.me);
+        if beat.role == Role::TakingOver {
+            // The servers that wait for this one write nothing, so a full store gives them no error.
+            beat.store_error = shared.requests.present_error();
+        }
         told = beat.role;
         channel.send(&beat)?;
         let report = channel.receive()?;

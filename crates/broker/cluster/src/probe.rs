@@ -11,9 +11,14 @@
 //!
 //! The deletion of the probe counts as an answer too, and older servers know no other. But it may come late,
 //! because Google's storage allows one change a second for each key.
+//!
+//! A test of the store stands in for a real write, and a store that is full or limits sizes may take the one
+//! and refuse the other. So the test has the size of that write, and an owner gives up only if it fails the
+//! very test that its successor passes ([`OwnProbe`]).
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -33,6 +38,12 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(300);
 const ANSWER_REQUESTS: u32 = 3;
 /// How often the probing server looks for the answer.
 const POLL: Duration = Duration::from_millis(100);
+/// The least size of a test of the store. It stands for the first objects of a takeover.
+pub(crate) const PROBE_BYTES_MIN: usize = 4 << 10;
+/// The size of a question, and of every test that a server up to 0.1.6 makes.
+pub(crate) const TINY_PROBE_BYTES: usize = 5;
+/// The pause after a failed test, which may have sent megabytes.
+pub(crate) const PROBE_PAUSE: Duration = Duration::from_millis(500);
 
 fn key(folder: &str, number: u64) -> Key {
     Key::new(&format!("cluster/{folder}/{number:020}")).expect("fixed words and a number")
@@ -204,15 +215,46 @@ fn answer_time(
 
 fn write_time(store: &mut dyn Store, litter: &Litter) -> Result<Duration, Failure> {
     let begun = Instant::now();
-    probe_store(store, litter).map(|()| begun.elapsed())
+    probe_store(store, litter, TINY_PROBE_BYTES).map(|()| begun.elapsed())
 }
 
-/// Tests whether this server can write to the store. A full store still answers reads.
-pub(crate) fn probe_store(store: &mut dyn Store, litter: &Litter) -> Result<(), Failure> {
+/// Tests whether this server can write an object of this size. A full store still answers reads.
+pub(crate) fn probe_store(store: &mut dyn Store, litter: &Litter, size_bytes: usize) -> Result<(), Failure> {
     let key = key("probe", random()?);
-    let created = ask(store, Request::Create { key: key.clone(), bytes: "probe".into() });
+    let created = ask(store, Request::Create { key: key.clone(), bytes: vec![0; size_bytes].into() });
     litter.add(&key);
     created.map(drop)
+}
+
+/// The owner's own test of the store. It is repeated until it passes, or this is dropped.
+pub struct OwnProbe {
+    has_passed: Arc<AtomicBool>,
+}
+
+impl OwnProbe {
+    pub(crate) fn start(shared: &Shared, size_bytes: usize) -> io::Result<Self> {
+        let has_passed = Arc::new(AtomicBool::new(false));
+        let wanted = Arc::downgrade(&has_passed);
+        let mut store = (shared.connect)();
+        let litter = shared.litter.clone();
+        let repeat = move || {
+            while let Some(has_passed) = wanted.upgrade() {
+                match probe_store(&mut *store, &litter, size_bytes) {
+                    Ok(()) => return has_passed.store(true, Ordering::Relaxed),
+                    Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
+                }
+                thread::sleep(PROBE_PAUSE);
+            }
+        };
+        thread::Builder::new().name("milepost-probe".into()).spawn(repeat)?;
+        Ok(Self { has_passed })
+    }
+
+    /// Whether the store has taken the object.
+    #[must_use]
+    pub fn has_passed(&self) -> bool {
+        self.has_passed.load(Ordering::Relaxed)
+    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
 
 use milepost_engine_shared::{JournalEnd, Progress};
 
@@ -67,12 +68,25 @@ impl View {
     }
 }
 
+/// A time in which this server has heard of no owner for longer than a failover takes.
+#[derive(Clone, Debug)]
+pub struct Outage {
+    /// How long it has lasted.
+    pub duration: Duration,
+    /// The last error of the store, if that fails.
+    pub store_error: Option<String>,
+}
+
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) role: Role,
     pub(crate) owner: Option<Member>,
     pub(crate) successor: Option<Member>,
     pub(crate) lost: Option<Run>,
+    /// When this server last heard from an owner, or was the owner. At first it is the time of its start.
+    pub(crate) owner_seen_at: Option<Instant>,
+    /// The error of the store that delays the takeover of the watched server.
+    pub(crate) successor_store_error: Option<String>,
     /// The links to this server, oldest first.
     pub(crate) links: BTreeMap<u64, (Member, Report)>,
     pub(crate) names: BTreeMap<i32, String>,
@@ -91,7 +105,8 @@ pub(crate) struct State {
     pub(crate) required: Checks,
     /// The number of tests of the store that this server has asked for.
     pub(crate) probes: u64,
-    pub(crate) is_probing: bool,
+    /// The size of the test that runs.
+    pub(crate) probe_bytes: Option<usize>,
     pub(crate) store_has_standby: Option<bool>,
     pub(crate) is_leaving: bool,
     /// Whether the event loop hangs.
@@ -106,7 +121,23 @@ pub(crate) struct State {
 impl State {
     pub(crate) fn lose_owner(&mut self) {
         self.successor = None;
+        self.successor_store_error = None;
         self.lost = self.owner.take().map(|owner| owner.run).or(self.lost);
+    }
+
+    pub(crate) fn set_role(&mut self, role: Role, now: Instant) {
+        if self.role == Role::Owner {
+            self.owner_seen_at = Some(now);
+        }
+        self.role = role;
+    }
+
+    /// Notes a beat of the watched server.
+    pub(crate) fn note_beat(&mut self, beat: &Beat, now: Instant) {
+        if beat.role == Role::Owner {
+            self.owner_seen_at = Some(now);
+        }
+        self.successor_store_error.clone_from(&beat.store_error);
     }
 
     /// The role that other servers are told. A server that answers no client claims nothing.
@@ -133,7 +164,7 @@ impl State {
                 member.name != me.name && line.iter().all(|standby| standby.member.name != member.name);
             let is_fit = self.required.objection(member.lacking).is_none();
             if is_new && is_fit && self.format_level.is_none_or(|level| level <= member.format_level_max) {
-                let reaches_store = self.is_probing && report.probed == self.probes;
+                let reaches_store = self.probe_bytes.is_some() && report.probed == self.probes;
                 let lacks_space = reaches_store && report.lacks_space;
                 line.push(Standby {
                     member: member.clone(),
@@ -160,7 +191,9 @@ impl State {
             end: self.handed_to.as_ref().and(self.handed_at).map(|end| (end.volume, end.free)),
             format_level: self.format_level,
             required: self.required,
-            probe: self.is_probing.then_some(self.probes),
+            probe: self.probe_bytes.is_some().then_some(self.probes),
+            probe_bytes: self.probe_bytes,
+            store_error: None,
         }
     }
 

@@ -96,7 +96,7 @@ fn the_named_successor_takes_over_and_all_others_follow_it() {
     let _engine = a.open_engine().unwrap();
     let [_, successor] = [&b, &c].map(|server| follow(server, &a));
     assert!(a.view().standbys.iter().all(|standby| !standby.reaches_store));
-    a.begin_probe();
+    a.begin_probe(a.probe_bytes());
     wait_until("the tests of the store", || a.view().standbys.iter().all(|standby| standby.reaches_store));
     a.hand_over(c.me());
     assert_eq!(a.view().destination(), Some(c.me()), "handshakes begin at once");
@@ -164,10 +164,22 @@ fn a_slow_link_hears_of_a_hand_over_that_is_complete() {
     a.hand_over(c.me());
     wait_for_turn(&a);
     wait_until("the new owner", || a.view().owner.is_some());
-    slow.send(&Report { is_warm: true, is_leaving: false, probed: 0, lacks_space: false }).unwrap();
+    slow.send(&Report { is_warm: true, ..Report::default() }).unwrap();
     assert!(slow.receive::<messages::Beat>().unwrap().is_handing_over);
     let (_, first) = watch::open(&b.0, a.me(), &Hello::Watch(b.me().clone())).unwrap();
     assert!(!first.is_handing_over, "a new link waits for the next takeover of this server");
+}
+
+#[test]
+fn a_standby_of_0_1_6_makes_every_test_of_the_store_as_small_as_its_own() {
+    let world = World::new();
+    let [owner, new, old] = ["a", "b", "c"].map(|name| world.join(name));
+    let _engine = owner.open_engine().unwrap();
+    follow(&new, &owner);
+    assert_eq!(owner.probe_bytes(), probe::PROBE_BYTES_MIN);
+    let report = r#"{"is_warm":true,"is_leaving":false,"probed":0,"lacks_space":false}"#;
+    owner.0.state().note_report(u64::MAX, old.me(), serde_json::from_str(report).unwrap());
+    assert_eq!(owner.probe_bytes(), "probe".len());
 }
 
 #[test]
@@ -179,7 +191,7 @@ fn warm_servers_come_first_then_the_ids_after_the_owner_and_none_that_leaves() {
         state.note_report(
             link,
             &member(id),
-            Report { is_warm: id != 4, is_leaving: id == 5, probed: 0, lacks_space: false },
+            Report { is_warm: id != 4, is_leaving: id == 5, ..Report::default() },
         );
     }
     assert_eq!(state.line(&member(3)), [9, 1, 2, 4].map(member));

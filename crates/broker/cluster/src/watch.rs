@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use milepost_engine::{FileSystem as _, RealFileSystem};
 use milepost_engine_shared::JournalEnd;
+use milepost_shared_store::OBJECT_BYTES_MAX;
 
 use crate::channel::Channel;
 use crate::claims::JoinError;
@@ -110,13 +111,13 @@ impl<'a> Watch<'a> {
                 _ => {}
             }
             if let Some(number) = beat.probe {
-                self.begin_probe(number)?;
+                self.begin_probe(number, beat.probe_bytes.unwrap_or(probe::PROBE_BYTES_MIN))?;
             }
             let (is_warm, probed) =
                 (self.shared.state().is_warm.load(Ordering::Relaxed), self.probed.load(Ordering::Acquire));
             let is_leaving = self.shared.state().stands_aside();
             let lacks_space = self.lacks_space.load(Ordering::Relaxed);
-            channel.send(&Report { is_warm, is_leaving, probed, lacks_space })?;
+            channel.send(&Report { is_warm, is_leaving, probed, lacks_space, heeds_probe_bytes: true })?;
             beat = channel.receive()?;
         }
     }
@@ -135,6 +136,7 @@ impl<'a> Watch<'a> {
             shared.change(|state| state.names.extend(names));
             self.line = Some(beat.line.clone());
         }
+        shared.state().note_beat(beat, Instant::now());
         if beat.role == Role::Owner && shared.state().owner.as_ref() != Some(member) {
             tracing::info!("the server {} owns the journal; ready to take over from it", member.name);
             shared.change(|state| {
@@ -147,7 +149,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Tests the store on another thread, because the owner expects its reports meanwhile.
-    fn begin_probe(&mut self, number: u64) -> io::Result<()> {
+    fn begin_probe(&mut self, number: u64, size_bytes: usize) -> io::Result<()> {
         let is_idle = self.probe.as_ref().is_none_or(JoinHandle::is_finished);
         if !is_idle || self.probed.load(Ordering::Relaxed) == number {
             return Ok(());
@@ -162,15 +164,19 @@ impl<'a> Watch<'a> {
         let probe = move || {
             // The probe also confirms the store's identity, because a successor that is told the end of the
             // journal does not look again.
-            let result =
-                identity.confirm(&mut *store).and_then(|()| probe::probe_store(&mut *store, &litter));
+            let result = identity
+                .confirm(&mut *store)
+                .and_then(|()| probe::probe_store(&mut *store, &litter, size_bytes.min(OBJECT_BYTES_MAX)));
             match result {
                 Ok(()) => {
                     let is_disk_short = disk.free_bytes().is_ok_and(|free| free < SPACE_BYTES_MIN);
                     lacks_space.store(is_disk_short, Ordering::Relaxed);
                     probed.store(number, Ordering::Release);
                 }
-                Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
+                Err(failure) => {
+                    tracing::debug!("cannot write to the store: {failure}");
+                    thread::sleep(probe::PROBE_PAUSE);
+                }
             }
         };
         self.probe = Some(thread::Builder::new().name("milepost-probe".into()).spawn(probe)?);

@@ -36,6 +36,12 @@ impl Progress {
         self.0.upgrade().and_then(|core| locked(&core).end())
     }
 
+    /// The size of the largest object of the journal that the store has not confirmed; 0 without one.
+    #[must_use]
+    pub fn largest_unwritten_bytes(&self) -> usize {
+        self.0.upgrade().map_or(0, |core| locked(&core).largest_unwritten_bytes())
+    }
+
     /// Begins to verify that the store still has what the owner wrote. Call it every few seconds.
     pub fn verify(&self) {
         self.0.upgrade().inspect(|core| locked(core).verify());

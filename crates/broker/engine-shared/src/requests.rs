@@ -68,18 +68,21 @@ impl Requests<'_> {
     /// tells.
     pub(crate) fn create(&mut self, key: &Key, object: &Object) -> Result<Outcome, AcquireError> {
         let bytes = object.encode();
+        let mut failure = None;
         for _ in 0..ATTEMPTS {
             let request = Request::Create { key: key.clone(), bytes: bytes.clone() };
-            if milepost_shared_store::ask(self.0, request) == Ok(Reply::Created) {
+            let result = milepost_shared_store::ask(self.0, request);
+            if result == Ok(Reply::Created) {
                 return Ok(Outcome::Created);
             }
+            failure = result.err();
             // If it is missing, the request may still arrive. Sending the same bytes again does no harm.
             if let Some(found) = self.find(key)? {
                 let is_ours = found.attempt == object.attempt;
                 return Ok(if is_ours { Outcome::Created } else { Outcome::Taken(found) });
             }
         }
-        Err(self.unavailable(None))
+        Err(self.unavailable(failure))
     }
 
     /// Creates an object whose key nobody else uses.

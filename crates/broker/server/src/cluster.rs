@@ -17,6 +17,8 @@ use super::threads::Threads;
 pub(super) const THREADS_MAX: usize = 8;
 /// How long a new owner holds connections while its first records are not durable.
 const OPEN_TIME: Duration = Duration::from_secs(1);
+/// The node is told of the store's errors once it has waited this long. Until then, no step pays for that.
+const STORE_ERROR_AFTER_MS: u64 = 1_000;
 
 /// The state that the tasks of a server in a cluster share.
 pub(super) struct Clustered {
@@ -97,6 +99,9 @@ impl Clustered {
         if self.required.replace(required) != required {
             self.cluster.require(Checks { authorizer: required.authorizer, logins: required.logins });
         }
+        let store_error =
+            if status.store_silence_ms < STORE_ERROR_AFTER_MS { None } else { self.cluster.store_error() };
+        node.notify(now, ClusterEvent::StoreError(store_error));
         let since = node.is_owner().then(|| self.owned_since.get().unwrap_or_else(Instant::now));
         self.owned_since.set(since);
         let is_serving = since

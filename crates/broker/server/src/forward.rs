@@ -24,7 +24,7 @@ use super::handshake::CLIENT_TIME;
 use super::listen::Entrance;
 use super::relay::{self, Relayed};
 use super::transport::Stream;
-use super::{Shared, connection};
+use super::{Shared, connection, outage};
 
 /// How long a client waits for an owner before its connection is closed.
 const OWNER_TIME: Duration = Duration::from_secs(30);
@@ -214,6 +214,16 @@ impl Visit {
     /// Serves the connection as long as one server owns the journal.
     async fn with_next_owner(&mut self, stream: &mut Stream) -> io::Result<Next> {
         if !self.until_needed(stream).await? {
+            return Ok(Next::Close);
+        }
+        if outage::is_question(&stream.unread)
+            && let Some(outage) = self.clustered.cluster.outage()
+        {
+            // Only an owner knows the passwords and the ACLs.
+            let is_guarded = self.entrance.request_max.is_some()
+                || self.shared.node.borrow().settings().protection().authorizer;
+            let outage = if is_guarded { outage::without_details(outage) } else { outage };
+            timeout(CLIENT_TIME, outage::answer(stream, &outage)).await??;
             return Ok(Next::Close);
         }
         let way = tokio::select! {

@@ -1,5 +1,5 @@
-//! Gives the journal to another server: on request, at a stop, and if only this server cannot reach the store
-//! or has a full disk.
+//! Gives the journal to another server: on request, at a stop, and if only this server cannot write to the
+//! store or has a full disk.
 //!
 //! The successor first shows that it can write to the store. Then the node admits nothing, answers the
 //! requests that it has begun, and ends its ownership. The successor takes over as after a failure, so safety
@@ -19,7 +19,7 @@ use super::cluster::Clustered;
 const TICK: Duration = Duration::from_millis(250);
 /// Each stage of a hand-over may take this many failover times.
 const STAGE_FAILOVERS: u32 = 3;
-/// After this many failover times without the store, the owner looks for a server that reaches it.
+/// After this many failover times without the store, the owner looks for a server that can write to it.
 const STORE_FAILOVERS: u32 = 2;
 /// After this many failover times with a full disk, the owner looks for a server with space. A running
 /// checkpoint may free some before.
@@ -44,7 +44,7 @@ pub(super) async fn run(shared: Rc<Shared>, clustered: Rc<Clustered>) {
                 "this server reaches neither the store nor another server; it gives the journal up"
             );
             shared.notify(Event::Resign { successor: None });
-        } else if owner.lacks_store() {
+        } else if owner.waits_for_store() && owner.has_standbys() {
             owner.escape().await;
         } else if full_since
             .take_if(|at| at.elapsed() > clustered.cluster.failover_time() * DISK_FAILOVERS)
@@ -101,21 +101,28 @@ impl Owner<'_> {
         self.shared.node.borrow().cluster_status(self.shared.clock.monotonic()).is_disk_full
     }
 
-    fn lacks_store(&self) -> bool {
-        self.store_silence() > self.clustered.cluster.failover_time() * STORE_FAILOVERS
+    fn store_time(&self) -> Duration {
+        self.clustered.cluster.failover_time() * STORE_FAILOVERS
+    }
+
+    fn waits_for_store(&self) -> bool {
+        self.store_silence() > self.clustered.cluster.failover_time()
     }
 
     /// Whether this server has lost its last link about when it lost the store, or later. Then the others
     /// have probably replaced it, and it must not keep their clients.
     fn is_isolated(&self, last_linked: Instant) -> bool {
         let alone = self.stage_time()..self.store_silence() + self.stage_time();
-        self.lacks_store() && !self.has_standbys() && alone.contains(&last_linked.elapsed())
+        // A store that only refuses writes would still show the owner that it was replaced.
+        let lacks_store = self.store_silence() > self.store_time()
+            && !self.clustered.cluster.has_reached_store_within(self.store_time());
+        lacks_store && !self.has_standbys() && alone.contains(&last_linked.elapsed())
     }
 
-    /// The first standby in line that fits and can write to the store.
-    async fn find_successor(&self, fits: impl Fn(&Standby) -> bool) -> Option<Member> {
+    /// The first standby in line that fits and can write an object of this size.
+    async fn find_successor(&self, probe_bytes: usize, fits: impl Fn(&Standby) -> bool) -> Option<Member> {
         let cluster = &self.clustered.cluster;
-        cluster.begin_probe();
+        cluster.begin_probe(probe_bytes);
         let candidates = || cluster.view().standbys.into_iter().filter(&fits);
         self.within(self.stage_time(), || candidates().next().is_none_or(|first| first.reaches_store)).await;
         let found = candidates().find(|standby| standby.reaches_store);
@@ -125,7 +132,9 @@ impl Owner<'_> {
 
     /// After an error, this server goes on as before.
     async fn hand_over(&self, fits: impl Fn(&Standby) -> bool) -> Result<(), &'static str> {
-        let successor = self.find_successor(fits).await.ok_or("no successor could write to the store")?;
+        let probe_bytes = self.clustered.cluster.probe_bytes();
+        let successor =
+            self.find_successor(probe_bytes, fits).await.ok_or("no successor could write to the store")?;
         tracing::info!("new requests wait for a hand-over");
         // Requests that wait for space would never settle. They were not acknowledged, so their clients try
         // again.
@@ -151,21 +160,40 @@ impl Owner<'_> {
         }
     }
 
-    /// Hands over if another server reaches the store. If none does, this one keeps the members of groups
-    /// alive.
+    /// Hands over if another server can write what this one cannot. Otherwise this one still serves reads and
+    /// heartbeats, and after a hand-over no server might get its takeover into the store.
     async fn escape(&self) {
-        let Some(successor) = self.find_successor(|_| true).await else { return };
+        let cluster = &self.clustered.cluster;
+        let probe_bytes = cluster.probe_bytes();
+        let own_probe = match cluster.begin_own_probe(probe_bytes) {
+            Ok(own_probe) => own_probe,
+            Err(error) => return tracing::warn!("cannot test the store: {error}"),
+        };
+        // A full database may have room for a test and none for a round. If this server passes the test too,
+        // a standby that passes it is no better.
+        let is_as_good = || own_probe.has_passed() || !self.waits_for_store();
+
+        // This server tests first, because a standby's test may take the last free space.
+        self.within(cluster.failover_time(), || !self.waits_for_store()).await;
+        if is_as_good() {
+            return;
+        }
+        let Some(successor) = self.find_successor(probe_bytes, |_| true).await else { return };
+
         // The store may have just come back for all.
-        let store_timeout = self.clustered.cluster.failover_time() * STORE_FAILOVERS;
-        if !self.within(store_timeout, || !self.lacks_store()).await {
-            tracing::warn!("this server cannot reach the store, but the server {} can", successor.name);
+        self.within(self.store_time(), is_as_good).await;
+        if !is_as_good() {
+            tracing::warn!("this server cannot write to the store, but the server {} can", successor.name);
             self.give_to(&successor);
         }
     }
 
     /// Hands over if another server has space. If none has, this one still serves reads and heartbeats.
     async fn escape_full_disk(&self) {
-        let Some(successor) = self.find_successor(|standby| !standby.lacks_space).await else { return };
+        let probe_bytes = self.clustered.cluster.probe_bytes();
+        let Some(successor) = self.find_successor(probe_bytes, |standby| !standby.lacks_space).await else {
+            return;
+        };
         if self.is_disk_full() {
             tracing::warn!(
                 "the disk of this server is full, but that of the server {} is not",

@@ -24,6 +24,7 @@ mod listen;
 mod long_steps;
 mod monitoring;
 mod network;
+mod outage;
 mod peers;
 mod random;
 mod receiving;

@@ -17,9 +17,9 @@ use milepost_metrics::{Health, LastPage, Source, render};
 use milepost_node::{ClusterEvent, Event, Metrics, metrics};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::Shared;
 use super::clock::processor_time;
 use super::listen::Entrance;
+use super::{Shared, outage};
 
 /// How long `/readyz` waits for the event loop. Probes wait for a second by default.
 const READY_TIME: Duration = Duration::from_millis(900);
@@ -92,7 +92,7 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: 
             _ = beats.tick() => monitor.beat(),
             Some(question) = questions.recv() => match question {
                 Question::Ready(answer) => {
-                    let _gave_up = answer.try_send(shared.node.borrow().check_ready());
+                    let _gave_up = answer.try_send(check_ready(&shared));
                 }
                 Question::Driver(answer) => {
                     let remaining = |entrance: &Rc<Entrance>| Some((entrance.name.clone(), entrance.tls.as_ref()?.remaining_seconds()));
@@ -110,6 +110,13 @@ pub(super) async fn answer(shared: Rc<Shared>, monitored: Monitored, entrances: 
                 }
             },
         }
+    }
+}
+
+fn check_ready(shared: &Shared) -> Result<(), String> {
+    match shared.cluster.as_ref().and_then(|clustered| clustered.cluster.outage()) {
+        Some(outage) => Err(outage::describe(&outage)),
+        None => shared.node.borrow().check_ready(),
     }
 }
 

@@ -1,17 +1,18 @@
-//! Two servers on a simulated store: connections outlast hand-overs, with and without network threads.
+//! Two servers on a simulated store: connections outlast hand-overs, with and without network threads, and an
+//! owner whose writes are refused gives up only for a server that can make them.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use milepost_batch::{BatchBuilder, BatchOptions, Codec};
-use milepost_cluster::{Address, Checks, Cluster, JoinSettings};
+use milepost_cluster::{Address, Checks, Cluster, Connect, JoinSettings};
 use milepost_config::{Loader, StoreMemory, cluster_log_settings};
 use milepost_engine_shared::VolumeSettings;
 use milepost_model::{Offset, Timestamp};
 use milepost_node::{FORMAT_LEVEL_MAX, Node};
 use milepost_server::{Bound, SystemClock, SystemRandom};
-use milepost_shared_store::{SimulatedStore, StoreFaults};
+use milepost_shared_store::{OBJECT_BYTES_MAX, SimulatedStore, StoreFaults};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::alter_cluster::{AlterClusterRequest, HAND_OVER};
 use milepost_wire::messages::describe_servers::{DescribeServersRequest, DescribeServersResponse};
@@ -23,8 +24,14 @@ use crate::support::{Connection, NETWORK_THREADS, TIMEOUT, create_topic, produce
 const IN_FLIGHT: usize = 20;
 
 /// Starts a server that runs until the test process ends. Returns its port.
-fn join(store: &SimulatedStore, name: &'static str, cache_folder: PathBuf, threads: usize) -> u16 {
-    let (store, (tell, told)) = (store.clone(), std::sync::mpsc::channel());
+fn join(
+    connect: Connect,
+    name: &'static str,
+    cache_folder: PathBuf,
+    threads: usize,
+    failover_time: Duration,
+) -> u16 {
+    let (tell, told) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let (mut loader, threads) = (Loader::for_cluster(), format!("milepost.network.threads={threads}"));
         let flags = [
@@ -51,13 +58,13 @@ fn join(store: &SimulatedStore, name: &'static str, cache_folder: PathBuf, threa
             rack: None,
             format_level_max: FORMAT_LEVEL_MAX,
             lacking: Checks { authorizer: true, logins: true },
-            failover_time: Duration::from_secs(10),
+            failover_time,
             advertised_host: host.clone(),
             addresses: vec![Address { listener, host, port }],
             cache_folder,
             volumes: VolumeSettings::default(),
         };
-        let cluster = Cluster::join(Arc::new(move || store.connect()), joined).unwrap();
+        let cluster = Cluster::join(connect, joined).unwrap();
         settings.set_node_id(cluster.me().id);
         settings.cluster_id = cluster.expected_id().map(str::to_owned);
         bound.join(cluster.clone());
@@ -67,6 +74,12 @@ fn join(store: &SimulatedStore, name: &'static str, cache_folder: PathBuf, threa
         bound.serve(node, SystemClock::default(), Arc::new(move || cluster.open_engine())).unwrap();
     });
     told.recv().unwrap()
+}
+
+/// Connections that refuse larger objects.
+fn connect(store: &SimulatedStore, object_bytes_max: usize) -> Connect {
+    let store = store.clone();
+    Arc::new(move || store.connect_with_limit(object_bytes_max))
 }
 
 /// Whether this server is the owner, and the other one could take over.
@@ -89,7 +102,13 @@ fn each_request_takes_effect_once_and_in_order_while_the_journal_moves_between_s
             SimulatedStore::new(1, StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() });
         let folder = tempfile::tempdir().unwrap();
         let mut producers = ["a", "b"].map(|name| {
-            let port = join(&store, name, folder.path().join(name), threads);
+            let port = join(
+                connect(&store, OBJECT_BYTES_MAX),
+                name,
+                folder.path().join(name),
+                threads,
+                Duration::from_secs(10),
+            );
             let mut connection = Connection::open(port);
             create_topic(&mut connection, name);
             (name, connection, 0..)
@@ -133,4 +152,83 @@ fn produce(
             (id, ErrorCode::None, offsets.next())
         );
     }
+}
+
+/// A store refuses objects above this size, and so the round with [`large_batch`].
+const SMALL_OBJECT_BYTES: usize = 50_000;
+
+fn large_batch() -> Vec<u8> {
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(Timestamp(1), None, Some(&vec![7; SMALL_OBJECT_BYTES]), &[]).unwrap();
+    builder.build(Offset::ZERO)
+}
+
+fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let begun = Instant::now();
+    while !is_so() {
+        assert!(begun.elapsed() < TIMEOUT, "still waiting: {what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// The owner `a` with the topic `t`, and the standby `b`.
+struct Pair {
+    store: SimulatedStore,
+    owner: Connection,
+    standby: Connection,
+    _folder: tempfile::TempDir,
+}
+
+impl Pair {
+    /// Only the owner's way to the store has the limit.
+    fn start(owner_object_bytes_max: usize) -> Self {
+        let faults = StoreFaults { request_time: Duration::ZERO, ..StoreFaults::default() };
+        let store = SimulatedStore::new(1, faults);
+        let folder = tempfile::tempdir().unwrap();
+        let start = |name, bytes_max| {
+            let failover_time = Duration::from_millis(500);
+            Connection::open(join(
+                connect(&store, bytes_max),
+                name,
+                folder.path().join(name),
+                0,
+                failover_time,
+            ))
+        };
+        let mut owner = start("a", owner_object_bytes_max);
+        create_topic(&mut owner, "t");
+        let mut standby = start("b", OBJECT_BYTES_MAX);
+        wait_until("the link", || is_owner(&mut standby, "a"));
+        Self { store, owner, standby, _folder: folder }
+    }
+}
+
+#[test]
+fn an_owner_keeps_its_role_while_the_store_refuses_its_round_to_every_server() {
+    let Pair { store, mut owner, mut standby, _folder } = Pair::start(OBJECT_BYTES_MAX);
+    store.limit_objects(SMALL_OBJECT_BYTES);
+    owner.send(9, &produce_request("t", &large_batch()));
+
+    // The owner looks for a successor before the store counts as unreachable.
+    wait_until("the store's error", || {
+        let frame = standby.ask(0, &DescribeServersRequest::default());
+        let status = read::<DescribeServersResponse<'_>>(&frame, 0).1;
+        status.store_error.is_some_and(|error| error.contains("has more than 50000 bytes"))
+    });
+    standby.ask(0, &AlterClusterRequest { action: HAND_OVER, server: "b", ..Default::default() });
+    wait_until("the end of the hand-over", || {
+        let frame = standby.ask(0, &DescribeServersRequest::default());
+        let status = read::<DescribeServersResponse<'_>>(&frame, 0).1;
+        assert_eq!((status.owner, status.epoch), ("a", 1));
+        status.hand_over_failure == Some("no successor could write to the store")
+    });
+}
+
+#[test]
+fn an_owner_hands_over_to_a_server_that_can_write_its_refused_round() {
+    let Pair { mut owner, mut standby, _folder, .. } = Pair::start(SMALL_OBJECT_BYTES);
+    let batch = large_batch();
+    owner.send(9, &produce_request("t", &batch));
+    wait_until("the new owner", || is_owner(&mut standby, "b"));
+    produce(&mut standby, "t", &[batch], &mut (0..));
 }

@@ -179,15 +179,14 @@ fn status(flags: &Status) -> Result<(), Failure> {
     let background = tasks::background(&mut cluster, Wanted::All)?;
     let has_words = flags.report.is_default_table();
     if has_words {
-        let store = if status.is_store_reachable { "answers" } else { "does not answer" };
+        let store = status.store_failure().unwrap_or_else(|| "the store answers".to_owned());
+        let store = visible(&store);
         let id = visible(&status.cluster_id);
         let level = status.format_level;
         let warning = if status.store_has_standby == Some(false) { NO_STANDBY } else { "" };
         let usage = background.as_ref().and_then(store_usage).unwrap_or_default();
         let behind = background.as_ref().map(background_warnings).unwrap_or_default();
-        output::print(&format!(
-            "cluster {id}, format level {level}; the store {store}\n{usage}{warning}{behind}\n"
-        ))?;
+        output::print(&format!("cluster {id}, format level {level}; {store}\n{usage}{warning}{behind}\n"))?;
     }
     let document = ClusterStatus::new(status, background);
     flags.report.show(

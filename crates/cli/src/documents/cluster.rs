@@ -22,8 +22,10 @@ pub(crate) struct ClusterStatus {
     epoch: i32,
     /// Format level of the data.
     format_level: i16,
-    /// Whether the store answers the owner.
+    /// Whether the store answers the owner, and takes its writes.
     store_reachable: bool,
+    /// Last error of the store; null while it is reachable, or if the owner knows none.
+    store_error: Option<String>,
     /// Whether commits of the database wait for a standby; null for object storage, or if the owner is too
     /// old to tell.
     store_synchronous_standby: Option<bool>,
@@ -159,6 +161,7 @@ impl ClusterStatus {
             epoch: status.epoch,
             format_level: status.format_level,
             store_reachable: status.is_store_reachable,
+            store_error: status.store_error,
             store_synchronous_standby: status.store_has_standby,
             servers: servers.collect(),
             takeovers: takeovers.collect(),

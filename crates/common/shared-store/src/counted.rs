@@ -1,10 +1,14 @@
-//! Counts requests, because services charge for each.
+//! Counts requests, because services charge for each, and remembers how the last ones ended.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use crate::{Ended, Lane, Request, RequestId, Store, Waker};
+
+/// A failure counts for this long although other requests succeed, because a full store still answers reads.
+/// A refused request is repeated sooner.
+const FAILURE_LIFETIME: Duration = Duration::from_secs(5);
 
 /// The requests of any number of connections, failed ones included. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +20,19 @@ struct Counts {
     get: AtomicU64,
     list: AtomicU64,
     delete: AtomicU64,
+    last: Mutex<LastResults>,
+}
+
+#[derive(Debug, Default)]
+struct LastResults {
+    success_at: Option<Instant>,
+    failure: Option<(Instant, String)>,
+}
+
+impl Counts {
+    fn last(&self) -> MutexGuard<'_, LastResults> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl RequestCounts {
@@ -28,9 +45,27 @@ impl RequestCounts {
     /// The name of each kind of request, and how many have begun.
     #[must_use]
     pub fn by_kind(&self) -> [(&'static str, u64); 4] {
-        let Counts { create, get, list, delete } = &*self.0;
+        let Counts { create, get, list, delete, .. } = &*self.0;
         [("create", create), ("get", get), ("list", list), ("delete", delete)]
             .map(|(name, count)| (name, count.load(Ordering::Relaxed)))
+    }
+
+    /// The reason of the last failure, unless the store has worked for some seconds since.
+    #[must_use]
+    pub fn present_error(&self) -> Option<String> {
+        let last = self.0.last();
+        let (failed_at, reason) = last.failure.as_ref()?;
+        let has_succeeded_since = last.success_at.is_some_and(|success_at| success_at > *failed_at);
+        if has_succeeded_since && failed_at.elapsed() > FAILURE_LIFETIME {
+            return None;
+        }
+        Some(reason.clone())
+    }
+
+    /// Whether any request has succeeded within this time.
+    #[must_use]
+    pub fn has_succeeded_within(&self, time: Duration) -> bool {
+        self.0.last().success_at.is_some_and(|success_at| success_at.elapsed() < time)
     }
 }
 
@@ -56,7 +91,15 @@ impl Store for Counted {
     }
 
     fn take_ended(&mut self) -> Vec<Ended> {
-        self.store.take_ended()
+        let all_ended = self.store.take_ended();
+        for ended in &all_ended {
+            let mut last = self.counts.last();
+            match &ended.result {
+                Ok(_) => last.success_at = Some(Instant::now()),
+                Err(failure) => last.failure = Some((Instant::now(), failure.reason.clone())),
+            }
+        }
+        all_ended
     }
 
     fn wait(&mut self, longest: Duration) {

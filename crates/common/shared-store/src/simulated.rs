@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::{Ended, Key, Lane, Request, RequestId, Slots, Store, Waker};
+use crate::{Ended, Key, Lane, OBJECT_BYTES_MAX, Request, RequestId, Slots, Store, Waker};
 use state::State;
 
 mod state;
@@ -87,7 +87,14 @@ impl SimulatedStore {
     /// A connection for one more user.
     #[must_use]
     pub fn connect(&self) -> Box<dyn Store> {
-        let user = self.state().add_user();
+        self.connect_with_limit(OBJECT_BYTES_MAX)
+    }
+
+    /// A connection that refuses larger objects, as a proxy before the store does. Other connections can
+    /// still create them.
+    #[must_use]
+    pub fn connect_with_limit(&self, object_bytes_max: usize) -> Box<dyn Store> {
+        let user = self.state().add_user(object_bytes_max);
         Box::new(Connection { store: self.clone(), user })
     }
 
@@ -96,7 +103,7 @@ impl SimulatedStore {
         self.state().faults = faults;
     }
 
-    /// Lowers the size of the largest object from [`crate::OBJECT_BYTES_MAX`]. Each creation of a larger one
+    /// Lowers the size of the largest object from [`OBJECT_BYTES_MAX`]. Each creation of a larger one
     /// fails, as in a real store.
     pub fn limit_objects(&self, bytes_max: usize) {
         self.state().object_bytes_max = bytes_max;

@@ -130,6 +130,12 @@ impl Cluster {
         &self.bootstrap
     }
 
+    /// Whether the connected brokers are servers of a milepost cluster, which share a store.
+    #[must_use]
+    pub fn has_store(&self) -> bool {
+        self.connections.values().any(|connection| connection.has(ApiKey::DescribeServers))
+    }
+
     /// The batches that callers keep with this instance. They outlast [`Cluster::reconnect`].
     #[must_use]
     pub fn batch_cache(&self) -> &BatchCache {
@@ -372,6 +378,8 @@ impl Cluster {
             match self.connection_to(address, deadline.or_after(share)) {
                 Ok(_) => return Ok(address.clone()),
                 Err(ClientError::Stopped) => return Err(ClientError::Stopped),
+                // A server that explains an outage says more than the dead owner's address.
+                Err(_) if matches!(last_error, Some(ClientError::NoOwner { .. })) => {}
                 Err(error) => last_error = Some(error),
             }
         }

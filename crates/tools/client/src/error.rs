@@ -46,6 +46,16 @@ pub enum ClientError {
         /// The time that the client waited.
         after: Duration,
     },
+    /// A server of a milepost cluster runs, but has no owner of the journal to pass requests to.
+    #[error("{address}: {outage}{}", .store_error.as_ref().map(|error| format!("; {}", store_fails(error))).unwrap_or_default())]
+    NoOwner {
+        /// The address of the server.
+        address: Address,
+        /// For how long that has been so, as a sentence.
+        outage: String,
+        /// The last error of the store, if that fails.
+        store_error: Option<String>,
+    },
     /// The caller's [`Stop`](crate::Stop) was set while waiting.
     #[error("stopped")]
     Stopped,
@@ -236,7 +246,16 @@ impl ClientError {
     /// Whether the cluster could not be reached or did not answer, as opposed to a refusal.
     #[must_use]
     pub fn is_connection(&self) -> bool {
-        matches!(self, Self::Connect { .. } | Self::Broken { .. } | Self::TimedOut { .. })
+        matches!(
+            self,
+            Self::Connect { .. } | Self::Broken { .. } | Self::TimedOut { .. } | Self::NoOwner { .. }
+        )
+    }
+
+    /// Whether a milepost cluster has no owner because its store fails.
+    #[must_use]
+    pub fn is_store_failure(&self) -> bool {
+        matches!(self, Self::NoOwner { store_error: Some(_), .. })
     }
 
     /// Whether no broker can use the partition now. This may last until a disk is repaired.
@@ -258,6 +277,11 @@ impl ClientError {
             other => other.is_connection(),
         }
     }
+}
+
+/// The sentence about an error of a milepost cluster's store.
+pub(crate) fn store_fails(error: &str) -> String {
+    format!("the store fails: {error}")
 }
 
 /// Describes an error code of Kafka, with its name to search for, and with the broker's message if that has

@@ -6,16 +6,19 @@ use milepost_model::Timestamp;
 use milepost_wire::messages::alter_cluster::{
     AlterClusterRequest, AlterClusterResponse, FORGET, HAND_OVER, UPGRADE,
 };
+use milepost_wire::messages::describe_configs::DescribeConfigsRequest;
 use milepost_wire::messages::describe_servers::{DescribeServersRequest, DescribeServersResponse};
 use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::address::Address;
 use crate::cluster::{Cluster, Target};
-use crate::error::ClientError;
+use crate::error::{ClientError, store_fails};
 use crate::sentinel::non_negative;
 
 /// The pause between two looks at a hand-over.
 const PAUSE: Duration = Duration::from_millis(50);
+/// An owner checks its store once a second, and reports a failure after three seconds without a result.
+const DETECTION_TIME: Duration = Duration::from_millis(4_200);
 
 /// A cluster, as the owner of its journal sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,8 +31,10 @@ pub struct Status {
     pub epoch: i32,
     /// The newest formats that the owner may write.
     pub format_level: i16,
-    /// Whether the store answers the owner.
+    /// Whether the store answers the owner, and takes its writes.
     pub is_store_reachable: bool,
+    /// The last error of a store that is not reachable, if the owner tells it.
+    pub store_error: Option<String>,
     /// Whether the store is a database whose commits wait for a standby; `None` for object storage, or if the
     /// owner does not tell.
     pub store_has_standby: Option<bool>,
@@ -87,6 +92,15 @@ pub struct Upgrade {
 }
 
 impl Status {
+    /// A sentence about the store, if it fails.
+    #[must_use]
+    pub fn store_failure(&self) -> Option<String> {
+        if self.is_store_reachable {
+            return None;
+        }
+        Some(self.store_error.as_deref().map_or_else(|| "the store does not answer".to_owned(), store_fails))
+    }
+
     /// The standby that would take over first.
     #[must_use]
     pub fn first_in_line(&self) -> Option<&Server> {
@@ -124,6 +138,7 @@ impl Status {
             epoch: answer.epoch,
             format_level: answer.format_level,
             is_store_reachable: answer.is_store_reachable,
+            store_error: answer.store_error.map(str::to_owned),
             store_has_standby: non_negative(answer.store_has_standby).map(|flag| flag > 0),
             successor: answer.successor.map(str::to_owned),
             hand_over_failure: answer.hand_over_failure.map(str::to_owned),
@@ -146,6 +161,31 @@ pub fn status(cluster: &mut Cluster) -> Result<Status, ClientError> {
         ClientError::check_code("cannot describe the servers", answer.error_code, answer.error_message)?;
         Ok(Status::new(&answer))
     })
+}
+
+/// Returns a sentence about the cluster's store if that fails, also if it has only just begun to. The result
+/// is `None` for a cluster without a store.
+///
+/// # Errors
+/// If the cluster refuses or does not answer.
+pub fn check_store(cluster: &mut Cluster) -> Result<Option<String>, ClientError> {
+    if !cluster.has_store() {
+        return Ok(None);
+    }
+    if let Some(failure) = status(cluster)?.store_failure() {
+        return Ok(Some(failure));
+    }
+
+    // The owner answers this request, which asks for nothing, only after the store has answered the owner.
+    let deadline = cluster.deadline().or_after(DETECTION_TIME);
+    let confirmed = cluster.with(Target::Any, deadline, |connection| {
+        let version = connection.version(ApiKey::DescribeConfigs)?;
+        connection.call(&DescribeConfigsRequest::default(), version, deadline).map(drop)
+    });
+    if confirmed.is_ok() {
+        return Ok(None);
+    }
+    Ok(status(cluster)?.store_failure())
 }
 
 /// Moves the journal to a server, and waits until that one answers as the owner.

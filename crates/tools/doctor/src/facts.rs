@@ -73,8 +73,8 @@ pub struct ClusterFacts {
     pub store_has_standby: Option<bool>,
     /// The names of the servers of a milepost cluster that are not connected to its owner.
     pub absent_servers: Vec<String>,
-    /// Whether the owner of a milepost cluster says that its store does not answer.
-    pub is_store_unreachable: bool,
+    /// What a milepost cluster says about its store while that fails, as a sentence.
+    pub store_failure: Option<String>,
     /// Whether a milepost server has no space for commits.
     pub is_disk_full: bool,
     /// What is wrong with the recorded history.

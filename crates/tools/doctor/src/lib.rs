@@ -35,7 +35,8 @@ pub use info::{Need, RuleInfo};
 pub use removed::{OverwrittenFacts, RemovedFacts};
 pub use rules::{
     CONSTANT_LAG_OF_ONE, EXPIRES_AT_STOP, LOST_OFFSETS, NEAR_EXPIRY, OVERWRITTEN_MOVE, PARTLY_COMMITTED,
-    RULES, Rule, UNDER_REPLICATED, examine, examine_positions, is_about_position, is_about_setup, repeats,
+    RULES, Rule, UNDER_REPLICATED, examine, examine_positions, examine_store, is_about_position,
+    is_about_setup, repeats,
 };
 pub use time::moment;
 pub use words::size;

@@ -43,7 +43,7 @@ pub(crate) fn well() -> Facts {
             offsets_topic: Some(topic("compact", 2)),
             store_has_standby: None,
             absent_servers: Vec::new(),
-            is_store_unreachable: false,
+            store_failure: None,
             server: crate::ServerFacts::default(),
         },
         topics: BTreeMap::from([("t".to_owned(), topic("delete", 1))]),

@@ -18,6 +18,7 @@ use crate::credentials::kerberos::Kerberos;
 use crate::environment::{
     BOOTSTRAP_VARIABLE, Environment, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
+use crate::last_cluster::LastCluster;
 use crate::log_readers::LogReaders;
 use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
@@ -75,6 +76,8 @@ pub struct Session {
     pub registries: Registries,
     /// What the process has read of `__consumer_offsets`.
     pub log_readers: LogReaders,
+    /// The milepost cluster that can explain a failure of the operation.
+    pub last_cluster: LastCluster,
     /// Whether the operation does without the facts in `__consumer_offsets`, if they take long to read.
     pub is_urgent: bool,
     /// Whether a person reads the default output, which has only the remarks that change the next step.
@@ -111,6 +114,7 @@ impl Session {
             schema_registry: None,
             registries: Registries::default(),
             log_readers: LogReaders::default(),
+            last_cluster: LastCluster::default(),
             is_urgent: false,
             is_brief: false,
             identity: Identity::default(),
@@ -210,7 +214,7 @@ impl Session {
     }
 
     /// Converts the error of a connection, and adds what to do next if no server listens at the address.
-    fn explain_failed_connection(&self, error: ClientError) -> Error {
+    pub(crate) fn explain_failed_connection(&self, error: ClientError) -> Error {
         let ClientError::Connect { address, source } = &error else { return error.into() };
         if source.kind() != ErrorKind::ConnectionRefused {
             return error.into();
@@ -233,7 +237,8 @@ impl Session {
     /// inner one about the connection.
     pub fn try_to_connect(&self, timeout: Duration) -> Result<Result<Cluster, ClientError>, Error> {
         let (bootstrap, options) = self.brokers_and_options(timeout)?;
-        Ok(log_in(options, |options| Cluster::connect(bootstrap.clone(), options)))
+        let connected = log_in(options, |options| Cluster::connect(bootstrap.clone(), options));
+        Ok(connected.inspect(|cluster| self.last_cluster.note(cluster)))
     }
 
     /// Refuses invalid settings, without a connection.

@@ -95,7 +95,7 @@ impl World {
 #[test]
 fn a_probe_of_the_store_needs_no_deletion_and_leaves_nothing() {
     let world = World::refusing_deletions();
-    assert_eq!(probe_store(&mut *(world.connect)(), &world.litter), Ok(()));
+    assert_eq!(probe_store(&mut *(world.connect)(), &world.litter, PROBE_BYTES_MIN), Ok(()));
     world.wait_until_empty();
 }
 

@@ -191,6 +191,12 @@ impl JournalCore {
             .then_some(JournalEnd { volume: self.volume, free: self.next_number })
     }
 
+    /// The size of the largest object that the store has not confirmed; 0 without one.
+    pub(crate) fn largest_unwritten_bytes(&self) -> usize {
+        let unwritten = self.writes.iter().filter(|write| !write.is_written);
+        unwritten.map(|write| write.bytes.len()).max().unwrap_or(0)
+    }
+
     pub(crate) fn set_waker(&mut self, waker: Waker) {
         self.store.set_waker(waker);
     }

@@ -85,6 +85,8 @@ pub enum ClusterEvent {
     Succession(Succession),
     /// Whether the store is a database whose commits wait for a standby; `None` for object storage.
     StoreHasStandby(Option<bool>),
+    /// The last error of the store, while the owner waits for it.
+    StoreError(Option<String>),
     /// The number of the server's connections, with those that it forwards.
     Clients(usize),
     /// The number of the server's requests to the store, by kind.
@@ -112,6 +114,7 @@ pub(crate) struct Membership {
     pub(super) clients: usize,
     pub(super) store_requests: [(&'static str, u64); 4],
     pub(super) store_has_standby: Option<bool>,
+    pub(super) store_error: Option<String>,
     expulsion: Option<String>,
 }
 
@@ -129,6 +132,7 @@ impl Membership {
             ClusterEvent::OtherBrokers(others) => placement.set_others(others),
             ClusterEvent::Succession(succession) => self.succession = succession,
             ClusterEvent::StoreHasStandby(has_one) => self.store_has_standby = has_one,
+            ClusterEvent::StoreError(error) => self.store_error = error,
             ClusterEvent::Clients(count) => self.clients = count,
             ClusterEvent::StoreRequests(counts) => self.store_requests = counts,
             ClusterEvent::Leaving => self.is_leaving = true,

@@ -100,6 +100,11 @@ impl<'a> ClusterView<'a> {
         self.membership.store_has_standby
     }
 
+    /// The last error of a store that does not count as reachable.
+    pub(crate) fn store_error(self, _: &ClusterPermit<'_>) -> Option<&'a str> {
+        if self.is_store_reachable() { None } else { self.membership.store_error.as_deref() }
+    }
+
     pub(crate) fn counts(self, connection_count: usize) -> Option<ClusterCounts> {
         Some(ClusterCounts {
             name: self.placement.me()?.name.clone(),

@@ -58,6 +58,7 @@ fn describe<'n>(
         format_level: node.metadata().format_level(),
         is_store_reachable: node.cluster().is_store_reachable(),
         store_has_standby: node.cluster().store_has_standby(&permit).map_or(-1, i8::from),
+        store_error: node.cluster().store_error(&permit),
         successor: if let HandOver::Wanted(_, name) = hand_over { Some(name) } else { None },
         hand_over_failure: if let HandOver::Failed(why) = hand_over { Some(why) } else { None },
         servers: described.collect(),

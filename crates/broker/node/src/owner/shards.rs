@@ -233,7 +233,7 @@ impl Shards {
             return;
         }
         if is_down {
-            tracing::warn!("the store does not answer: commits are refused, and no session expires");
+            tracing::warn!("the store confirms nothing: commits are refused, and no session expires");
         } else {
             tracing::info!("commits are accepted again");
         }

@@ -32,6 +32,7 @@ pub(super) struct State {
 
 #[derive(Default)]
 struct User {
+    object_bytes_max: usize,
     last_request: u64,
     ended: Vec<Ended>,
     waker: Option<Waker>,
@@ -69,9 +70,9 @@ impl State {
         }
     }
 
-    pub(super) fn add_user(&mut self) -> u64 {
+    pub(super) fn add_user(&mut self, object_bytes_max: usize) -> u64 {
         self.last_user += 1;
-        self.users.insert(self.last_user, User::default());
+        self.users.insert(self.last_user, User { object_bytes_max, ..User::default() });
         self.last_user
     }
 
@@ -122,11 +123,12 @@ impl State {
             self.plan(ends_at, Event::Answers { user, ended });
             return;
         }
+        let bytes_max = self.object_bytes_max.min(self.user(user).object_bytes_max);
         if let Request::Create { key, bytes } = &request
-            && bytes.len() > self.object_bytes_max
+            && bytes.len() > bytes_max
         {
             self.oversized_objects += 1;
-            let result = failed(&format!("{key} has more than {} bytes", self.object_bytes_max));
+            let result = failed(&format!("{key} has more than {bytes_max} bytes"));
             self.plan(ends_at, Event::Answers { user, ended: Ended { id, result } });
             return;
         }

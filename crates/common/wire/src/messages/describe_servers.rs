@@ -2,6 +2,11 @@
 
 use crate::error_code::ErrorCode;
 
+/// The client id of an ApiVersions request that asks why a server is silent. A server that knows no owner of
+/// the journal answers it by itself, and offers only DescribeServers, whose error has the reason. Every other
+/// broker answers as usual.
+pub const OUTAGE_CLIENT_ID: &str = "milepost-outage";
+
 messages! {
     /// Asks for the servers of a cluster.
     pub struct DescribeServersRequest: request of DescribeServers {
@@ -29,6 +34,8 @@ messages! {
         /// 1 if the store is a database whose commits wait for a standby, 0 if they do not, −1 for object
         /// storage.
         store_has_standby: i8 [0..] tag 0 = -1,
+        /// The last error of the store, while it fails. A server without an owner tells it too.
+        store_error: Option<&'a str> [0..] nullable [0..] tag 1,
     }
 
     /// A server.

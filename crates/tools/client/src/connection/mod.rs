@@ -5,6 +5,7 @@
 //! socket however slowly the broker reads. After an error the connection cannot be used again;
 //! [`Cluster`](crate::Cluster) opens a new one.
 
+mod outage;
 mod sasl;
 
 use std::collections::VecDeque;
@@ -106,9 +107,10 @@ impl Connection {
         }
     }
 
-    fn open_once(address: &Address, options: &Options, deadline: Deadline) -> Result<Self, ClientError> {
+    /// Connects, and sends no request yet.
+    fn connect(address: &Address, options: &Options, deadline: Deadline) -> Result<Self, ClientError> {
         let transport = Transport::connect(address, options, deadline)?;
-        let mut connection = Self {
+        Ok(Self {
             address: address.clone(),
             transport,
             versions: Versions::default(),
@@ -121,10 +123,15 @@ impl Connection {
             handed_out: 0,
             usable: true,
             login_ends: None,
-        };
+        })
+    }
+
+    fn open_once(address: &Address, options: &Options, deadline: Deadline) -> Result<Self, ClientError> {
+        let mut connection = Self::connect(address, options, deadline)?;
         // Every broker answers version 0.
-        let answer: ApiVersionsResponse<'_> =
-            connection.call(&ApiVersionsRequest::default(), 0, deadline)?.decode()?;
+        connection.send(&ApiVersionsRequest::default(), 0, deadline)?;
+        outage::await_first_answer(&mut connection, options, deadline)?;
+        let answer: ApiVersionsResponse<'_> = connection.hand_out()?.decode()?;
         if answer.error_code != ErrorCode::None {
             return Err(ClientError::refused(format!("{address}"), answer.error_code, None));
         }

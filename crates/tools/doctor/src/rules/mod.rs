@@ -193,6 +193,14 @@ pub fn examine_positions(group: GroupFacts) -> Vec<Finding> {
     ABOUT_POSITIONS.iter().flat_map(|rule| rule.find(&facts)).collect()
 }
 
+/// Returns the finding about a store that fails, which needs no other fact. `failure` is a sentence.
+#[must_use]
+pub fn examine_store(failure: String) -> Vec<Finding> {
+    let mut facts = Facts::default();
+    facts.cluster.store_failure = Some(failure);
+    stalled_task::RULE.find(&facts).into_iter().collect()
+}
+
 /// Whether [`examine_positions`] applies the rule with this id.
 #[must_use]
 pub fn is_about_position(id: &str) -> bool {

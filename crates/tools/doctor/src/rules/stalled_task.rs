@@ -11,7 +11,7 @@ pub(super) const RULE: Rule = Rule {
     info: RuleInfo {
         id: "stalled-task",
         severity: Severity::Warning,
-        exceptions: &[(Severity::Critical, "if the store of a cluster does not answer")],
+        exceptions: &[(Severity::Critical, "if the store of a cluster fails")],
         needs: Some(Need::MilepostServer),
         finds: "a [background task](../operations.md#background-tasks) of a milepost server has made no progress for too long",
         why: "the disk or the store fills up, deleted data stays, or transactions do not end",
@@ -21,12 +21,13 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<Hit> {
-    // A store that does not answer explains every stalled task, so it is the only finding. It is critical
+    // A store that fails explains every stalled task, so it is the only finding. It is critical
     // because commits fail.
-    if facts.cluster.is_store_unreachable {
-        let message = "the store does not answer the owner, so commits and records are refused".to_owned();
+    if let Some(failure) = &facts.cluster.store_failure {
+        let message = format!("commits and records are refused: {failure}");
         let fix = Fix::ByHand(
-            "start the store, or repair the network to it; the owner's log has the error".to_owned(),
+            "start the store, give it space, or repair the way to it; the cluster then continues by itself"
+                .to_owned(),
         );
         return vec![Hit::cluster(message, fix).with_severity(Severity::Critical)];
     }
@@ -50,9 +51,10 @@ mod tests {
     use crate::testing::findings;
 
     #[test]
-    fn a_store_that_does_not_answer_is_one_finding() {
-        let found = findings(&RULE, |facts| facts.cluster.is_store_unreachable = true);
-        assert_eq!(found, ["the store does not answer the owner, so commits and records are refused"]);
+    fn a_store_that_fails_is_one_finding() {
+        let found =
+            findings(&RULE, |facts| facts.cluster.store_failure = Some("the store fails: full".into()));
+        assert_eq!(found, ["commits and records are refused: the store fails: full"]);
     }
 
     #[test]

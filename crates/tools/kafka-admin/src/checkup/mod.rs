@@ -248,7 +248,7 @@ impl Checkup {
         match servers::status(cluster) {
             Ok(status) => {
                 self.facts.cluster.store_has_standby = status.store_has_standby;
-                self.facts.cluster.is_store_unreachable = !status.is_store_reachable;
+                self.facts.cluster.store_failure = status.store_failure();
                 let absent = status.servers.into_iter().filter(|server| server.state == "absent");
                 self.facts.cluster.absent_servers = absent.map(|server| server.name).collect();
             }

@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{ClientError, Cluster, Options, servers};
 use milepost_doctor::{
     AddedPartition, EXPIRES_AT_STOP, Finding, Fix, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity,
-    examine, is_about_position,
+    examine, examine_store, is_about_position,
 };
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
-use milepost_kafka_admin::{Reason, counted, few, truncation};
+use milepost_kafka_admin::{Cause, Reason, counted, few, truncation};
 
 use super::history::{note_history_problems, note_lost_offsets, note_skips, note_unchecked};
 use super::logs::{LogRequest, LogTime, Logs};
@@ -36,8 +36,33 @@ const MANY_GROUPS: usize = 10_000;
 /// After a reading of the log that took this long, a check collects its other facts again.
 const FACTS_AGE_MAX: Duration = Duration::from_secs(30);
 
+/// Connects to the session's cluster, and checks it.
+pub(super) fn connect_and_examine(scope: &Scope<'_>) -> Result<Examined, Error> {
+    match scope.session.try_to_connect(Options::default().timeout)? {
+        Ok(mut cluster) => {
+            cluster.reuse_metadata();
+            examine_cluster(scope, &mut cluster)
+        }
+        Err(error) if error.is_store_failure() => Ok(only_store_failure(error.to_string())),
+        Err(error) => Err(scope.session.explain_failed_connection(error)),
+    }
+}
+
+/// The result of a check while the store of a milepost cluster fails. Every request about groups would only
+/// wait for its timeout then.
+fn only_store_failure(failure: String) -> Examined {
+    let message = "the groups, because the store fails".to_owned();
+    let unseen = vec![Reason { message, cause: Cause::Unreachable }];
+    Examined { found: examine_store(failure), unseen, lacks_history: true, ..Examined::default() }
+}
+
 /// Collects the facts about the groups of one cluster, watches the suspect ones, and applies the rules.
 pub(super) fn examine_cluster(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Examined, Error> {
+    // After an error, the checkup asks again, and reports what it cannot read.
+    if let Ok(Some(failure)) = servers::check_store(cluster) {
+        return Ok(only_store_failure(failure));
+    }
+
     let mut collected = collect(scope, cluster)?;
     if collected.is_outdated {
         // The second reading of the log gets only what is new.

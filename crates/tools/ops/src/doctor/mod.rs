@@ -223,7 +223,7 @@ pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
     let pipeline = query.selection.pipeline(session)?;
     let mut parts = match &pipeline {
         Some(pipeline) => pipeline::examine_pipeline(query, pipeline)?,
-        None => vec![examine_cluster(session, &mut session.connect_reusing_metadata()?, query)?],
+        None => vec![kafka::connect_and_examine(&Scope { query, session, groups: &query.selection.names })?],
     };
 
     let mut ignored_count = 0;

@@ -13,7 +13,7 @@ use milepost_positions::rules::shared::{BELOW_LOG_START, UNMOVED_BETWEEN_LOOKS};
 use milepost_positions::{Address, Effort, Problem};
 use milepost_systems::System;
 
-use super::kafka::examine_cluster;
+use super::kafka::connect_and_examine;
 use super::watch::{SECOND_LOOK, wait_for_next_look};
 use super::{Examined, FixFlags, Judge, Query, Scope, Statuses, Undecided};
 use crate::addresses::is_kafka;
@@ -70,7 +70,7 @@ fn examine_kafka_addresses(
     let session = pipeline.kafka_session(addresses[0]);
 
     let scope = Scope { query, session: &session, groups: &groups };
-    match session.connect_reusing_metadata().and_then(|mut cluster| examine_cluster(&scope, &mut cluster)) {
+    match connect_and_examine(&scope) {
         // One cluster that fails must not hide the findings of the others.
         Err(failure @ (Error::Unreachable(_) | Error::Failed(_))) => {
             let mut examined = Examined::default();

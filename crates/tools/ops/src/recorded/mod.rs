@@ -95,6 +95,8 @@ pub struct Found {
     pub is_current: bool,
     /// Whether the server records, but has not read the newest commits yet.
     is_server_behind: bool,
+    /// Whether the server has not answered the request for its history.
+    has_server_failed: bool,
     has_replaced_polls: bool,
     /// Whether a limit of time has ended the reading of `__consumer_offsets`.
     pub(crate) is_log_unfinished: bool,

@@ -29,6 +29,12 @@ pub(crate) fn want_events(group: &str) -> Wanted {
     Wanted { groups, offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() }
 }
 
+/// The error of a command that has got no history. A recorder is no help if the server has one of its own.
+fn no_history(found: &Found) -> Error {
+    let message = if found.has_server_failed { "cannot read the history now" } else { NO_HISTORY };
+    Error::Failed(message.to_owned())
+}
+
 /// Reads the history for a command that cannot work without one, and says what it lacks.
 pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let found = super::load(session, cluster, wanted)?;
@@ -40,7 +46,7 @@ pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) ->
         if let Some(refusal) = &found.log_refusal {
             session.note(refusal);
         }
-        return Err(Error::Failed(NO_HISTORY.to_owned()));
+        return Err(no_history(&found));
     }
 
     note_limits(session, &found);
@@ -147,7 +153,7 @@ impl Past {
         let found = load(session, cluster, &wanted)?;
         let reaches_time = found.is_current || found.history.through.is_some_and(|through| through >= time);
         if found.sources == [HistoryOrigin::Operations] {
-            return Err(Error::Failed(NO_HISTORY.to_owned()));
+            return Err(no_history(&found));
         }
         if !reaches_time {
             let time = write_time(time);

@@ -113,6 +113,7 @@ impl Loading<'_> {
                 Ok(None)
             }
             Err(error) => {
+                self.found.has_server_failed = true;
                 self.note_or_fail("the history of the server", HistoryError::Cluster(error))?;
                 Ok(None)
             }
