@@ -20,6 +20,7 @@ jobs:
           - clients
           - server
           - clusters
+          - failing-stores
           - commands
           - history
           - pinned

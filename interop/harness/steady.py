@@ -10,9 +10,10 @@ a new group begins at the earliest record. Each 50 ms it produces a record whose
     revoked WHAT     a member lost its partitions
     aborted WHY      a transaction had to be repeated
     assigned GROUP   an idle member of franz-go got its partitions
+    crashed GROUP    a consumer of KafkaJS has run out of retries
 
-Further settings may come before the two arguments: NAME=VALUE for Java and librdkafka, and flags for franz-go. The transactional
-producer of librdkafka always has the setting that docs/clusters-failures.md demands.
+Further settings may come before the two arguments: NAME=VALUE for Java, librdkafka and the `retry` of KafkaJS, and flags for
+franz-go. The transactional producer of librdkafka always has the setting that docs/clusters-failures.md demands.
 """
 
 import itertools
