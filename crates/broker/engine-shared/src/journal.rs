@@ -17,6 +17,7 @@ mod recent;
 mod sweep;
 mod trimming;
 mod verification;
+mod write;
 
 pub(crate) use core::JournalCore;
 

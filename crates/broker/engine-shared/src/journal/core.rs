@@ -10,6 +10,7 @@ use super::proofs::Proofs;
 use super::sweep::Sweep;
 use super::trimming::Trimming;
 use super::verification::{Settled, Verdict, Verification};
+use super::write::{Kind, Write};
 use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, ENTRY_BYTES, Object, ROUND_HEADER_BYTES_MAX, VERSION_1_ROUNDS_IN_FLIGHT};
@@ -25,31 +26,6 @@ const IN_FLIGHT_BYTES_MAX: usize = 10 << 20;
 /// A trim of at most this many rounds waits for the next object. A successor reads them all at once, which is
 /// as quick as a write for the trim.
 const UNSTORED_TRIM_ROUNDS_MAX: u64 = 32;
-
-/// An object on its way into the volume.
-struct Write {
-    /// The volume and the number.
-    place: (u64, u64),
-    key: Key,
-    bytes: Bytes,
-    kind: Kind,
-    /// Its number among all writes, for proofs.
-    sequence: u64,
-    checkpoint: Option<ObjectRef>,
-    trimmed_below: RoundNumber,
-    /// The count of connections when it began.
-    connections: u64,
-    is_written: bool,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Round(RoundNumber),
-    /// The owner closes its own volume.
-    Seal,
-    /// It opens the next one.
-    Opening,
-}
 
 /// What a request is for. Writes are named by their sequence.
 #[derive(Clone, Debug)]
