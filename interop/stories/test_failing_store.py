@@ -206,6 +206,8 @@ def test_every_server_says_why_the_cluster_has_no_owner(start, stack, name):
     store.start()
     wait_until(lambda: all(readiness(standby) == "ready" for standby in standbys), "no server took over")
     assert stored(cluster, name) == ["before"]
+    doctor = cli.run("doctor")
+    assert "store-without-standby" in doctor.out and "stalled-task" not in doctor.out, doctor
 
 
 def test_a_server_that_cannot_check_rights_keeps_the_error_of_the_store_to_itself(start, stack):

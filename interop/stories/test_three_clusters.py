@@ -96,7 +96,8 @@ def test_a_machine_that_dies_pauses_only_its_own_cluster_and_the_last_step_sprea
             operator.cli.run("produce", name, stdin=f"{cluster} before\n").ok()
 
         # These clients never try again, so a takeover or a closed connection would fail them.
-        others = {cluster: stack.enter_context(site.clusters[cluster][SPREAD_OWNERS[cluster]].connect()) for cluster in ("payments", "clicks")}
+        other_owners = {cluster: site.clusters[cluster][SPREAD_OWNERS[cluster]] for cluster in ("payments", "clicks")}
+        others = {cluster: stack.enter_context(owner.connect()) for cluster, owner in other_owners.items()}
         epochs = site.each("epoch")
         for servers in site.clusters.values():
             servers["a"].kill()
