@@ -37,6 +37,7 @@ VERBS = {
     "subscribe-pattern": Verb("pattern", "", "Subscribe to all topics that match; the server evaluates the pattern.", optional=True),
     "poll": Verb("records seconds", "records", "Poll until this many records have arrived or the time is up."),
     "settle": Verb("seconds", "partitions", "Poll for this long and report the assignment. A record is an error."),
+    "seek": Verb("topic partition offset", "", "Read an assigned partition from this offset on.", optional=True),
     "rebalances": Verb("", "revoked", "Report the partitions revoked since the last call.", needs=capabilities.COOPERATIVE),
     "commit": Verb("mode metadata epoch?", "", "Commit the current positions; `mode` is `sync` or `async`."),
     "committed": Verb("topic partitions", "offsets", "Read the committed offsets of its own group."),

@@ -88,6 +88,10 @@ public final class Member {
             case "subscribe":
                 consumer.subscribe(List.of(with.get("topic")), noteRevoked());
                 return Map.of();
+            case "seek":
+                TopicPartition sought = new TopicPartition(with.get("topic"), Integer.parseInt(with.get("partition")));
+                consumer.seek(sought, Long.parseLong(with.get("offset")));
+                return Map.of();
             case "rebalances":
                 Map<String, String> taken = Map.of("revoked", joined(revoked));
                 revoked.clear();

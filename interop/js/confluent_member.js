@@ -77,6 +77,10 @@ class Member {
     await this.#subscribe(topic, {})
   }
 
+  seek({ topic, partition, offset }) {
+    this.#consumer.seek({ topic, partition: Number(partition), offset })
+  }
+
   poll(asked) {
     return this.#tap.poll(asked)
   }

@@ -53,7 +53,12 @@ class Member {
   #assigned = []
 
   constructor({ bootstrap, group, settings }) {
-    this.#client = new kafkajs.Kafka({ brokers: [bootstrap], logLevel: kafkajs.logLevel.INFO, ...security(settings) })
+    this.#client = new kafkajs.Kafka({
+      brokers: [bootstrap],
+      logLevel: kafkajs.logLevel.INFO,
+      requestTimeout: typed(settings.get('request.timeout.ms')),
+      ...security(settings)
+    })
     this.#group = group
     this.#settings = settings
     if (group !== undefined) this.#startConsumer()
@@ -94,6 +99,10 @@ class Member {
         autoCommitInterval: typed(this.#settings.get('auto.commit.interval.ms') ?? '5000')
       }
     })
+  }
+
+  seek({ topic, partition, offset }) {
+    this.#consumer.seek({ topic, partition: Number(partition), offset })
   }
 
   poll(asked) {

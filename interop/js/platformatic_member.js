@@ -47,6 +47,7 @@ class Member {
         // Its own three tries would give up on a server that takes a few seconds to start again.
         retries: 60,
         retryDelay: 500,
+        requestTimeout: typed(settings.get('request.timeout.ms') ?? '30000'),
         groupId: group,
         groupInstanceId: settings.get('group.instance.id'),
         sessionTimeout,
@@ -69,7 +70,7 @@ class Member {
       mode: 'committed',
       fallbackMode: FALLBACK[this.#settings.get('auto.offset.reset') ?? 'latest'],
       autocommit: automatic && typed(this.#settings.get('auto.commit.interval.ms') ?? '5000'),
-      maxWaitTime: 100
+      maxWaitTime: typed(this.#settings.get('fetch.max.wait.ms') ?? '100')
     })
     // It delivers only while a verb polls. A record that arrives at another time would be lost, so it is an error.
     this.#stream.pause()

@@ -60,6 +60,12 @@ class Member(family.Member):
 
         self._do(subscribe())
 
+    def seek(self, topic, partition, offset):
+        async def seek():
+            self.consumer.seek(TopicPartition(topic, int(partition)), int(offset))
+
+        self._do(seek())
+
     def poll_some(self):
         return family.records(self._do(self.consumer.getmany(timeout_ms=POLL_MS)))
 

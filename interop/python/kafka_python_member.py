@@ -38,6 +38,9 @@ class Member(family.Member):
         self.consumer.partitions_for_topic(topic)
         self.consumer.subscribe([topic], listener=self.listener)
 
+    def seek(self, topic, partition, offset):
+        self.consumer.seek(TopicPartition(topic, int(partition)), int(offset))
+
     def poll_some(self):
         return family.records(self.consumer.poll(timeout_ms=POLL_MS))
 

@@ -95,6 +95,9 @@ class Member:
     def subscribe(self, topic):
         self.consumer.subscribe([topic], on_revoke=self._note_revoked, on_lost=self._note_revoked)
 
+    def seek(self, topic, partition, offset):
+        self.consumer.seek(TopicPartition(topic, int(partition), int(offset)))
+
     def _note_revoked(self, _, partitions):
         self.revoked += [entry.partition for entry in partitions]
 

@@ -51,6 +51,7 @@ func main() {
 		"settle": func(with puppet.Arguments) (puppet.Answer, error) {
 			return puppet.Settle(m.pollSome, m.assignment, with)
 		},
+		"seek":           m.seek,
 		"rebalances":     m.rebalances,
 		"commit":         m.commit,
 		"committed":      m.committed,
@@ -87,6 +88,9 @@ func (m *member) subscribe(with puppet.Arguments) (puppet.Answer, error) {
 		kgo.ConsumeTopics(with["topic"]),
 		kgo.SessionTimeout(m.options.Milliseconds("session.timeout.ms", 45*time.Second)),
 		kgo.HeartbeatInterval(m.options.Milliseconds("heartbeat.interval.ms", 3*time.Second)),
+		kgo.FetchMaxWait(m.options.Milliseconds("fetch.max.wait.ms", 5*time.Second)),
+		kgo.RequestTimeoutOverhead(m.options.Milliseconds("request.timeout.ms", 10*time.Second)),
+		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)),
 		kgo.OnPartitionsAssigned(m.onAssigned),
 		kgo.OnPartitionsRevoked(m.onRevoked),
 		kgo.OnPartitionsLost(m.onRevoked),
@@ -115,6 +119,12 @@ func (m *member) subscribe(with puppet.Arguments) (puppet.Answer, error) {
 	var err error
 	m.consumer, err = kgo.NewClient(settings...)
 	return nil, err
+}
+
+func (m *member) seek(with puppet.Arguments) (puppet.Answer, error) {
+	position := kgo.EpochOffset{Epoch: -1, Offset: int64(with.Number("offset"))}
+	m.consumer.SetOffsets(map[string]map[int32]kgo.EpochOffset{with["topic"]: {int32(with.Number("partition")): position}})
+	return nil, nil
 }
 
 func (m *member) resetPolicy() kgo.Opt {

@@ -67,6 +67,7 @@ func (m *member) subscribe(with puppet.Arguments) (puppet.Answer, error) {
 	config := connecting(m.options)
 	config.Consumer.Group.Session.Timeout = m.options.Milliseconds("session.timeout.ms", 10*time.Second)
 	config.Consumer.Group.Heartbeat.Interval = m.options.Milliseconds("heartbeat.interval.ms", 3*time.Second)
+	config.Net.ReadTimeout = m.options.Milliseconds("request.timeout.ms", config.Net.ReadTimeout)
 	config.Consumer.Group.InstanceId = m.options.Settings["group.instance.id"]
 	config.Consumer.Offsets.AutoCommit.Enable = !m.options.Is("enable.auto.commit", "false")
 	config.Consumer.Offsets.AutoCommit.Interval = m.options.Milliseconds("auto.commit.interval.ms", time.Second)

@@ -58,7 +58,10 @@ struct Member {
 impl Member {
     fn new(options: &Options) -> Result<Self, Failure> {
         let runtime = Runtime::new().map_err(|error| Failure::own(error.to_string()))?;
-        let kafka = Kafka::builder(options.bootstrap.as_str()).security(login(options)?);
+        let mut kafka = Kafka::builder(options.bootstrap.as_str()).security(login(options)?);
+        if let Some(timeout) = options.milliseconds("request.timeout.ms")? {
+            kafka = kafka.request_timeout(timeout);
+        }
         let kafka = runtime.block_on(kafka.connect()).map_err(failed)?;
         let revoked = Arc::new(Revoked::default());
         let consumer = match &options.group {
@@ -164,6 +167,8 @@ fn consumer(
             "session.timeout.ms" => made.session_timeout(milliseconds?.unwrap_or_default()),
             "heartbeat.interval.ms" => made.heartbeat_interval(milliseconds?.unwrap_or_default()),
             "auto.commit.interval.ms" => made.auto_commit_interval(milliseconds?.unwrap_or_default()),
+            // The connections have it already.
+            "request.timeout.ms" => made,
             "enable.auto.commit" => made.enable_auto_commit(value == "true"),
             "group.instance.id" => made.group_instance_id(value),
             "max.poll.records" => {
@@ -288,6 +293,14 @@ impl puppet::Member for Member {
                 let topic = with.text("topic")?;
                 self.runtime.block_on(self.consumer()?.subscribe([topic])).map_err(failed)?;
                 Ok(vec![])
+            }
+            "seek" => {
+                let seeking = self.consumer()?.seek(
+                    with.text("topic")?,
+                    with.number("partition")?,
+                    with.number("offset")?,
+                );
+                self.runtime.block_on(seeking).map(|()| vec![]).map_err(failed)
             }
             "rebalances" => Ok(puppet::revoked(self.revoked.take())),
             "commit" => self.commit(with),

@@ -199,6 +199,12 @@ impl puppet::Member for Member {
                 self.consumer()?.subscribe(&[with.text("topic")?]).map_err(failed)?;
                 Ok(vec![])
             }
+            "seek" => {
+                let offset = Offset::Offset(with.number("offset")?);
+                let sought =
+                    self.consumer()?.seek(with.text("topic")?, with.number("partition")?, offset, patience());
+                sought.map(|()| vec![]).map_err(failed)
+            }
             "rebalances" => {
                 let heard = &self.consumer()?.context().0;
                 Ok(puppet::revoked(std::mem::take(
