@@ -48,6 +48,6 @@ pub use rebalance::{
 pub use recorder::{Cause, Context, NoContext, Poll, PolledGroup, Recorder, Restore, Settings, Stored};
 pub use tier::Tier;
 pub use timeline::{
-    Change, Claim, Client, Epoch, Evidence, Facts, Fate, PlainUndo, Presence, Ranges, SKIP_LASTS_MS, Skip,
-    Source, Step, Timeline, Timelines, Verdict, claim,
+    Change, Claim, Client, Epoch, Evidence, Facts, Fate, LaterChance, PlainUndo, Presence, Ranges,
+    SKIP_LASTS_MS, Skip, Source, Step, Timeline, Timelines, Verdict, claim,
 };

@@ -7,7 +7,7 @@
 use milepost_model::Offset;
 
 use super::claim::{Change, Claim, Facts, PlainUndo, Verdict, claim};
-use super::ranges::{Evidence, Ranges, Skip};
+use super::ranges::{LaterChance, Ranges, Skip};
 use super::step::Step;
 use crate::delivery::Delivery;
 use crate::event::{EventKind, Resumed};
@@ -185,7 +185,7 @@ impl<'a> Fold<'a> {
     /// earlier skips that still exist.
     fn doubt_skips_before(&mut self, to: Offset) {
         for skip in self.ranges.skips_mut(self.deleted_until..to).filter(|skip| !skip.is_deleted) {
-            skip.doubt(Evidence::Possible);
+            skip.doubt(LaterChance::UnknownStart);
         }
     }
 
@@ -301,7 +301,7 @@ impl<'a> Fold<'a> {
         let may_have_read = step.event.kind == EventKind::Rewind && claim.verdict != Verdict::Acknowledged;
         for skip in self.ranges.skips_mut(to.plus(-1)..to) {
             if to < skip.offsets.end && !skip.is_deleted && (skip.is_bound || may_have_read) {
-                skip.doubt(Evidence::Possible);
+                skip.doubt(LaterChance::WentBack);
             }
         }
     }

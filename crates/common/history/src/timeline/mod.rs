@@ -33,7 +33,7 @@ use crate::tier::DAY_MS;
 use fold::Fold;
 
 pub use claim::{Change, Claim, Client, Epoch, Facts, PlainUndo, Presence, Source, Verdict, claim};
-pub use ranges::{Evidence, Fate, Ranges, Skip};
+pub use ranges::{Evidence, Fate, LaterChance, Ranges, Skip};
 pub use step::Step;
 
 /// For how long a skip that nobody has undone is reported.

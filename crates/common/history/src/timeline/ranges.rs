@@ -38,10 +38,21 @@ pub struct Skip<'a> {
     /// Whether the cause is that retention deleted the records. An overtaking can also cause a skip of the
     /// records after the deleted ones.
     pub is_deleted: bool,
-    /// Whether the group has gone back to the offsets, and a step that is not checked has passed them again.
-    pub is_passed_again: bool,
+    /// The later step in which the group may have read the offsets after all.
+    pub later_chance: Option<LaterChance>,
     /// Whether somebody has confirmed a plan of milepost that has shown the skip.
     pub(crate) is_acknowledged: bool,
+}
+
+/// How a group may have read offsets after it has skipped them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LaterChance {
+    /// It has gone back to them, and a doubtful step has passed them again.
+    PassedAgain,
+    /// It has gone back into them, and a consumer commits only after it has read.
+    WentBack,
+    /// It has had no usable offset, or the history lacks its commits for a time.
+    UnknownStart,
 }
 
 impl<'a> Skip<'a> {
@@ -62,14 +73,17 @@ impl<'a> Skip<'a> {
             evidence,
             is_bound: evidence != Evidence::Certain || !step.event.is_exact,
             is_deleted: false,
-            is_passed_again: false,
+            later_chance: None,
             is_acknowledged: verdict == Verdict::Acknowledged,
         })
     }
 
-    /// Makes the skip an upper bound, and no surer than `at_most`.
-    pub(super) fn doubt(&mut self, at_most: Evidence) {
-        self.evidence = self.evidence.max(at_most);
+    /// Makes the skip an upper bound, and at most a possible one.
+    pub(super) fn doubt(&mut self, chance: LaterChance) {
+        if self.evidence == Evidence::Certain {
+            self.evidence = Evidence::Possible;
+            self.later_chance = Some(chance);
+        }
         self.is_bound = true;
     }
 
@@ -281,10 +295,14 @@ fn passed_again<'a>(old: Option<&Skip<'a>>, new: Option<&Skip<'a>>) -> Option<Sk
     // A step that is not checked proves no reading, so the finding of the earlier skip returns.
     let had_finding = old.evidence != Evidence::Unverified && !old.is_acknowledged;
     let is_overwritten = had_finding && new.evidence == Evidence::Unverified;
-    let mut skip = if is_overwritten { Skip { is_passed_again: true, ..old.clone() } } else { new.clone() };
+    let mut skip = if is_overwritten {
+        Skip { later_chance: Some(LaterChance::PassedAgain), ..old.clone() }
+    } else {
+        new.clone()
+    };
     // The group may have read the offsets in either of the two steps.
     if old.is_bound || new.evidence != Evidence::Certain {
-        skip.doubt(Evidence::Possible);
+        skip.doubt(LaterChance::PassedAgain);
     }
     Some(skip)
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_doctor::{GroupFacts, Log, SkipFacts};
-use milepost_history::{Delivery, EventKind, Evidence, Members, Skip};
+use milepost_history::{Delivery, EventKind, Evidence, LaterChance, Members, Skip};
 use milepost_model::Offset;
 
 use super::words;
@@ -73,8 +73,16 @@ fn harmless_reading(skip: &Skip<'_>) -> &'static str {
 
     if skip.is_deleted {
         "a consumer had fetched them before their deletion"
-    } else if skip.is_passed_again {
-        "the group has read them since it was moved back, with a commit that looks like a reset"
+    } else if let Some(chance) = skip.later_chance {
+        match chance {
+            LaterChance::PassedAgain => {
+                "the group has read them since it was moved back, with a commit that looks like a reset"
+            }
+            LaterChance::WentBack => "the group had read them before it went back to the rest of that skip",
+            LaterChance::UnknownStart => {
+                "a consumer has gone back and read them since, which no known commit shows"
+            }
+        }
     } else if delivery == Some(Delivery::ToOthers) {
         "the other client that got them reads for this group"
     } else if resumed.is_some() {
