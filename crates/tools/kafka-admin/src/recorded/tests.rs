@@ -197,7 +197,7 @@ fn an_overtaking_is_never_undone_and_a_deleted_topic_never_restored() {
     assert!(choose(&overtaken, Some(&overtaken.events[1])).is_err());
     assert_eq!(
         words::what(&overtaken.events[1]),
-        "t:0: retention deleted 10 unread records (offsets 20 to 29)"
+        "t:0: retention deleted up to 10 unread records (offsets 20 to 29)"
     );
     let deleted = history([moved(1, 10, 20), event(9, EventKind::TopicDeletion, Some(20), None)]);
     assert!(earlier(&deleted, &deleted.events[0]).positions.is_empty());
@@ -339,7 +339,7 @@ fn the_first_commit_after_an_overtaking_is_a_possible_skip_and_no_progress() {
     ]);
     assert_eq!(
         words::what(&history.events[1]),
-        "t:0: retention deleted 40 unread records (offsets 10 to 49), next commit at 100"
+        "t:0: retention deleted up to 40 unread records (offsets 10 to 49), next commit at 100"
     );
     let facts = history.skips(Timestamp(0)).iter().map(skips::facts).collect::<Vec<_>>();
     let found: Vec<_> =

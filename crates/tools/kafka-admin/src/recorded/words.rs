@@ -84,7 +84,7 @@ fn describe_move(event: &Event, moved: &Move) -> String {
     if event.kind == EventKind::Overtaken
         && let Some((before, log_start)) = moved.offsets()
     {
-        let deleted = counted(log_start.0.abs_diff(before.0), "unread record");
+        let deleted = format!("up to {}", counted(log_start.0.abs_diff(before.0), "unread record"));
         let next_commit =
             moved.resumed.as_ref().map(|resumed| format!(", next commit at {}", resumed.position.offset));
         return format!(
@@ -119,7 +119,7 @@ fn summarize_moves(event: &Event) -> String {
     let moves = &event.moves;
     if event.kind == EventKind::Overtaken {
         let deleted: Vec<_> = moves.iter().filter_map(Move::offsets).map(|(from, to)| from..to).collect();
-        return format!("retention deleted {}", counted(count(&deleted), "unread record"));
+        return format!("retention deleted up to {}", counted(count(&deleted), "unread record"));
     }
 
     // Only a move with an offset on both sides has a distance.
