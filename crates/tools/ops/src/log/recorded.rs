@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{Event, EventKind, Move, OwnChange, Place, Position};
+use milepost_history::{Event, EventKind, Move, OwnChange, Place, Position, SKIP_LASTS_MS};
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_model::Timestamp;
 
@@ -27,8 +27,11 @@ pub(crate) fn own_changes(
         // An incomplete change may have written nothing, so it only explains the commits that it matches.
         let has_moved = moves.iter().any(|moved| moved.before != moved.after);
         let may_be_added = may_add && has_moved && operation.has_moves() && subject.state == State::Done;
-        // Only an undo needs more than the offsets, and that names a single group.
-        if may_be_added && groups.is_some_and(|groups| groups.len() == 1) {
+        // An undo restores more than the offsets. And the leader epoch that an operation has found tells
+        // whether the group had read up to it, on which a check of all groups must agree with that of one.
+        let is_for_one_group = groups.is_some_and(|groups| groups.len() == 1);
+        let is_recent = session.clock.now() < Timestamp(operation.time_ms).plus_ms(SKIP_LASTS_MS);
+        if may_be_added && (is_for_one_group || (is_recent && operation.subjects.len() == 1)) {
             add_saved_positions(session, operation, &subject.name, &mut moves);
         }
 
