@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use milepost_client::{GroupEvent, GroupMember, GroupOptions};
+use milepost_client::{GroupEvent, GroupMember, GroupOptions, TopicPartition, topics};
+use milepost_model::{Offset, PartitionIndex};
 use serde_json::Value;
 
 use crate::commands::group_changes::committed;
@@ -338,4 +339,55 @@ fn the_undo_of_another_tools_deletion_warns_before_it_ends_a_replay() {
         assert_says(&run(&server, "group undo g --yes --strict"), 1, &["up to 9 records left"]);
         assert_says(&run(&server, "group undelete g --yes --strict"), 1, &["up to 3 records left"]);
     }
+}
+
+/// The fixes of the group's skips, by partition.
+fn fixes_of_skips(server: &Server) -> Vec<(Value, String)> {
+    let document: Value = serde_json::from_str(&run(server, "doctor g --format json").stdout).unwrap();
+    let findings = document["findings"].as_array().unwrap().iter();
+    let skips = findings.filter(|finding| finding["rule"] == "skipped-records");
+    skips.map(|skip| (skip["partition"].clone(), skip["fix"].as_str().unwrap().to_owned())).collect()
+}
+
+#[test]
+fn the_advised_acknowledgement_leaves_the_skips_that_an_undo_repairs() {
+    for is_deleted in [false, true] {
+        let server = server_without_history();
+        server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\nd\n").ok();
+        consume(&server, &[(0, 3), (1, 1)]);
+        if is_deleted {
+            reset(&server, &[(0, 8), (1, 4)]);
+            let partition = TopicPartition::new("t", PartitionIndex(0));
+            topics::delete_records(&mut client(&server), &partition, Offset(8)).unwrap();
+        } else {
+            reset(&server, &[(0, 4)]);
+            consume(&server, &[(0, 5)]);
+            std::thread::sleep(Duration::from_millis(milepost_history::PARTS_WITHIN_MS.unsigned_abs()));
+            reset(&server, &[(1, 4)]);
+        }
+
+        let fixes = fixes_of_skips(&server);
+        let (_, advice) = fixes.iter().find(|(partition, _)| *partition == 0).unwrap();
+        let flags = advice.split_once(", with ").unwrap().1.strip_suffix(" and a --reason").unwrap();
+        run(&server, &format!("group acknowledge g {flags} --reason handled")).ok();
+        let [(partition, fix)] = &fixes_of_skips(&server)[..] else { panic!("{fixes:?}") };
+        assert!(*partition == 1 && fix.contains("group undo"), "{fix}");
+    }
+}
+
+#[test]
+fn an_undo_names_the_earlier_skip_in_another_partition_as_a_second_thing_to_undo() {
+    let server = server_without_history();
+    server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\nd\n").ok();
+    consume(&server, &[(0, 3), (1, 1)]);
+    reset(&server, &[(0, 8)]);
+    std::thread::sleep(Duration::from_millis(milepost_history::PARTS_WITHIN_MS.unsigned_abs()));
+    reset(&server, &[(1, 4)]);
+
+    let refused = run(&server, "group undo g --yes --strict");
+    assert_says(&refused, 1, &["undo each event by its id, this one with --event "]);
+    run_printed(&server, line_with(&refused.stderr, "; run: "), &["--yes", "--strict"]).ok();
+    let (_, id) = line_with(&refused.stderr, "this one with").rsplit_once(' ').unwrap();
+    run(&server, &format!("group undo g --yes --strict --event {id}")).ok();
+    assert_eq!(offsets(&server), [3, 1]);
 }

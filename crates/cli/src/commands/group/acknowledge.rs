@@ -1,6 +1,7 @@
 //! `milepost group acknowledge`: ends the alarms about skips that a person accepts.
 
 use clap::Args;
+use milepost_history::EventId;
 use milepost_kafka_admin::{TopicFilter, shown_name};
 use milepost_ops::recorded::acknowledge::{Accepts, acknowledge};
 
@@ -33,6 +34,12 @@ pub(crate) struct Acknowledge {
     /// Repeat --topic to select several topics.
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]")]
     topics: Vec<TopicFilter>,
+    /// Only the skips of this event, by its id from `milepost group history`
+    #[arg(long, value_name = "ID")]
+    event: Option<EventId>,
+    /// Only the skips whose records retention has deleted
+    #[arg(long, conflicts_with = "event")]
+    deleted: bool,
     #[command(flatten)]
     cluster: ClusterFlags,
     #[command(flatten)]
@@ -44,12 +51,15 @@ pub(crate) struct Acknowledge {
 pub(super) fn run(flags: &Acknowledge) -> Result<(), Failure> {
     let session = flags.cluster.session_with(&flags.recorded, &flags.store)?;
     let user = terminal::user(&session);
-    let ended = acknowledge(Accepts::All, &session, &flags.group, &flags.topics, &user, &flags.reason)?;
+    let accepts = match flags.event {
+        Some(id) => Accepts::SkipsOf(id),
+        None if flags.deleted => Accepts::DeletedSkips,
+        None => Accepts::All,
+    };
+    let ended = acknowledge(accepts, &session, &flags.group, &flags.topics, &user, &flags.reason)?;
     if ended.is_empty() {
-        say(&format!(
-            "{}: there is no open skip, lost offset or gap to acknowledge",
-            shown_name(&flags.group)
-        ));
+        let what = if accepts == Accepts::All { "open skip, lost offset or gap" } else { "such open skip" };
+        say(&format!("{}: there is no {what} to acknowledge", shown_name(&flags.group)));
         if flags.topics.iter().any(|topic| !topic.partitions.is_empty()) {
             say(
                 "check the partition numbers; for new partitions, run this where the web UI or exporter runs",

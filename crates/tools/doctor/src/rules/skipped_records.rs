@@ -262,15 +262,21 @@ fn fixes<'a>(
 fn hit(group: &GroupFacts, skip: &Skip<'_>, total: &EventTotal, go_back: Option<&Command>) -> Hit {
     let facts = &skip.facts;
     let read = read_command(skip);
-    let acknowledge_after = |step: &str| Fix::ByHand(format!("{step}; then run milepost group acknowledge"));
+    // Without these flags, the command would also end the findings about skips that an undo can repair.
+    let acknowledge_after = |step: &str, flags: &str| {
+        Fix::ByHand(format!(
+            "{step}; then run milepost group acknowledge for the group, with {flags} and a --reason"
+        ))
+    };
     let fix = if read.is_none() {
-        acknowledge_after("produce the records again from their source, if the group needs them")
+        acknowledge_after("produce the records again from their source, if the group needs them", "--deleted")
     } else if let Some(command) = go_back
         && !Skip::is_single_record(total)
     {
         command.clone().into()
     } else {
-        acknowledge_after("print the record, and process it by hand if the group needs it")
+        let flags = format!("--event {}", facts.event);
+        acknowledge_after("print the record, and process it by hand if the group needs it", &flags)
     };
 
     Hit {

@@ -11,13 +11,13 @@ use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
 use milepost_doctor::{AddedPartition, OverwrittenFacts, RemovedFacts};
 use milepost_history::{
-    AcknowledgedRange, Acknowledgement, ChunkHeader, Evidence, History, Place, Skip, Tier,
+    AcknowledgedRange, Acknowledgement, ChunkHeader, EventId, Evidence, History, Place, Skip, Tier,
 };
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::recorded::words;
-use milepost_kafka_admin::{TopicFilter, gather, is_selected};
+use milepost_kafka_admin::{GroupFacts, TopicFilter, gather, is_selected};
 use milepost_model::{Offset, Timestamp};
 
 use super::{Found, HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
@@ -82,12 +82,34 @@ impl Accepted {
 /// What an acknowledgement accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Accepts {
-    /// Both of the other kinds.
+    /// Events, and the risk in new partitions.
     All,
     /// Skips, lost offsets, overwritten moves and gaps.
     Events,
     /// The risk in new partitions.
     NewPartitions,
+    /// Only the skips of this event.
+    SkipsOf(EventId),
+    /// Only the skips whose records retention has deleted.
+    DeletedSkips,
+}
+
+impl Accepts {
+    fn takes_skip(self, skip: &Skip<'_>, group: &GroupFacts) -> bool {
+        match self {
+            Self::SkipsOf(id) => skip.event.id() == id,
+            Self::DeletedSkips => {
+                let facts = group.partitions.iter().find(|facts| facts.partition == *skip.place);
+                let log = facts.and_then(|facts| facts.log.as_ref().ok());
+                log.is_some_and(|log| skip.offsets.end <= log.start.offset)
+            }
+            Self::All | Self::Events | Self::NewPartitions => true,
+        }
+    }
+
+    const fn takes_only_skips(self) -> bool {
+        matches!(self, Self::SkipsOf(_) | Self::DeletedSkips)
+    }
 }
 
 /// Ends the findings about the skips, lost offsets, overwritten moves and gaps of a group, and moves nothing.
@@ -102,7 +124,8 @@ pub fn acknowledge(
 ) -> Result<Vec<String>, Error> {
     let (session, group) = &resolve_group(session, name)?;
     let mut cluster = session.connect()?;
-    let absence = gather::group(&mut cluster, group)?.absence();
+    let facts = gather::group(&mut cluster, group)?;
+    let absence = facts.absence();
     let wanted = Wanted { is_for_findings: true, ..past::want_events(group) };
     let found = past::load(session, &mut cluster, &wanted)?;
     let now = session.clock.now();
@@ -125,9 +148,14 @@ pub fn acknowledge(
         return Err(absence.into());
     }
 
-    accepted.extend(skips.iter().map(Accepted::skip));
-    let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
-    accepted.extend(overwritten.iter().map(Accepted::overwritten));
+    if accepts.takes_only_skips() {
+        accepted.clear();
+    }
+    accepted.extend(skips.iter().filter(|skip| accepts.takes_skip(skip, &facts)).map(Accepted::skip));
+    if !accepts.takes_only_skips() {
+        let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
+        accepted.extend(overwritten.iter().map(Accepted::overwritten));
+    }
 
     let mut added = Memory::load_for_cluster(session)?.added_partitions(now.0);
     added.retain(|added| {
@@ -137,7 +165,7 @@ pub fn acknowledge(
 
     // A gap may hide a skip in any topic, so only an acknowledgement of all topics covers it.
     let mut gaps = Vec::new();
-    if topics.is_empty() && accepts != Accepts::NewPartitions {
+    if topics.is_empty() && matches!(accepts, Accepts::All | Accepts::Events) {
         gaps.extend(found.open_gaps(group, now));
     }
     accepted.retain(|accepted| is_selected(topics, &accepted.range.place));
@@ -197,6 +225,7 @@ fn choose(accepts: Accepts, mut events: Vec<Accepted>, added: &[AddedPartition])
     let is_in_added = |event: &Accepted| added.iter().any(|added| is_start_of(&event.range, added));
     match accepts {
         Accepts::All => {}
+        Accepts::SkipsOf(_) | Accepts::DeletedSkips => return events,
         Accepts::NewPartitions => events.retain(|event| event.is_unverified && is_in_added(event)),
         Accepts::Events => {
             events.retain(|event| !event.is_unverified || !is_in_added(event));

@@ -264,13 +264,21 @@ pub(crate) fn offer_stops(session: &Session, found: &Found, group: &GroupFacts) 
 pub(crate) fn offer(session: &Session, group: &GroupFacts, timelines: &Timelines<'_>, steps: &[Step<'_>]) {
     let mut ids = BTreeSet::new();
     let events = steps.iter().map(|step| step.event);
-    for event in events.filter(|event| ids.insert(event.id())).take(OFFERS_MAX) {
+    let events: Vec<_> = events.filter(|event| ids.insert(event.id())).collect();
+    for event in events.iter().take(OFFERS_MAX) {
         session.note(&format!(
             "{}: milepost cannot tell whether {} was reading ({}); if it was a reset, {}",
             shown_name(&group.group),
             words::headline(event),
             words::what(event),
             undo_advice(session, timelines, event, group.has_members())
+        ));
+    }
+    if events.len() > OFFERS_MAX {
+        session.note(&format!(
+            "{}: the same holds for {}, which `milepost group history` lists",
+            shown_name(&group.group),
+            counted(events.len() - OFFERS_MAX, "earlier event")
         ));
     }
 }

@@ -75,7 +75,8 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
 
     let id_text = id.map(|id| id.to_string());
     let (event, unfinished_attempts) = readers::to_undo(session, address, id_text.as_deref())?;
-    warn_of_second_undo(session, &address.to_string(), event.operation.as_ref().and_then(change_undone_by));
+    let cause = event.operation.as_ref();
+    warn_of_second_undo(session, &address.to_string(), cause, cause.and_then(change_undone_by));
     if let Some(operation) = &event.operation
         && operation.kind == Kind::Skip
         && passed::was_deleted(session, operation)
@@ -183,7 +184,7 @@ fn plan_for_group(
     let open_skip = if id.is_none() { report_open_skip(&past, &chosen, &plan) } else { None };
     if !plan.is_noop() {
         let repeated = undone.map(words::headline).or_else(|| cause.and_then(change_undone_by));
-        warn_of_second_undo(session, &shown_name(name), repeated);
+        warn_of_second_undo(session, &shown_name(name), cause, repeated);
     }
     let may_end_replay = matches!(event.kind, EventKind::Deletion | EventKind::Removal);
     if may_end_replay {
@@ -304,8 +305,8 @@ fn report_effects(session: &Session, effects: &Effects) {
     }
 }
 
-/// Names the oldest unconfirmed skip whose records the undo of the last event does not bring back. Returns
-/// the event of that skip.
+/// Names the unconfirmed skips whose records the undo of the last event does not bring back. Returns the
+/// event of the oldest.
 fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) -> Option<EventId> {
     let GroupPast { session, found: Found { history, .. }, timelines, options, .. } = past;
     let targets: BTreeMap<_, _> =
@@ -322,18 +323,34 @@ fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) ->
             && !is_brought_back
     });
 
-    let event = open.iter().map(|skip| skip.event).min_by_key(|event| event.time)?;
-    let group = shown_name(&event.group);
-    session.note(&format!(
-        "{group}: this does not bring back the records that {} passed over; for those, {}",
-        words::headline(event),
-        past::undo_advice(session, timelines, event, past.group.has_members())
-    ));
+    // The undo of the oldest skip in a partition brings back the later ones there too.
+    open.dedup_by_key(|skip| skip.place);
+    let events: BTreeMap<_, _> =
+        open.iter().map(|skip| ((skip.event.time, skip.event.id()), skip.event)).collect();
+    let oldest = *events.values().next()?;
+    let group = shown_name(&oldest.group);
+    let advice = |event: &&Event| {
+        format!(
+            "{group}: this does not bring back the records that {} passed over; for those, {}",
+            words::headline(event),
+            past::undo_advice(session, timelines, event, past.group.has_members())
+        )
+    };
+    session.note_few(&events.values().map(advice).collect::<Vec<_>>());
+
     if !last.is_ours() {
-        let message = format!("{group}: any records that the event {} has skipped stay unread", event.id());
-        session.warn(Remark::manual(Code::UncertainEvent, message, "undo that event instead"));
+        let message = format!("{group}: any records that the event {} has skipped stay unread", oldest.id());
+        let is_covered = |partition: &&TopicPartition| {
+            open.iter().any(|skip| skip.place == *partition && std::ptr::eq(skip.event, oldest))
+        };
+        let remedy = if events.len() == 1 && targets.keys().all(is_covered) {
+            "undo that event instead".to_owned()
+        } else {
+            format!("undo each event by its id, this one with --event {}", last.event.id())
+        };
+        session.warn(Remark::manual(Code::UncertainEvent, message, remedy));
     }
-    Some(event.id())
+    Some(oldest.id())
 }
 
 /// Refuses an undo that would skip records again, for a caller who would not see the warning. `is_named` says

@@ -85,8 +85,12 @@ impl<'a> GroupPast<'a> {
         let steps = self.timelines[&step.moved.place].steps.iter();
         let mut earlier =
             steps.filter(|earlier| earlier.event.time < step.event.time && earlier.from != earlier.to);
-        let restores =
-            |earlier: &&Step<'_>| step.moved.after.is_some() && earlier.moved.before == step.moved.after;
+        let restored = step.moved.after.as_ref().filter(|after| after.offset >= Offset::ZERO)?;
+        let restores = |earlier: &&Step<'_>| earlier.moved.before.as_ref() == Some(restored);
+        // A consumer passes an earlier offset by chance.
+        if step.event.kind == EventKind::Jump && step.event.is_exact {
+            return None;
+        }
         // A tool that repeats a reset after our undo restores a commit too, but that is no undo.
         earlier.rfind(restores).map(|earlier| earlier.event).filter(|event| !self.causes.is_undo(event))
     }

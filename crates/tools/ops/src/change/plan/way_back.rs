@@ -81,9 +81,16 @@ pub(super) fn change_undone_by(operation: &Operation) -> Option<String> {
 }
 
 /// Warns a user who retries an undo, or expects a second one to go further back, of the `repeated` change.
-pub(super) fn warn_of_second_undo(session: &Session, name: &str, repeated: Option<String>) {
+/// `cause` is the operation that is taken back. Without one, only the offsets look like those of an undo.
+pub(super) fn warn_of_second_undo(
+    session: &Session,
+    name: &str,
+    cause: Option<&Operation>,
+    repeated: Option<String>,
+) {
     let Some(change) = repeated else { return };
-    let message = format!("{name}: this takes back an undo, and so repeats {change}");
+    let undone = if cause.is_some() { "an undo" } else { "an undo or another return to earlier offsets" };
+    let message = format!("{name}: this takes back {undone}, and so repeats {change}");
     let remedy = "to go further back, choose an earlier event with --event";
     session.warn(Remark::manual(Code::RepeatsChange, message, remedy));
 }
