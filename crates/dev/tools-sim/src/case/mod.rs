@@ -202,7 +202,13 @@ impl Case {
 
     pub(crate) fn view(&self, machine: Machine) -> View<'_> {
         let ledgers = self.app.listeners.iter().map(|listener| &listener.topic.ledger).collect();
-        View { setup: &self.world.setup, machine, ledgers, changes: &self.changes }
+        View {
+            setup: &self.world.setup,
+            machine,
+            ledgers,
+            changes: &self.changes,
+            is_kept: self.profile.is_kept,
+        }
     }
 
     /// Tells the oracle that this author has made the changes of offsets that it does not know yet.

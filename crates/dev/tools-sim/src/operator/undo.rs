@@ -186,6 +186,13 @@ impl Case {
         if due != Undo::Plain {
             let mut events = offered_events(&plan);
             events.dedup();
+            if plan.errors.contains("`milepost group history` lists") {
+                let history =
+                    self.run(&format!("milepost group history {} --format json", self.app.group)).await;
+                let ids =
+                    list(&history.document["events"]).iter().rev().filter_map(|event| event["id"].as_str());
+                events.extend(ids.map(str::to_owned));
+            }
             for event in events {
                 let (command, plan) = self.plan_undo(&format!(" --event {event}")).await;
                 if plan.exit_code == 0 && self.flaw_of_undo(mishap, &plan).is_none() {

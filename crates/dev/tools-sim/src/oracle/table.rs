@@ -141,6 +141,8 @@ pub(crate) struct View<'a> {
     pub(crate) machine: Machine,
     pub(crate) ledgers: Vec<&'a Ledger>,
     pub(crate) changes: &'a [Change],
+    /// Whether the watcher renews the group's offsets. The ledger lacks a renewal that changes nothing.
+    pub(crate) is_kept: bool,
 }
 
 impl View<'_> {
@@ -303,6 +305,14 @@ impl View<'_> {
                 11
             };
             steps.push(Step { row: Some(row), passed: passed.clone(), members });
+            if row == 8 && self.may_be_renewed(before.time_ms..after.time_ms) {
+                let is_stopped = matches!(members, Members::StoppedInLog | Members::StoppedInClosePolls);
+                steps.push(Step {
+                    row: Some(if is_stopped { 9 } else { 11 }),
+                    passed: passed.clone(),
+                    members,
+                });
+            }
             // Row 6 does not check the return after a loss of one offset, which is often only a marker.
             if row == 6 && before.offset == Some(after.log.start - 1) {
                 steps.push(Step { row: Some(11), passed: passed.clone(), members });
@@ -320,6 +330,11 @@ impl View<'_> {
             }
         }
         steps
+    }
+
+    fn may_be_renewed(&self, period_ms: Range<i64>) -> bool {
+        self.is_kept
+            || self.changes.iter().any(|change| change.must_stay && period_ms.contains(&change.begin_ms))
     }
 
     fn is_ours(&self, commit: &Commit) -> bool {
