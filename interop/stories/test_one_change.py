@@ -178,7 +178,11 @@ def test_snapshots_of_either_form_can_be_compared(cli: Cli, group: Group, old: s
         assert (row["OLD"], row["NEW"]) == ("4", "9")
 
 
-def test_doctor_does_not_report_a_confirmed_reset(way: Way, group: Group, tmp_path: pathlib.Path) -> None:
+@pytest.mark.parametrize("kind", WAYS)
+@pytest.mark.parametrize("own_server", [{"settings": {"milepost.history.enable": "false"}}], indirect=True, ids=["like-kafka"])
+def test_doctor_does_not_report_a_confirmed_reset(kind: str, own_server: Server, own: Cli, name: str, tmp_path: pathlib.Path) -> None:
+    group = Group(own_server, name)
+    way = WAYS[kind](own, group.name, group.address)
     way.change(to="8")
     elsewhere = way.cli.run("doctor", group.name, "--snapshots", str(tmp_path / "other"))
     assert "offsets 4 to 7" in elsewhere.out + elsewhere.err, "only the folder of snapshots may tell that the reset was confirmed"
