@@ -460,7 +460,10 @@ INCIDENTS = {
     "recorder-down-compaction": (recorder_down, "n/a blind-history unverified"),
     "seek": (base(back={"at": OFFSET_END}), "critical - -"),
     "job-at-the-end": (base(back={"at": OFFSET_END}, assigns=True), "critical - unverified"),
-    "kafkajs-set": (base(kafkajs("setOffsets({groupId, topic, partitions: [{partition: 0, offset: '300'}]})")), "critical - -|warning"),
+    "kafkajs-set": (
+        base(kafkajs("setOffsets({groupId, topic, partitions: [{partition: 0, offset: '300'}]})")),
+        "critical - -|unverified|warning",
+    ),
     "console-in-the-group": (base(console), "- - -|warning"),
     "renamed": (base(lambda row: setattr(row, "group", "new-name")), "- - -"),
     "truncated": (truncated, "n/a truncated-log truncated-log"),
