@@ -237,9 +237,14 @@ impl OwnProbe {
         let wanted = Arc::downgrade(&has_passed);
         let mut store = (shared.connect)();
         let litter = shared.litter.clone();
+        let identity = Arc::clone(&shared.identity);
         let repeat = move || {
             while let Some(has_passed) = wanted.upgrade() {
-                match probe_store(&mut *store, &litter, size_bytes) {
+                // A standby's test reads too, and so does an idle owner to prove its role.
+                match identity
+                    .confirm(&mut *store)
+                    .and_then(|()| probe_store(&mut *store, &litter, size_bytes))
+                {
                     Ok(()) => return has_passed.store(true, Ordering::Relaxed),
                     Err(failure) => tracing::debug!("cannot write to the store: {failure}"),
                 }

@@ -182,7 +182,12 @@ impl Owner<'_> {
 
         // The store may have just come back for all.
         self.within(self.store_time(), is_as_good).await;
-        if !is_as_good() {
+        if is_as_good() {
+            return;
+        }
+        // The standby's test may have used up a little space that a full database had just freed.
+        let passes_again = self.find_successor(probe_bytes, |standby| standby.member == successor).await;
+        if passes_again.is_some() && !is_as_good() {
             tracing::warn!("this server cannot write to the store, but the server {} can", successor.name);
             self.give_to(&successor);
         }
