@@ -27,6 +27,8 @@ struct Counts {
 struct LastResults {
     success_at: Option<Instant>,
     failure: Option<(Instant, String)>,
+    /// Whether that failure has closely followed another one.
+    is_failure_repeated: bool,
 }
 
 impl Counts {
@@ -50,13 +52,14 @@ impl RequestCounts {
             .map(|(name, count)| (name, count.load(Ordering::Relaxed)))
     }
 
-    /// The reason of the last failure, unless the store has worked for some seconds since.
+    /// The reason of the last failure, unless the store has worked for some seconds since. A single failure
+    /// ends with the next success, because services fail now and then.
     #[must_use]
     pub fn present_error(&self) -> Option<String> {
         let last = self.0.last();
         let (failed_at, reason) = last.failure.as_ref()?;
         let has_succeeded_since = last.success_at.is_some_and(|success_at| success_at > *failed_at);
-        if has_succeeded_since && failed_at.elapsed() > FAILURE_LIFETIME {
+        if has_succeeded_since && (!last.is_failure_repeated || failed_at.elapsed() > FAILURE_LIFETIME) {
             return None;
         }
         Some(reason.clone())
@@ -96,7 +99,11 @@ impl Store for Counted {
             let mut last = self.counts.last();
             match &ended.result {
                 Ok(_) => last.success_at = Some(Instant::now()),
-                Err(failure) => last.failure = Some((Instant::now(), failure.reason.clone())),
+                Err(failure) => {
+                    let earlier = last.failure.replace((Instant::now(), failure.reason.clone()));
+                    last.is_failure_repeated =
+                        earlier.is_some_and(|(failed_at, _)| failed_at.elapsed() <= FAILURE_LIFETIME);
+                }
             }
         }
         all_ended
