@@ -160,8 +160,12 @@ impl Checker {
             checked.is_overdue = clock.since(*since) >= INCOMPLETE_TIMEOUT;
         }
 
-        self.watcher.learn_skips(&checked.examined.facts);
-        self.watcher.with_expiries(|expiries| expiries.learn(&checked.examined.facts));
+        // A check that a failing store has ended knows no group, which does not mean that they are gone.
+        let facts = &checked.examined.facts;
+        if !facts.groups.is_empty() || checked.examined.unreachable().is_none() {
+            self.watcher.learn_skips(facts);
+            self.watcher.with_expiries(|expiries| expiries.learn(facts));
+        }
         Ok(checked)
     }
 
