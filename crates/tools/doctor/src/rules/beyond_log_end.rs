@@ -31,20 +31,20 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
     if offset <= end {
         return None;
     }
+    let mut message = format!("the committed offset is {offset}, but the log ends at {end}");
+    if let Some(event) = facts.outside_commits.get(&(group.group.clone(), partition.name())) {
+        message += &format!("; the event {event} has set it there");
+        return Some((message, moves::undo(&group.group, event).with_topic(partition.name()).into()));
+    }
+
     // The log may belong to a recreated topic that the group has not read, so the fix must not skip its
     // records.
-    let message = match end.0 - start.0 {
-        0 => format!("the committed offset is {offset}, but the log ends at {end}"),
-        left => format!(
-            "the committed offset is {offset}, but the log ends at {end}; a reset to earliest reads what the log has now ({}), latest would skip it",
-            counted(left, "record")
-        ),
-    };
-    let fix = match facts.outside_commits.get(&(group.group.clone(), partition.name())) {
-        Some(event) => moves::undo(&group.group, event).with_topic(partition.name()),
-        None => moves::reset(&group.group, partition.name(), offset, "earliest"),
-    };
-    Some((message, fix.into()))
+    if start < end {
+        let left = counted(end.0 - start.0, "record");
+        message +=
+            &format!("; a reset to earliest reads what the log has now ({left}), latest would skip it");
+    }
+    Some((message, moves::reset(&group.group, partition.name(), offset, "earliest").into()))
 }
 
 #[cfg(test)]
@@ -67,6 +67,18 @@ mod tests {
             facts.groups[0].partitions = vec![PartitionFacts { log, ..partition(0, 11) }];
         });
         assert_eq!(in_empty_log, ["the committed offset is 11, but the log ends at 10"]);
+    }
+
+    #[test]
+    fn the_message_advises_no_reset_beside_an_undo() {
+        let found = findings(&RULE, |facts| {
+            facts.groups[0].partitions = vec![partition(0, 11)];
+            facts.outside_commits.insert(("g".to_owned(), "t:0".to_owned()), "1".to_owned());
+        });
+        assert_eq!(
+            found,
+            ["the committed offset is 11, but the log ends at 10; the event 1 has set it there"]
+        );
     }
 
     #[test]
