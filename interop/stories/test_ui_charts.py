@@ -415,7 +415,8 @@ def test_many_partitions_their_members_and_a_rebalance_fit_the_first_screen(page
         for name, member in zip(HOSTILE, members, strict=False):
             lag = sum(assigned.partition + 1 for assigned in member.assignment())
             expect(page.locator("#plot .row", has_text=name).locator(".figure").first).to_have_text(str(lag))
-        pin = page.locator("#plot .rebalance .pin").bounding_box()
+        # The page replaces its chart at each refresh.
+        pin = wait_until(page.locator("#plot .rebalance .pin").bounding_box)
         page.mouse.move(pin["x"] + 4, pin["y"])
         expect(page.locator(".popup")).to_contain_text(HOSTILE[0])
         assert page.locator("main script, main img").count() == 0
