@@ -97,19 +97,20 @@ func (m *member) subscribe(with puppet.Arguments) (puppet.Answer, error) {
 func (m *member) pollSome(wait time.Duration, most int) ([]puppet.Record, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
-	// ReadMessage commits what it reads, at the interval that was set; FetchMessage leaves that to "commit".
-	next := m.reader.FetchMessage
-	if m.autoCommit {
-		next = m.reader.ReadMessage
-	}
 	var records []puppet.Record
 	for len(records) < most {
-		message, err := next(ctx)
+		message, err := m.reader.FetchMessage(ctx)
 		if errors.Is(err, context.DeadlineExceeded) || temporary(err) {
 			return records, nil
 		}
 		if err != nil {
 			return nil, err
+		}
+		// ReadMessage does the same, but drops the message if the deadline passes between its two steps.
+		if m.autoCommit {
+			if err := m.reader.CommitMessages(context.Background(), message); err != nil {
+				return nil, err
+			}
 		}
 		m.polled[message.Partition] = message
 		one := puppet.Record{Partition: int32(message.Partition), Offset: message.Offset, Value: string(message.Value)}
