@@ -102,7 +102,7 @@ impl Plan<'_> {
                 "skips-records" => {
                     let passed = place.usable(old).unwrap_or(0)..new.unwrap_or(0);
                     // After a deletion, any new offset may belong to a replay.
-                    let may_end_replay = self.command == "undelete"
+                    let may_end_replay = text(&warning["message"]).contains("the undo ends a replay")
                         && self.places.iter().any(|other| {
                             other.ledger.topic == place.ledger.topic && other.committed.is_some()
                         });

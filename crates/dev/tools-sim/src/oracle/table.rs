@@ -435,6 +435,13 @@ impl View<'_> {
                 };
                 let [before, after] = [first_ms, second_ms].map(index_at);
                 sightings.insert((before, after, members));
+                // After a restart, a recorder has the offsets of its last poll, but not the member ids.
+                let restart = self.setup.watcher_outage.as_ref();
+                if members == Members::Lasting
+                    && restart.is_some_and(|down| (first_ms..second_ms).contains(&down.start))
+                {
+                    sightings.insert((before, after, Members::InEitherPoll));
+                }
                 if self.may_be_paused(&(first_ms..second_ms)) {
                     let others = [Members::Lasting, Members::StoppedInClosePolls, Members::Unseen];
                     sightings.extend(others.map(|members| (before, after, members)));
