@@ -88,6 +88,26 @@ fn note_covering_commits(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> 
     Ok(())
 }
 
+/// Does the same for partitions without an offset, whose logs have passed where the group is assumed to be.
+/// `starts` has their first offsets.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn note_covering_first_commits(
+    cluster: &mut Cluster,
+    group: &mut GroupFacts,
+    starts: &BTreeMap<TopicPartition, Offset>,
+) -> Result<(), ClientError> {
+    let partitions: Vec<TopicPartition> = starts.keys().cloned().collect();
+    for answer in groups::committed_in(cluster, &group.group, &partitions, Pending::Refused)?.values() {
+        let covered = covered_by_commits(answer.as_ref(), starts);
+        for facts in &mut group.partitions {
+            facts.is_covered_by_commit |= covered.contains(&facts.partition);
+        }
+    }
+    Ok(())
+}
+
 /// Returns the starts of the logs that have passed the committed offsets of a group.
 fn starts_beyond_offsets(group: &GroupFacts) -> BTreeMap<TopicPartition, Offset> {
     let mut starts = BTreeMap::new();

@@ -132,7 +132,7 @@ impl PartitionFacts {
     /// The state of the position.
     #[must_use]
     pub fn standing(&self) -> PositionStatus {
-        if self.is_covered_by_commit {
+        if self.is_covered_by_commit && self.position != Position::Never {
             return PositionStatus::Inside;
         }
         PositionStatus::classify(&self.position, self.log.as_ref())

@@ -1,4 +1,4 @@
-//! Reads all committed offsets of groups.
+//! Reads the committed offsets of groups.
 
 use std::collections::BTreeMap;
 
@@ -24,5 +24,21 @@ pub fn committed(
 ) -> Result<PerGroup<Commits>, ClientError> {
     each_group(cluster, groups, |connection, groups, deadline, found| {
         offset_fetch::ask(connection, groups, Wanted::All, pending, deadline, found)
+    })
+}
+
+/// Returns the offsets of a group in these partitions. Unlike [`committed`], this also tells of a pending
+/// offset that is the first in its partition.
+///
+/// # Errors
+/// If the cluster does not answer. The group and each partition have their own error.
+pub fn committed_in(
+    cluster: &mut Cluster,
+    group: &str,
+    partitions: &[TopicPartition],
+    pending: Pending,
+) -> Result<PerGroup<Commits>, ClientError> {
+    each_group(cluster, &[group], |connection, groups, deadline, found| {
+        offset_fetch::ask(connection, groups, Wanted::Named(partitions), pending, deadline, found)
     })
 }

@@ -22,7 +22,7 @@ mod unlisted;
 
 pub use crate::committed_offset::{Committed, Pending};
 pub use alter::{alter, check_retention_commits};
-pub use commits::{Commits, committed};
+pub use commits::{Commits, committed, committed_in};
 pub use delete::delete;
 pub use delete_offsets::delete_offsets;
 pub use describe::{

@@ -28,6 +28,7 @@ impl Monitor {
         room: &mut Room,
     ) -> Result<Vec<GroupFacts>, ClientError> {
         self.place_protected(cluster, &mut groups);
+        self.note_pending_first_commits(cluster, &mut groups)?;
 
         let mut needing_status = Vec::new();
         let mut left_out = Vec::new();

@@ -13,6 +13,7 @@
 
 mod ages;
 mod deletions;
+mod first_commits;
 mod groups;
 mod lagging;
 mod loss;
@@ -352,6 +353,7 @@ impl Monitor {
         let now = self.clock.now();
 
         self.place_protected(cluster, &mut groups);
+        self.note_pending_first_commits(cluster, &mut groups)?;
         self.learn_about_unread_records(cluster, &mut groups, now)?;
 
         let mut statuses = Vec::with_capacity(groups.len());

@@ -125,6 +125,8 @@ fn observe_partition<'a>(
     lane.holder = holder(partition, description);
     lane.limit_source = retention.unwrap_or_default().source;
     if lane.is_uncommitted {
+        // Without the start, no deleted record counts as lost.
+        lane.start.take_if(|_| partition.is_covered_by_commit);
         let end = log.stable_end.unwrap_or(log.end.offset);
         lane.end = number(end);
         if end < log.end.offset {
