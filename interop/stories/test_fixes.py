@@ -172,6 +172,9 @@ def reset_of_stopped_group(request, kind):
             service.read_on(step)
     service.write(10)
     commit(service, 15)
+    if kind == "assign":
+        # Commits from outside that follow within two seconds count as parts of the same reset.
+        time.sleep(2.5)
     service.run()
     fix = fix_of(service, "skipped-records")
     if kind == "assign":

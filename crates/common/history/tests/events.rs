@@ -7,7 +7,7 @@ use milepost_records::offsets::consumer_group::{
     ConsumerGroupKey, ConsumerGroupMemberMetadataValue, ConsumerGroupPart, ConsumerGroupRecord,
 };
 
-use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, SOURCE, place, settings};
+use crate::rig::{DAY_MS, HOUR_MS, Rig, SOURCE, place, settings};
 
 #[test]
 fn progress_is_no_event_but_a_rewind_and_a_reset_are() {
@@ -298,19 +298,4 @@ fn the_resets_of_a_known_tool_never_count_as_a_consumer() {
     rig.consume("g", &[(0, 10)]);
     (2..10).for_each(|step| rig.commit("g", &[(0, step * 10)]));
     assert_eq!(rig.events().iter().filter(|event| event.0 == Reset).count(), 8);
-}
-
-#[test]
-fn a_consumer_with_assign_that_starts_right_after_a_reset_is_no_part_of_it() {
-    let mut rig = Rig::new();
-    rig.commit("g", &[(0, 5), (1, 5)]);
-    rig.wait(MINUTE_MS);
-    let epoch = rig.leader_epoch.take();
-    rig.commit("g", &[(0, 15)]);
-    rig.leader_epoch = epoch;
-    rig.commit("g", &[(1, 15)]);
-
-    let history = rig.history();
-    let resets = history.events.iter().filter(|event| event.kind == Reset);
-    assert_eq!(resets.map(|reset| reset.moves.len()).collect::<Vec<_>>(), [1, 1]);
 }

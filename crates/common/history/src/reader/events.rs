@@ -159,11 +159,6 @@ fn is_later_part(earlier: &Event, later: &Event) -> bool {
         return false;
     }
 
-    // A tool that drops leader epochs adds none, so that is a consumer with `assign()` which has just started.
-    if earlier.moves.iter().all(Move::drops_epoch) && later.moves.iter().any(Move::has_epoch_after) {
-        return false;
-    }
-
     // One action changes each partition once, so a repeated partition shows a second action.
     later.moves.iter().all(|moved| earlier.index_of_move(&moved.place).is_none())
 }
