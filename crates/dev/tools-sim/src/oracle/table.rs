@@ -23,6 +23,8 @@ const POLL_GAP_MS: i64 = 16 * SECOND;
 const CLOSE_POLLS_MS: i64 = 3 * SECOND;
 /// The recorder polls a stopped group every second for at least this long.
 const CLOSELY_POLLED_MS: i64 = 14 * MINUTE;
+/// The recorder stores the polled offsets every minute.
+const STORED_WITHIN_MS: i64 = MINUTE + POLL_GAP_MS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Claim {
@@ -385,6 +387,13 @@ impl View<'_> {
         })
     }
 
+    /// Whether the recorder may have restarted between these polls. It then goes on from the offsets that it
+    /// has last stored, and knows no member ids.
+    fn may_span_restart(&self, polls_ms: Range<i64>) -> bool {
+        let outage = self.setup.watcher_outage.as_ref();
+        outage.is_some_and(|down| polls_ms.start < down.end && down.start - STORED_WITHIN_MS < polls_ms.end)
+    }
+
     /// What the log shows: the indexes of two commits, and the members.
     fn log(&self, commit: &Commit, index: usize) -> BTreeSet<(usize, usize, Members)> {
         let had_members = self.stays_ms().any(|stay_ms| stay_ms.start <= commit.time_ms);
@@ -435,11 +444,7 @@ impl View<'_> {
                 };
                 let [before, after] = [first_ms, second_ms].map(index_at);
                 sightings.insert((before, after, members));
-                // After a restart, a recorder has the offsets of its last poll, but not the member ids.
-                let restart = self.setup.watcher_outage.as_ref();
-                if members == Members::Lasting
-                    && restart.is_some_and(|down| (first_ms..second_ms).contains(&down.start))
-                {
+                if members == Members::Lasting && self.may_span_restart(first_ms..second_ms) {
                     sightings.insert((before, after, Members::InEitherPoll));
                 }
                 if self.may_be_paused(&(first_ms..second_ms)) {
