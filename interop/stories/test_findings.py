@@ -174,7 +174,7 @@ def test_an_offset_that_jumped_beyond_the_end_goes_back_to_where_it_was(cli, own
         team.commit(connection, "billing", {("orders", 0): 5000})
 
     [alert] = wait_until(lambda: receiver.alerts("/all", "beyond-log-end"))
-    assert "the offset jumped from 50 while the log did not shrink" in alert["cost"] and "recreated" not in alert["cost"]
+    assert "has set it there" in alert["cost"] and "recreated" not in alert["cost"]
     assert "orders:0: 50, verified" in cli.run(*shlex.split(alert["fix"])[1:], "--yes").ok()
 
 

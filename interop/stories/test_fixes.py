@@ -180,6 +180,10 @@ def reset_of_stopped_group(request, kind):
     if kind == "assign":
         service.apply(plain_undo(service))
         assert service.offsets() == [5, 16]
+        # Only steady commits show that such a consumer has read the records. After a short run, the fix would go back again.
+        with service.running() as step:
+            for _ in range(5):
+                service.read_on(step)
     apply_twice(service, fix, replays=1)
 
 
