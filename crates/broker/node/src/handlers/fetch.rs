@@ -23,7 +23,7 @@ use crate::cluster::placement::Broker;
 use crate::fetch_sessions::{SessionId, SessionPartition};
 use crate::node::Node;
 use crate::request::{ConnectionId, RequestKey};
-use crate::schedule::crowd::Patience;
+use crate::schedule::crowd::WaitLength;
 use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
 use plan::{FetchPlan, PlanSession, refuse_session};
 use read::{Answer, Answers, Found, Progress};
@@ -180,12 +180,12 @@ impl Look {
         let mut end = deadline;
         if let Some(crowd) = node.crowd() {
             let is_idle = answers.bytes == 0 && !is_downloading && node.is_idle_consumer(&key);
-            let patience = if is_idle && key.version >= LONGER_WAITS_FROM {
-                Patience::Longer
+            let length = if is_idle && key.version >= LONGER_WAITS_FROM {
+                WaitLength::Longer
             } else {
-                Patience::AsAsked
+                WaitLength::AsAsked
             };
-            end = crowd.end_of_wait(key.admitted, deadline, patience);
+            end = crowd.end_of_wait(key.admitted, deadline, length);
         }
 
         let partitions = plan.partitions();

@@ -32,7 +32,7 @@ impl Node {
 
     /// `None` while few fetches wait.
     pub(crate) fn crowd(&self) -> Option<Crowd> {
-        Crowd::of(self.fetch_waits.len(), self.settings().fetch_crowd_size)
+        Crowd::if_reached(self.fetch_waits.len(), self.settings().fetch_crowd_size)
     }
 
     /// Whether the latest fetches of this client were empty, and it waits for nothing but this one.

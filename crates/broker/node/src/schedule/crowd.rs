@@ -20,7 +20,7 @@ const GRID_WAIT_MIN_MS: u64 = 4 * GRID_MS;
 
 /// Whether a fetch may wait longer than it asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum WaitLength {
     /// It may not.
     AsAsked,
     /// Its consumer is idle, and its client tolerates a late response.
@@ -36,7 +36,7 @@ pub(crate) struct Crowd {
 
 impl Crowd {
     /// `None` if fewer than `size` fetches wait, or if `size` is 0.
-    pub(crate) fn of(waiting_count: usize, size: usize) -> Option<Self> {
+    pub(crate) fn if_reached(waiting_count: usize, size: usize) -> Option<Self> {
         if size == 0 || waiting_count < size {
             return None;
         }
@@ -44,11 +44,11 @@ impl Crowd {
     }
 
     /// When a fetch ends that began at `began` and asked to wait until `deadline`.
-    pub(crate) fn end_of_wait(self, began: Instant, deadline: Instant, patience: Patience) -> Instant {
+    pub(crate) fn end_of_wait(self, began: Instant, deadline: Instant, length: WaitLength) -> Instant {
         let asked_ms = deadline.ms_since(began);
-        let wait_ms = match patience {
-            Patience::AsAsked => asked_ms,
-            Patience::Longer => self.longer_wait_ms(asked_ms),
+        let wait_ms = match length {
+            WaitLength::AsAsked => asked_ms,
+            WaitLength::Longer => self.longer_wait_ms(asked_ms),
         };
 
         let end = began.plus_ms(wait_ms);
