@@ -10,7 +10,7 @@ from harness.member import Refused
 from harness.patience import wait_until
 from harness.secured import SCRAM, SCRAM_PASSWORD, Secured, login
 
-# What docs/security/permissions.md tells users to give to an application. The names of topics and groups begin with the prefix.
+# What docs/security.md tells users to give to an application. The names of topics and groups begin with the prefix.
 PREFIX = ["--resource-pattern-type", "prefixed"]
 RIGHTS = {
     "write to the topic": ["--operation", "Write", "--topic", "story-", *PREFIX],
