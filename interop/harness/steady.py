@@ -13,7 +13,7 @@ a new group begins at the earliest record. Each 50 ms it produces a record whose
     crashed GROUP    a consumer of KafkaJS has run out of retries
 
 Further settings may come before the two arguments: NAME=VALUE for Java, librdkafka and the `retry` of KafkaJS, and flags for
-franz-go. The transactional producer of librdkafka always has the setting that docs/clusters-failures.md demands.
+franz-go. The transactional producer of librdkafka always has the setting that docs/clusters.md demands.
 """
 
 import itertools

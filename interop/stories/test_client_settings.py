@@ -1,4 +1,4 @@
-"""Clients with the settings of docs/clusters-failures.md go through restarts, a frozen owner and kills. `-s` prints their pauses."""
+"""Clients with the settings of docs/clusters.md go through restarts, a frozen owner and kills. `-s` prints their pauses."""
 
 import contextlib
 import os

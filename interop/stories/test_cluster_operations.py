@@ -503,7 +503,7 @@ def test_a_rolling_restart_fails_no_request_and_rebalances_no_group(start, clien
 
 
 def test_a_store_that_is_down_rebalances_no_group(start, clients, name):
-    """OUTAGE_SECONDS=600 makes this the measurement of docs/clusters.md, with the usual sessions of 45 s."""
+    """OUTAGE_SECONDS=600 makes this the measurement of docs/stores.md, with the usual sessions of 45 s."""
     cluster, operator = start(failover=() if OUTAGE_SECONDS else PATIENT)
     loads = working(clients, cluster, name, session_timeout_ms=45_000 if OUTAGE_SECONDS else OUTLASTS_THE_STORY_MS)
     for application, load in loads.items():

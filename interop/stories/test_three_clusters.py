@@ -1,4 +1,4 @@
-"""Follows docs/clusters-three.md. A machine is a set of processes here, and each of its ports is a free one of 127.0.0.1."""
+"""Follows the three clusters of docs/clusters.md. A machine is a set of processes here, and each port a free one of 127.0.0.1."""
 
 import contextlib
 import shlex
@@ -14,11 +14,8 @@ from harness.server import free_port
 
 pytestmark = [pytest.mark.own_binary, pytest.mark.timeout(900)]
 
-START, SPREAD = (
-    block.replace("\\\n", "").splitlines()
-    for language, block in BLOCK.findall((DOCS / "clusters-three.md").read_text())
-    if language == "sh"
-)
+SECTION = (DOCS / "clusters.md").read_text().split("## Three clusters on three machines\n")[1].split("\n## ")[0]
+START, SPREAD = (block.replace("\\\n", "").splitlines() for language, block in BLOCK.findall(SECTION) if language == "sh")
 # No server takes a busy machine for a failure. A killed one is noticed at once all the same.
 PATIENT = ("--failover-ms", "30000")
 SPREAD_OWNERS = {"orders": "a", "payments": "b", "clicks": "c"}

@@ -1,4 +1,4 @@
-# A cluster of three servers and its store, for trying it on one machine: see docs/deploy.md.
+# A cluster of three servers and its store, for trying it on one machine: see docs/clusters.md.
 # Clients on this machine use localhost:9092,localhost:9093,localhost:9094; other containers use a:29092,b:29092,c:29092.
 
 x-server: &server

@@ -1,4 +1,4 @@
-# A cluster of three servers: see docs/deploy.md. The secret milepost-store has the address of their store (STORE) and its credentials.
+# A cluster of three servers: see docs/clusters.md. The secret milepost-store has the address of their store (STORE) and its credentials.
 
 # Clients begin here: bootstrap.servers=milepost:9092
 apiVersion: v1

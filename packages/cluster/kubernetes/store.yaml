@@ -1,5 +1,5 @@
 # A store for trying the cluster. It keeps one copy and does not wait for its disk. For data that matters, leave this file out, and create
-# the secret for a store of your own: see docs/deploy.md.
+# the secret for a store of your own: see docs/clusters.md.
 
 apiVersion: v1
 kind: Secret
