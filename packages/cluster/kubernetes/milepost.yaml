@@ -133,7 +133,7 @@ spec:
             requests:
               cpu: 250m
               memory: 2Gi
-            # The server derives its ceiling from the limit, or else from the whole node: see docs/limits/sizing.md.
+            # The server derives its ceiling from the limit, or else from the whole node: see docs/limits.md.
             limits:
               memory: 2Gi
           securityContext:
