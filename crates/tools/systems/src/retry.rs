@@ -3,6 +3,9 @@
 //! A request is repeated if the cause of its failure can pass and a second request does no harm: the request
 //! only reads, it has a condition that holds only once, or the server has clearly refused it. A server that
 //! accepts no connection fails at once, because its address is usually wrong.
+//!
+//! The retries end at `--timeout`, and obey the header `Retry-After` of Connect and Pulsar. A failed login is
+//! not repeated.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -12,6 +12,14 @@
 //!
 //! A *look* is one read of an address.
 //! A `Tally` has a reader's time of creation and its count of deliveries, if the system tells them.
+//!
+//! A loss is known in three cases: a slot of PostgreSQL is created again at a later position; a durable
+//! consumer of NATS, with the same filter and the `deliver_policy` `new` or `all`, has passed more messages
+//! than it got; or the stream of such a consumer is created again while messages wait.
+//!
+//! The recorder cannot see what happens between two looks. So the records that the old reader has processed
+//! after the last look count as skipped. If milepost moves the new reader before the next look, the history
+//! has that move, but not the recreation.
 
 use super::{Change, Loss, What};
 use crate::rules::shared::READER_REPLACED;

@@ -1,4 +1,7 @@
 //! Turns one Kafka source of a checkpoint into a reader.
+//!
+//! Checkpoint files do not show whether a job is running. If the address names a job's checkpoint folder, the
+//! state is unknown. Once the newest checkpoint is an hour old, milepost assumes that the job has stopped.
 
 use std::time::UNIX_EPOCH;
 

@@ -1,4 +1,8 @@
 //! Joins leases, shards and probes into lanes, and judges whether each checkpoint is still within the data.
+//!
+//! A loss is reported in only three cases: an earlier look saw the unread record before it expired; a whole
+//! shard has expired before the application finished it; or the last processed record has expired, and the
+//! next record expires within ten minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! The table of leases in DynamoDB.
+//!
+//! If a worker starts and takes a lease during a move, milepost does not overwrite that lease. In each lease
+//! that it does write, it clears the owner and the pending checkpoint.
 
 use milepost_positions::{Cause, Position, Problem};
 use serde_json::{Value, json};

@@ -1,4 +1,8 @@
 //! The rules that only NATS has.
+//!
+//! A gap before the stream's oldest message is the critical `below-log-start`, and one in the middle of the
+//! stream is `unread-gap`. If the gap may be harmless, the first is at most the warning `below-log-start` or
+//! the notice `unread-gap`, and the second is no finding.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, each_lane, each_reader, shared};
 use milepost_positions::{Lane, Listing, Measure, PositionStatus, Reader, Unit};

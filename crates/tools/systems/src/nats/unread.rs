@@ -1,5 +1,10 @@
 //! Messages that are in no consumer's lag, although they wait: those of a mirror's origin, and jobs that no
 //! filter takes.
+//!
+//! For a source, or a mirror of a stream in another domain, the check detects only a reported error or a loss
+//! of contact with the origin. If a mirror is at sequence 100 and its origin is created again, the mirror
+//! skips the first 100 new messages. milepost can report that only until the new stream has reached that
+//! number.
 
 use milepost_model::Timestamp;
 use milepost_positions::rules::{Rule, RuleInfo, Severity};

@@ -2,6 +2,8 @@
 //!
 //! When somebody only publishes the table again, or refreshes with `copy_data = false`, both catalogues look
 //! healthy, and the missed rows never arrive. Only an earlier look shows that.
+//!
+//! So milepost keeps warning only on the machines where it has seen the problem before.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,8 @@
 //! `two_phase` and `failover`, which the copy of a slot lacks. Only a command of the replication protocol
 //! sets them again.
+//!
+//! The undo takes the slot back only on the primary, so a standby still skips the changes. It logs `cannot
+//! synchronize local slot` until the reader has passed them.
 
 use milepost_positions::{Address, Reader, Target};
 use serde::Deserialize as _;

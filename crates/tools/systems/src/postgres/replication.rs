@@ -1,4 +1,7 @@
 //! The rules about standbys, and about slots that stand still.
+//!
+//! A WAL archiver does not count as a standby. If the role lacks `pg_monitor`, milepost recognises an
+//! archiver by `backup`, `receivewal` or `receive_wal` in its application name.
 
 use milepost_positions::rules::{Alarm, Hit, Rule, RuleInfo, Severity, Survey, each_reader, shared};
 use milepost_positions::{Listing, Reader};

@@ -12,6 +12,9 @@
 //! Index 4 has two names: the end of ledger 7 ("after 7:3"), and the start of ledger 19 ("after 19:-1").
 //! Pulsar may delete ledger 7 or add ledger 19 between two looks, so such a place carries both names, and
 //! equals each of them.
+//!
+//! The position in an empty partition can change without any consumer activity, because Pulsar opens a new
+//! ledger each time it loads the topic.
 
 use std::cmp::Ordering;
 use std::fmt;

@@ -2,6 +2,9 @@
 //!
 //! Pulsar accepts any place and silently goes to the next entry that exists, so each target is looked up here
 //! first.
+//!
+//! A reset forgets the acknowledgements after the position, so a partly acknowledged batch comes again in
+//! full.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

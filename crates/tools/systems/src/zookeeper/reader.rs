@@ -1,4 +1,6 @@
 //! Turns the nodes of groups into readers.
+//!
+//! A group counts as active while a consumer is registered in its node `/consumers/GROUP/ids`.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,10 @@
 //! A cluster does not know who commits. Flink never joins its group, and at each checkpoint it commits
 //! offsets with neither a leader epoch nor metadata. Most consumers and milepost commit an epoch. Other tools
 //! may not, but they commit once, which only the log shows.
+//!
+//! Other programs that use `assign()` leave the same commits, and get the warning too, although they follow
+//! the reset. A real Flink group gets no warning if milepost has just reset it, or if it has only one or two
+//! commits per partition and the last is less than a day old.
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::{ClientError, Cluster};
