@@ -1,7 +1,7 @@
 """Measures `milepost-consumer` and Confluent's parallel consumer in turn, with 10 ms of waiting for each record.
 
-It needs Linux, a JDK with Maven, confluent-kafka, and a broker without the topic `orders`. docs/consumer-library.md has the
-commands and the results.
+It needs Linux, a JDK with Maven, confluent-kafka, and a broker without the topic `orders`. contributing/evidence.md has the
+commands.
 """
 
 import argparse

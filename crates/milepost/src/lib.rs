@@ -68,6 +68,8 @@
 //! 16 MiB each. Each commit appends a record. The library compacts a log that has grown far beyond its live
 //! records, a little with each call, so that it stays below twice its live bytes or 16 MiB.
 //! [`OffsetStore::compact`] compacts everything at once.
+//!
+//! Keep at least 8 MiB free on the disk, or every write fails with `Error::NoSpace`.
 
 mod call;
 mod compaction;

@@ -104,7 +104,7 @@ impl Consumer {
     }
 
     /// As [`Self::process`], for the batches of [`Self::recv_batch`]. The result counts for each record of
-    /// the batch.
+    /// the batch. If `Record::is_revoked` has returned `true` for any record, all of them come again.
     ///
     /// # Errors
     /// The error that stopped the consumer.
@@ -274,7 +274,8 @@ impl Consumer {
     /// Waits for the next batch, as [`Options::batch`] describes it. Finish or fail each of its records.
     ///
     /// A batch may span partitions. Records that wait for each other are in their order, and a retry comes
-    /// alone.
+    /// alone, unless the failure was temporary. If order matters and one record fails, fail the rest of the
+    /// batch too.
     ///
     /// # Errors
     /// As [`Self::recv`].
@@ -305,6 +306,9 @@ impl Consumer {
 
     /// As [`Self::stop`], with a deadline for the whole stop. Its last quarter, at most 10 s, is kept for the
     /// commit. If anything is left undone, the consumer ends with [`Error::Undone`].
+    ///
+    /// Async handlers are cancelled at the deadline. Handlers on threads cannot be cancelled, so they can
+    /// delay the stop beyond it.
     pub fn stop_within(&self, timeout: Duration) {
         self.running.stop_within(timeout);
     }

@@ -2,6 +2,8 @@
 //!
 //! A *letter* is the copy of such a record. The *dispatch*, which hands out the work, finishes the record
 //! once its letter is stored.
+//!
+//! A letter larger than 1 MB is compressed with lz4, unless the caller sets `compression.type`.
 
 use std::sync::Arc;
 

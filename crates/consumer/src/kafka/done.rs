@@ -13,6 +13,9 @@
 //! c  = 2 unfinished             offsets 103 and 104
 //! 2i = 2 * 26 + 8 finished      offsets 105 to 164
 //! ```
+//!
+//! The text is limited to 4,096 bytes, which is up to 2,000 gaps. A finished record that does not fit is
+//! processed again.
 
 use std::collections::VecDeque;
 use std::ops::Range;

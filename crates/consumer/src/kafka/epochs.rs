@@ -2,6 +2,9 @@
 //!
 //! rdkafka has no call for that, but its client checks the epoch of a seek. So a second client seeks, and
 //! reports a truncation as an error.
+//!
+//! The check is impossible for a commit without a leader epoch, such as one that was made during a rebalance,
+//! or before the consumer had read any record.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

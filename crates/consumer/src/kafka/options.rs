@@ -153,6 +153,9 @@ impl Options {
     /// Lets a [`crate::SqlConsumer`] notice a log that was truncated, even if the copy in its group lags
     /// behind. The table of [`crate::sql::CREATE_LAST_RECORDS`] must exist. A [`crate::Consumer`] does not
     /// need this, because its commits have a leader epoch.
+    ///
+    /// The check compares the last processed record with the one now at that offset. If the record is gone,
+    /// as after compaction, the check only logs a warning.
     pub fn check_last_record(self) -> Self {
         Self { checks_last_record: true, ..self }
     }
