@@ -22,7 +22,8 @@ from harness.server import free_port
 
 pytestmark = pytest.mark.own_binary
 
-EXAMPLES = dict(BLOCK.findall((DOCS / "team/kubernetes.md").read_text()))
+SECTION = (DOCS / "team.md").read_text().split("## The Helm chart\n")[1].split("\n## ")[0]
+EXAMPLES = dict(BLOCK.findall(SECTION))
 SMALLEST = {"image": "milepost", "clusters": {"eu": {"bootstrap": "127.0.0.1:1"}}}
 
 

@@ -1,4 +1,4 @@
-# Only `image` and the `bootstrap` of one cluster are required: see docs/team/kubernetes.md.
+# Only `image` and the `bootstrap` of one cluster are required: see docs/team.md.
 
 # milepost's image, in a registry that your nodes reach.
 image: ""
