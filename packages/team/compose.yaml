@@ -20,6 +20,7 @@ services:
       XDG_CONFIG_HOME: /etc
       # The user of the image owns this folder.
       XDG_DATA_HOME: /var/lib/kafka/data
+      XDG_CACHE_HOME: /var/lib/kafka/data/cache
       # Otherwise glibc keeps free memory for each thread.
       MALLOC_ARENA_MAX: "2"
     env_file: secrets.env

@@ -81,6 +81,8 @@ spec:
               value: /etc
             - name: XDG_DATA_HOME
               value: /data
+            - name: XDG_CACHE_HOME
+              value: /data/cache
             # Otherwise glibc keeps free memory for each thread.
             - name: MALLOC_ARENA_MAX
               value: "2"
