@@ -9,8 +9,11 @@ use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_model::{PartitionIndex, Timestamp, TopicId};
 
 use crate::commands::doctor_history::{ago, committed, server_with_offsets};
+use crate::commands::exporter::series;
+use crate::commands::group_describe::commit;
 use crate::commands::proxy::{FETCH, LIST_OFFSETS, Proxied};
-use crate::commands::support::Server;
+use crate::commands::released::word;
+use crate::commands::support::{Server, eventually};
 
 /// The log is large enough for the cache.
 const COMMITS: i64 = 4_000;
@@ -153,4 +156,34 @@ fn a_leader_that_stays_away_is_an_error_after_a_round() {
     while pass.check().is_ok() {
         assert!(pass.fetch(&mut cluster).unwrap().is_some());
     }
+}
+
+#[test]
+fn an_exporter_reports_a_small_partition_while_it_still_reads_a_large_one() {
+    let proxied = Proxied::start_with(&[
+        "--set=milepost.history.enable=false",
+        "--set=offsets.topic.num.partitions=2",
+        "--set=log.cleaner.min.compaction.lag.ms=3600000",
+    ]);
+    let server = &proxied.server;
+    server.run(&["topic", "create", "t", "--partitions", "100"]).ok();
+    server.run_with(&["produce", "t", "--partition", "0"], "a\nb\nc\n").ok();
+    // The groups `a` and `b` lie in different partitions of the log.
+    commit(server, "a", &[(0, 0, Some(0), "")]);
+    commit(server, "a", &[(0, 3, None, "")]);
+    let large = "m".repeat(4_000);
+    for metadata in [large.as_str(); 75].into_iter().chain([""]) {
+        commit(server, "b", &Vec::from_iter((0..100).map(|partition| (partition, 0, None, metadata))));
+    }
+
+    proxied.slow_down_fetches(300_000.0);
+    let mut exporter = server.spawn(&["exporter", "--listen=0", "--interval=1"]);
+    let address = word(&exporter.line(), "listen=");
+    let wanted = [
+        r#"milepost_finding{system="kafka",reader="a",rule="skipped-records""#,
+        "milepost_checks_incomplete 1",
+    ];
+    eventually("the skip shows during the reading", || series(&address, &wanted).len() == 2);
+    exporter.signal("TERM");
+    exporter.end().ok();
 }

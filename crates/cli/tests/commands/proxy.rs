@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread;
+use std::time::Duration;
 
 use crate::commands::support::Server;
 
@@ -44,6 +45,7 @@ struct Losses {
     /// The API keys of all requests, lost or not.
     requests: Arc<Mutex<Vec<i16>>>,
     disguises: Arc<Mutex<BTreeMap<i16, Disguise>>>,
+    fetched_bytes_per_second: Arc<OnceLock<f64>>,
 }
 
 impl Losses {
@@ -63,10 +65,15 @@ pub(crate) struct Proxied {
 
 impl Proxied {
     pub(crate) fn start() -> Self {
+        Self::start_with(&[])
+    }
+
+    pub(crate) fn start_with(flags: &[&str]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let advertised = format!("advertised.listeners=PLAINTEXT://127.0.0.1:{port}");
-        let mut server = Server::start_with(tempfile::tempdir().unwrap(), &["--set", &advertised]);
+        let flags = [flags, &["--set", &advertised]].concat();
+        let mut server = Server::start_with(tempfile::tempdir().unwrap(), &flags);
         let behind = std::mem::replace(&mut server.bootstrap, format!("127.0.0.1:{port}"));
         let losses = Losses::default();
         let of_threads = losses.clone();
@@ -88,6 +95,11 @@ impl Proxied {
     pub(crate) fn disguise(&self, api: i16, of_client: &[u8], of_server: &[u8]) {
         let disguise = Disguise { of_client: of_client.to_vec(), of_server: of_server.to_vec() };
         self.losses.disguises.lock().unwrap().insert(api, disguise);
+    }
+
+    /// Delays each answer to a Fetch from now on, as a slow line would.
+    pub(crate) fn slow_down_fetches(&self, bytes_per_second: f64) {
+        self.losses.fetched_bytes_per_second.set(bytes_per_second).unwrap();
     }
 
     /// The API keys of the requests since the last call.
@@ -130,6 +142,9 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
             let api = asked_too.lock().unwrap().remove(&number(&frame[4..8])).unwrap();
             if let Some(disguise) = losses_too.disguises.lock().unwrap().get(&api) {
                 replace(&mut frame, &disguise.of_server, &disguise.of_client);
+            }
+            if let (FETCH, Some(rate)) = (api, losses_too.fetched_bytes_per_second.get()) {
+                thread::sleep(Duration::from_secs_f64(frame.len() as f64 / rate));
             }
             if !losses_too.take(api, Loss::Answer) && to_client.write_all(&frame).is_err() {
                 break;

@@ -127,11 +127,12 @@ impl Checker {
                 earlier: checks.continuity.earlier(),
                 added: self.added_partitions(),
             },
-            history: if is_reading { LogTime::AtMost(Duration::ZERO) } else { self.log_time(&checks) },
+            history: if is_reading { LogTime::AtMost(LATER_WAIT) } else { self.log_time(&checks) },
             ..Query::default()
         };
         let mut checked = self.examine(&mut checks.connection, &query)?;
         checks.is_first = false;
+        self.background.note_check(clock.instant());
         if let Some(request) = checked.examined.unfinished.take()
             && !is_reading
         {
@@ -169,9 +170,10 @@ impl Checker {
         Ok(checked)
     }
 
-    /// Returns true once after a long reading of `__consumer_offsets` has ended. The next check is due then.
+    /// Returns true once when a long reading of `__consumer_offsets` may have finished further partitions.
+    /// The next check is due then.
     pub fn take_is_outdated(&self) -> bool {
-        self.background.take_has_ended()
+        self.background.take_has_advanced(self.watcher.session.clock.instant())
     }
 
     /// Returns the groups that the polls know so well that a check need not read their recorded commits.
