@@ -210,6 +210,23 @@ fn a_reader_that_is_not_a_member_is_found_while_it_commits() {
 }
 
 #[test]
+fn strict_refuses_a_change_while_a_reader_that_is_not_a_member_commits() {
+    let commits = |group: &'static str, last_ms: i64| {
+        (1..=4).map(move |offset| committed(group, offset, ago(last_ms + (4 - offset) * 5_000), None))
+    };
+    let server = server_with(commits("ended", HOUR_MS).chain(commits("running", -MINUTE_MS)));
+    let rewind = |group, flag| server.run(&["group", "reset", group, "1", "--topic=t", "--yes", flag]);
+
+    let refused = rewind("running", "--strict");
+    assert!(
+        refused.code == 1 && refused.stderr.contains("WARNING: running: a consumer without"),
+        "{refused:?}"
+    );
+    assert_eq!(server.run(&["group", "export", "running", "--as", "csv"]).lines(), ["t,0,4"]);
+    rewind("ended", "--strict").ok();
+}
+
+#[test]
 fn a_connector_that_does_not_run_is_found_if_there_are_workers() {
     let connector = |name| [committed(name, 5, ago(0), None), shared(name, 1, 1), shared(name, 2, 0)];
     let workers = |members| shared_by("connect", "the-workers", 1, members);

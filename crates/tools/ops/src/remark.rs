@@ -17,6 +17,8 @@ pub struct Remark {
     pub message: String,
     /// What to do about it.
     pub remedy: Remedy,
+    /// Whether records, positions or state may be lost, or stay unread. `--strict` does not accept that.
+    pub may_lose_records: bool,
 }
 
 /// The kinds of warnings and refusals.
@@ -127,8 +129,8 @@ pub enum Remedy {
 }
 
 impl Code {
-    /// Whether records, positions or state may be lost, or stay unread.
-    pub const fn may_lose_records(self) -> bool {
+    /// Whether each remark of this kind is about a possible loss.
+    const fn may_lose_records(self) -> bool {
         matches!(
             self,
             Self::StreamsState
@@ -184,7 +186,7 @@ impl Remedy {
 impl Remark {
     /// A remark with any remedy.
     pub fn new(code: Code, message: impl Into<String>, remedy: Remedy) -> Self {
-        Self { code, message: message.into(), remedy }
+        Self { code, message: message.into(), remedy, may_lose_records: code.may_lose_records() }
     }
 
     /// A remark whose remedy is a sentence.
@@ -196,10 +198,11 @@ impl Remark {
     /// remarks of one code by the first of them, with a count.
     pub fn fold(remarks: &[Self]) -> Vec<Self> {
         let mut sorted: Vec<&Self> = remarks.iter().collect();
-        sorted.sort_by_key(|remark| (remark.code.may_lose_records(), remark.code));
+        let kind = |remark: &Self| (remark.may_lose_records, remark.code);
+        sorted.sort_by_key(|remark| kind(remark));
 
         let mut folded = Vec::new();
-        for alike in sorted.chunk_by(|remark, next| remark.code == next.code) {
+        for alike in sorted.chunk_by(|remark, next| kind(remark) == kind(next)) {
             if alike.len() <= SHOWN_MAX {
                 folded.extend(alike.iter().copied().cloned());
                 continue;

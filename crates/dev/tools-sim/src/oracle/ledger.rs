@@ -119,6 +119,11 @@ impl Ledger {
         self.commits.iter().filter(|commit| commit.partition == partition).collect()
     }
 
+    pub(super) fn has_commit_without_member_since(&self, since_ms: i64) -> bool {
+        let has_member = |commit: &Commit| self.stays_ms.values().any(|stay| stay.contains(&commit.time_ms));
+        self.commits.iter().any(|commit| commit.time_ms >= since_ms && !has_member(commit))
+    }
+
     pub(super) fn was_fetched(&self, partition: i32, offset: i64, until_ms: i64) -> bool {
         let mut fetches = self.fetches.iter().filter(|fetch| fetch.time_ms <= until_ms);
         fetches.any(|fetch| fetch.partition == partition && fetch.offsets.contains(&offset))

@@ -12,6 +12,7 @@ use super::table::{Claim, View};
 use super::{Failure, Symptom, list, text};
 use crate::operator::Machine;
 use crate::setup::OFFSETS_RETENTION_MS;
+use crate::time::MINUTE;
 
 /// The state of the group in one partition.
 pub(crate) struct Place<'a> {
@@ -113,6 +114,9 @@ impl Plan<'_> {
                 "first-offset" => place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start),
                 "no-offset" | "records-arrived" => {
                     place.usable(new).is_none() && names(warning, &place.ledger.topic, place.partition)
+                }
+                "may-be-overwritten" => {
+                    place.ledger.has_commit_without_member_since(self.begin_ms - 10 * MINUTE)
                 }
                 "uncertain-event" => self.may_be_unread(place, 0..new.max(old).unwrap_or(0)),
                 "retention" if text(&warning["message"]).contains("offsets expire") && old == Some(0) => {

@@ -29,7 +29,9 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
                 shown_name(name),
                 now.0.saturating_sub(last.0).max(0) / 1000
             );
-            session.warn(Remark::manual(Code::MayBeOverwritten, message, "stop it first"));
+            let warning = Remark::manual(Code::MayBeOverwritten, message, "stop it first");
+            // A rewind that is overwritten brings back no record.
+            session.warn(Remark { may_lose_records: true, ..warning });
             found.insert(name.clone(), Outside::Committing(last));
         } else if let Some(why) = unseen
             && group.exists()

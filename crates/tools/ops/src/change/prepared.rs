@@ -190,7 +190,7 @@ impl Prepared {
 
     /// Whether `--strict` is given, and one of these warnings is about a possible loss of records.
     fn breaks_strict(&self, warnings: &[Remark]) -> bool {
-        self.options.is_strict && warnings.iter().any(|warning| warning.code.may_lose_records())
+        self.options.is_strict && warnings.iter().any(|warning| warning.may_lose_records)
     }
 
     /// The errors that a dry run shares with the change: the refusals, and what the plan leaves out.

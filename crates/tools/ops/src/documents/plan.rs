@@ -47,7 +47,7 @@ impl From<&crate::Remark> for Remark {
         Self {
             code: remark.code,
             message: remark.message.clone(),
-            may_lose_records: remark.code.may_lose_records(),
+            may_lose_records: remark.may_lose_records,
             remedy: remark.remedy.kind(),
             remedy_value: remark.remedy.value().map(str::to_owned),
         }

@@ -104,7 +104,7 @@ fn remedies(request: &ChangeRequest, change: &Change) -> Vec<(&'static str, Chan
 
 fn warnings(change: &Change) -> Markup {
     html! {
-        @for warning in &change.warnings { p.notice.bad[warning.code.may_lose_records()] role="alert" { (warning) } }
+        @for warning in &change.warnings { p.notice.bad[warning.may_lose_records] role="alert" { (warning) } }
     }
 }
 
