@@ -499,6 +499,21 @@ pub(crate) fn server_with_hidden_log() -> Server {
 }
 
 #[test]
+fn without_any_history_an_undo_prints_the_reset_to_a_time() {
+    let server = server_with_hidden_log();
+    consume(&server, &[(0, 3)]);
+    reset(&server, &[(0, 10)]);
+    let refused = server.run(&["group", "undo", "g", "--yes"]);
+    assert_says(&refused, 1, &["found no history"]);
+    assert!(!refused.stderr.contains("AUTHORIZATION"), "{refused:?}");
+
+    let advice = refused.stderr.lines().find_map(|line| line.split_once("run: milepost ")).unwrap().1;
+    let command = advice.replace("TIME", "-1h").replace("TOPIC", "t") + " --yes";
+    server.run(&command.split(' ').collect::<Vec<_>>()).ok();
+    assert_eq!(committed(&server, "g")[0].1, 0);
+}
+
+#[test]
 fn without_a_history_an_undo_asks_only_if_the_present_offsets_show_a_newer_change() {
     let server = server_with_hidden_log();
     server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();

@@ -4,6 +4,7 @@ mod addresses;
 mod audit_log;
 mod backup;
 mod check;
+mod compaction;
 mod completion;
 mod consume;
 mod consume_in_group;

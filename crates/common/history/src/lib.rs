@@ -34,6 +34,7 @@ pub use event::{
 };
 pub use format::damage::Damage;
 pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};
+pub use format::remembered::Remembered;
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
 pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};

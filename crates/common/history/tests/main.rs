@@ -8,6 +8,7 @@ mod losses;
 mod pending;
 mod polls;
 mod rebalances;
+mod remembered;
 mod rig;
 mod samples;
 mod sequences;

@@ -20,21 +20,31 @@ const URGENT_TIMEOUT: Duration = Duration::from_millis(4_500);
 
 /// Returns the reader of this process for a connection's brokers and credentials.
 pub(crate) fn shared(session: &Session, cluster: &Cluster) -> SharedLog {
-    let login = cluster.options().security.login.as_ref();
-    let user = match login {
-        Some(Login::Plain(user) | Login::Scram(_, user)) => Some(&user.name),
-        _ => None,
-    };
     let is_visitor = session.identity.login.is_some();
-    // The profile or the file stands for a certificate, a token or a ticket.
-    let credentials = (session.named_profile(), &session.client_config, login.map(Login::mechanism), user);
-    let owner = format!("{:?} {credentials:?} {is_visitor}", cluster.bootstrap());
+    let owner = format!("{:?} {:?} {is_visitor}", cluster.bootstrap(), credentials(session, cluster));
 
     session.log_readers.find_or_add(&owner, session.clock.instant(), || {
         // What a person reads through the web UI does not belong on the disk of its server.
         let folder = if is_visitor { None } else { session.environment.cache_folder() };
         LogReader::new(folder.map(|folder| Cache { folder, owner: owner.clone() }), seed())
     })
+}
+
+/// Names the credentials of a connection, without any secret. Stored events are found by this text, so it
+/// must stay the same in later releases.
+pub(crate) fn credentials(session: &Session, cluster: &Cluster) -> String {
+    let login = cluster.options().security.login.as_ref();
+    let mechanism = login.map(Login::mechanism).unwrap_or_default();
+    let user = match login {
+        Some(Login::Plain(user) | Login::Scram(_, user)) => user.name.as_str(),
+        _ => "",
+    };
+    // The profile or the file stands for a certificate, a token or a ticket.
+    let profile = session.named_profile().unwrap_or_default();
+    // Links stay unresolved, because Kubernetes replaces their targets when it renews a secret.
+    let file =
+        session.client_config.as_ref().and_then(|path| std::path::absolute(path).ok()).unwrap_or_default();
+    [&*profile, &*file.to_string_lossy(), mechanism, user].join("\0")
 }
 
 /// Returns a random number, with which a recorder is seeded.

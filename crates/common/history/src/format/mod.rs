@@ -25,6 +25,7 @@ pub(crate) mod events;
 mod filter;
 pub(crate) mod notes;
 pub(crate) mod rebalances;
+pub(crate) mod remembered;
 pub(crate) mod samples;
 
 use milepost_model::Timestamp;

@@ -35,10 +35,7 @@ impl Reader {
 
         let mut missed = Vec::new();
         for event in other.events {
-            // In a compacted log, each last commit looks like a first one, so an event that is not exact
-            // needs an earlier position.
-            let is_proven = event.is_exact || known_positions_before(&event) > 0;
-            if is_before(&event, &gap) || !is_proven {
+            if is_before(&event, &gap) || !is_proven(&event) {
                 continue;
             }
             let Some(&index) = own_indexes.get(&key(&event)) else {
@@ -111,6 +108,12 @@ fn covering_gap<'a>(mut gaps: impl Iterator<Item = &'a Gap>) -> Option<Gap> {
 
 fn is_before(event: &Event, gap: &Gap) -> bool {
     gap.from.is_some_and(|from| event.time < from)
+}
+
+/// In a compacted log, each last commit looks like a first one, so an event that is not exact needs an
+/// earlier position.
+pub(super) fn is_proven(event: &Event) -> bool {
+    event.is_exact || known_positions_before(event) > 0
 }
 
 /// The number of partitions for which an event knows the position before.

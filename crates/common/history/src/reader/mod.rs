@@ -9,6 +9,7 @@ mod gaps;
 mod operations;
 mod past;
 mod rebalances;
+mod remembered;
 mod removed;
 mod split;
 mod stops;

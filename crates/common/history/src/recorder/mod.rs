@@ -504,8 +504,9 @@ impl Recorder {
         self.groups.size_bytes() + self.logs.size_bytes() + self.outbox.size_bytes()
     }
 
-    /// Writes the gaps that the sources and the groups have collected.
-    fn write_gaps(&mut self) {
+    /// Writes the gaps that the sources and the groups have collected. Otherwise they wait for the next
+    /// event, or for [`Recorder::caught_up`].
+    pub fn write_gaps(&mut self) {
         for source in self.sources.values_mut() {
             if let Some(gap) = source.unwritten_gap.take() {
                 self.outbox.push_gap(&gap);

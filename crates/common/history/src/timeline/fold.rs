@@ -200,6 +200,10 @@ impl<'a> Fold<'a> {
             return;
         }
 
+        // After a gap in the log, the group's last commit looks like a first one. It may follow an undo.
+        if step.event.kind == EventKind::Start && step.event.record.is_some() && !step.event.is_exact {
+            self.doubt_skips_before(to);
+        }
         if self.ranges.is_empty() && self.position == Offset::ZERO {
             self.position = step.moved.began.unwrap_or(to).min(to);
             self.ranges.first = self.position;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::groups::{self, Commits, Pending};
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{ClientError, Cluster, Metadata};
 use milepost_history::{Reader, Recorder, Settings, Tier};
-use milepost_model::{Budget, Instant, Now, Timestamp, TopicId};
+use milepost_model::{Budget, Instant, Now, PartitionIndex, Timestamp, TopicId};
 use parking_lot::Mutex;
 
 use super::kept::{self, HistoryError, Location, Logs};
@@ -48,8 +48,10 @@ pub struct TailRequest<'a> {
 /// How the reading of a tail has ended.
 #[derive(Debug)]
 pub struct TailRead {
-    /// Whether the cluster has the topic.
-    pub has_log: bool,
+    /// The partitions that were read. There are none if the cluster lacks the topic.
+    pub partitions: Vec<PartitionIndex>,
+    /// The metadata of the topic.
+    pub metadata: Metadata,
     /// Whether the reading has reached the end, or why it has failed on the way.
     pub has_reached_end: Result<bool, ClientError>,
     /// The named groups that have offsets, but no record in what was read.
@@ -139,7 +141,8 @@ impl Tails {
         unseen_groups.retain(|group| !tail.recorder.knows_group(group));
         tail.continued = cluster.clock().now();
         self.keep(tail);
-        Ok(TailRead { has_log: !ends.is_empty(), has_reached_end, unseen_groups })
+        let partitions = ends.keys().map(|log| log.partition).collect();
+        Ok(TailRead { partitions, metadata, has_reached_end, unseen_groups })
     }
 
     fn take(&self, question: &Question, now: Timestamp) -> Option<Tail> {

@@ -10,9 +10,11 @@
 //! pass finds the summary at the end already. In the same way, a recorder reads for the checks beside it.
 //!
 //! Summaries outlast the process in a [`Cache`]. A pass uses none before the cluster has answered its own
-//! Fetch for that partition, so a summary shows nobody more than the log would.
+//! Fetch for that partition, so a summary shows nobody more than the log would. Their events also outlast
+//! compaction, in an [`EventStore`].
 
 mod cache;
+mod event_store;
 mod pass;
 mod shared;
 mod summaries;
@@ -31,6 +33,7 @@ use crate::ledger::{Ledger, LedgerBuilder};
 use crate::offsets_topic::{OffsetsTopic, TOPIC};
 use crate::reason::Reason;
 pub use cache::Cache;
+pub use event_store::EventStore;
 pub use pass::{Pass, Progress, Route, Summarize, Turn};
 pub use shared::LogReader;
 
@@ -49,8 +52,20 @@ pub struct LedgerRead {
     pub is_stopped: bool,
     /// What else could not be read, and why.
     pub unseen: Vec<(String, Reason)>,
-    event_chunks: Vec<Vec<u8>>,
+    /// The metadata of the topic.
+    pub metadata: Metadata,
+    /// The events of the whole partitions, except for those that have too many.
+    pub events: Vec<PartitionEvents>,
     lacks_events: bool,
+}
+
+/// All events that a summary has of its partition.
+#[derive(Debug)]
+pub struct PartitionEvents {
+    partition: PartitionIndex,
+    /// The offset after the last record that was read.
+    next: Offset,
+    chunks: Vec<Vec<u8>>,
 }
 
 impl LedgerRead {
@@ -68,10 +83,10 @@ impl LedgerRead {
 
     /// Returns the events, such as resets and expiries. `complete` gets the reader after the last chunk.
     #[must_use]
-    pub fn events(&self, query: Query, complete: impl FnOnce(&mut Reader)) -> History {
+    pub fn history(&self, query: Query, complete: impl FnOnce(&mut Reader)) -> History {
         let mut reader = Reader::new(query);
         let mut is_cut = self.lacks_events;
-        for chunk in &self.event_chunks {
+        for chunk in self.events.iter().flat_map(|events| &events.chunks) {
             is_cut |= reader.take(chunk).is_err();
         }
         complete(&mut reader);
@@ -133,7 +148,7 @@ impl LogReader {
             read.note_misses(&pass, partitions.len());
             // Another thread may just have discarded a summary.
             if read.unfinished == 0 || limit.is_some() || is_stopped {
-                return Ok(read);
+                return Ok(LedgerRead { metadata, ..read });
             }
         }
     }
@@ -145,10 +160,15 @@ impl LogReader {
             let Some(summary) = summaries.get(partition) else { continue };
             read.ledger
                 .add(partition, &summary.statistics.ledger, |group| topic.partition_of(group) == partition);
-            match summary.events() {
-                Some(chunks) => read.event_chunks.extend_from_slice(chunks),
-                None => read.lacks_events = true,
-            }
+            let Some(chunks) = summary.events() else {
+                read.lacks_events = true;
+                continue;
+            };
+            read.events.push(PartitionEvents {
+                partition,
+                next: summary.statistics.next,
+                chunks: chunks.to_vec(),
+            });
         }
         read
     }

@@ -14,8 +14,6 @@ use super::summary::{Landmark, Statistics, Summary};
 const UNVERIFIED_PAUSE_MS: u64 = 5_000;
 /// A process looks for a compaction at this interval.
 const COMPACTION_CHECK_INTERVAL_MS: u64 = 300_000;
-/// A process keeps the events that compaction has removed, if it began to collect them within this time.
-const EVENTS_KEPT_MS: u64 = 6 * 3_600_000;
 /// A process first saves a summary after this much new log, and then after each larger step.
 const FIRST_SAVE_BYTES: usize = 256 << 10;
 const NEXT_SAVE_BYTES: usize = 4 << 20;
@@ -37,15 +35,12 @@ pub(super) struct Premises {
 #[derive(Debug)]
 struct Entry {
     summary: Summary,
-    /// When this process first found the summary true.
-    trusted_since: Option<Timestamp>,
     verified_at: Option<Timestamp>,
     compaction_checked_at: Option<Timestamp>,
     /// The landmarks that the log has yet to show, the next one last. Until then the summary is not used.
     unconfirmed: Vec<Landmark>,
-    /// How much more log makes the summary worth saving. `None` if it has events that the log has lost, so
-    /// that a new reading would give another answer.
-    bytes_until_save: Option<usize>,
+    /// How much more log makes the summary worth saving.
+    bytes_until_save: usize,
 }
 
 /// Batches, and the offset from which they were fetched.
@@ -136,21 +131,20 @@ impl Summaries {
         let is_there = found.is_some_and(|fetched| fetched.batches().any(|batch| landmark.is_in(&batch)));
         if !is_there {
             let is_only_compacted = Some(landmark) == entry.summary.statistics.first_replaced;
-            let is_young = entry.trusted_since.is_some_and(|since| now.0.abs_diff(since.0) < EVENTS_KEPT_MS);
             if !is_only_compacted {
                 self.generation += 1;
             }
-            if !is_only_compacted || !is_young {
+            // Only a new reading makes room. The event store still has the events that matter.
+            if !is_only_compacted || entry.summary.is_crowded() {
                 self.discard(partition, now);
                 return;
             }
-            // The recorder passes over the batches that it has seen, so an alert outlasts its evidence.
+            // The recorder passes over the batches that it has seen, so its events stay.
             entry.summary.statistics = Statistics::default();
-            entry.bytes_until_save = None;
+            entry.bytes_until_save = FIRST_SAVE_BYTES;
         }
 
         if entry.unconfirmed.is_empty() {
-            entry.trusted_since.get_or_insert(now);
             entry.verified_at = Some(now);
         }
     }
@@ -210,7 +204,7 @@ impl Summaries {
         let work = || {
             while let Some((entry, fetched)) = next_job() {
                 let new_bytes = entry.summary.take(fetched.batches(), now);
-                entry.bytes_until_save = entry.bytes_until_save.map(|left| left.saturating_sub(new_bytes));
+                entry.bytes_until_save = entry.bytes_until_save.saturating_sub(new_bytes);
             }
         };
         thread::scope(|scope| {
@@ -229,8 +223,8 @@ impl Summaries {
             let ledger = &entry.summary.statistics.ledger;
             let is_useful =
                 ledger.records >= ledger.entries * SAVED_RECORDS_PER_ENTRY_MIN && ledger.left_out() == 0;
-            if entry.bytes_until_save == Some(0) && is_useful {
-                entry.bytes_until_save = Some(NEXT_SAVE_BYTES);
+            if entry.bytes_until_save == 0 && is_useful {
+                entry.bytes_until_save = NEXT_SAVE_BYTES;
                 due.push(*partition);
             }
         }
@@ -250,11 +244,10 @@ impl Entry {
     fn new(summary: Summary, verified_at: Option<Timestamp>) -> Self {
         Self {
             summary,
-            trusted_since: verified_at,
             verified_at,
             compaction_checked_at: verified_at,
             unconfirmed: Vec::new(),
-            bytes_until_save: Some(FIRST_SAVE_BYTES),
+            bytes_until_save: FIRST_SAVE_BYTES,
         }
     }
 

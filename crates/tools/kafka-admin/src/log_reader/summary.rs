@@ -1,10 +1,12 @@
 //! What one partition of `__consumer_offsets` has said so far: the statistics of its groups, and its events.
 //! This module does no I/O.
 //!
-//! A summary must equal what a new reading would give. Two *landmarks* show whether it still does:
+//! Two *landmarks* show what has become of the log since:
 //!
-//! - The last batch. If the log has another one there, or none, it was truncated or replaced.
-//! - The first record that a later one has replaced. If it is gone, the log was compacted.
+//! - The last batch. If the log has another one there, or none, it was truncated or replaced, and the summary
+//!   is void.
+//! - The first record that a later one has replaced. If it is gone, the log was compacted. The statistics
+//!   must equal what a new reading would give, so they begin again. The events stay.
 
 use milepost_batch::BatchView;
 use milepost_client::bulk_fetch::Range;
@@ -143,6 +145,8 @@ impl Summary {
     }
 
     fn keep_events(&mut self) {
+        // Remembered events count only within gaps.
+        self.recorder.write_gaps();
         while self.recorder.has_chunks() {
             for chunk in self.recorder.take_chunks().into_iter().filter(|chunk| chunk.tier == Tier::Events) {
                 self.events.bytes += chunk.bytes.len();
@@ -158,6 +162,13 @@ impl Summary {
     pub(super) fn events(&self) -> Option<&[Vec<u8>]> {
         let is_cut = self.events.bytes > EVENTS_BYTES_MAX || self.recorder.has_left_out();
         if is_cut { None } else { Some(&self.events.chunks) }
+    }
+
+    /// Whether the events or the positions have used half of their memory.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.events.bytes > EVENTS_BYTES_MAX / 2
+            || self.recorder.size_bytes() > POSITIONS_BYTES_MAX / 2
+            || self.recorder.has_left_out()
     }
 
     pub(super) fn save(&self) -> Vec<u8> {

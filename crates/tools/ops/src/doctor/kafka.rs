@@ -205,11 +205,7 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         settled: growth.settled,
         poll: None,
         unseen,
-        coverage: Coverage::new(
-            &checkup,
-            &cluster.options().stated,
-            !recorded.sources.is_empty() && recorded.stopped.is_none(),
-        ),
+        coverage: Coverage::new(&checkup, &cluster.options().stated, recorded.is_being_recorded()),
         has_read_offsets_topic: query.history != LogTime::Off
             && logs.unread().is_none()
             && offsets_topic.failed == 0,

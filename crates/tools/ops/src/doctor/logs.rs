@@ -10,7 +10,7 @@ use milepost_kafka_admin::log_reader::{LedgerRead, Turn};
 use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_model::{PartitionIndex, Timestamp};
 
-use crate::recorded::{self, Found, OffsetsLog, Wanted};
+use crate::recorded::{self, Found, OffsetsLog, Wanted, remembered};
 use crate::{Error, Session, ledger};
 
 /// After a signal during the reading of the history, a check takes this long to collect what was read.
@@ -122,6 +122,9 @@ impl LogRequest {
                 ));
                 offsets_topic.unseen.push((TOPIC.to_owned(), reason));
             }
+        }
+        if !recorded.is_being_recorded() {
+            remembered::remember(session, cluster, &offsets_topic);
         }
         Ok(Logs { offsets_topic, recorded, is_interrupted: false, began, took: session.clock.since(start) })
     }

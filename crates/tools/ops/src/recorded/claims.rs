@@ -8,7 +8,7 @@ use milepost_kafka_admin::log_reader::LedgerRead;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::Timestamp;
 
-use super::{Found, losses};
+use super::{Found, losses, remembered};
 use crate::log::Log;
 use crate::log::recorded::own_changes;
 use crate::{Error, Session};
@@ -35,10 +35,18 @@ impl Found {
     ) -> Result<(), Error> {
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let query = Query { groups: groups.cloned(), ..Query::default() };
-        let mut history = read.events(query, |reader| {
+        let mut history = read.history(query, |reader| {
+            let partitions = read.whole.iter().copied();
+            let remembered_groups = remembered::recall(session, cluster, &read.metadata, partitions, reader);
             let Some(oldest) = reader.oldest_event() else { return };
             let log = self.read_operations(session, oldest.plus_ms(-CONFIRMED_WITHIN_MS));
-            reader.add_operations(own_changes(session, &log, cluster_id.as_deref(), groups, false), None);
+            // Compaction may also have removed our own undo of a remembered event.
+            let may_add = !remembered_groups.is_empty();
+            let mut changes = own_changes(session, &log, cluster_id.as_deref(), groups, may_add);
+            for change in &mut changes {
+                change.may_be_added &= remembered_groups.contains(&change.event.group);
+            }
+            reader.add_operations(changes, Some(session.clock.now()));
         });
 
         // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.

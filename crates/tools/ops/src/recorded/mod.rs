@@ -15,6 +15,7 @@ pub mod overwritten;
 pub mod past;
 pub mod readers;
 mod recorder;
+pub(crate) mod remembered;
 pub mod removed;
 mod retired;
 pub(crate) mod rewinds;
@@ -98,12 +99,14 @@ pub struct Found {
     /// Whether the server has not answered the request for its history.
     has_server_failed: bool,
     has_replaced_polls: bool,
+    /// Whether the history has events that only this machine still knows.
+    has_remembered: bool,
     /// Whether a limit of time has ended the reading of `__consumer_offsets`.
     pub(crate) is_log_unfinished: bool,
     /// Whether an outage or damage has done so.
     pub(crate) has_log_failed: bool,
-    /// Why the cluster does not let this user read `__consumer_offsets`.
-    log_refusal: Option<String>,
+    /// Whether the cluster does not let this user read `__consumer_offsets`.
+    is_log_hidden: bool,
     /// Why the log of operations cannot be read. Our own resets then count as skips too.
     pub(crate) operations_error: Option<String>,
     /// Sentences for standard error.
@@ -141,13 +144,18 @@ impl Found {
         self.is_current || (self.is_followed() && is_recent)
     }
 
+    /// Whether a server or a running recorder keeps the events.
+    pub(crate) fn is_being_recorded(&self) -> bool {
+        !self.sources.is_empty() && self.stopped.is_none()
+    }
+
     fn has_recorder(&self) -> bool {
         matches!(self.sources.first(), Some(HistoryOrigin::Folder(_) | HistoryOrigin::Topic(_)))
     }
 
     /// Whether the history must do without the newest records of `__consumer_offsets`.
     pub(crate) fn lacks_log(&self) -> bool {
-        let has_no_access = self.history.is_polled || self.log_refusal.is_some();
+        let has_no_access = self.history.is_polled || self.is_log_hidden;
         has_no_access && !self.is_current && !self.is_server_behind
     }
 }
@@ -413,12 +421,17 @@ impl Loading<'_> {
             on_progress: &self.session.reporter.log_progress(),
         };
         let log = ledger::shared(self.session, self.cluster);
-        let tail = match log.tails.read(&log.reader, self.cluster, request, other.unwrap_or(&mut self.reader))
-        {
+        let reader = other.unwrap_or(&mut self.reader);
+        let tail = match log.tails.read(&log.reader, self.cluster, request, reader) {
             Ok(tail) => tail,
             Err(error) => return self.note_or_fail(TOPIC, error).map(|()| None),
         };
-        if tail.has_log && !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
+        if matches!(tail.has_reached_end, Ok(true)) {
+            let partitions = tail.partitions.iter().copied();
+            let groups = remembered::recall(self.session, self.cluster, &tail.metadata, partitions, reader);
+            self.found.has_remembered |= !groups.is_empty();
+        }
+        if !tail.partitions.is_empty() && !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
             self.found.sources.push(HistoryOrigin::OffsetsLog);
         }
         match tail.has_reached_end {
@@ -430,13 +443,13 @@ impl Loading<'_> {
     }
 
     /// Finds milepost's own changes among the events, and adds the missing ones. Our server lacks none, and
-    /// findings need them only beside a recorder.
+    /// findings need them only beside a recorder or remembered events.
     fn add_operations(&mut self, cluster_id: Option<&str>) {
         let is_for_command = self.wanted.offsets_log == OffsetsLog::IfNeeded && !self.wanted.is_for_findings;
         // The cluster's permissions do not guard the files, so they would show a person other people's
         // topics.
         let may_add = !self.found.sources.contains(&HistoryOrigin::Server)
-            && (is_for_command || self.found.has_recorder())
+            && (is_for_command || self.found.has_recorder() || self.found.has_remembered)
             && self.session.identity.login.is_none();
         let since = if may_add {
             self.began.plus_ms(-Tier::Events.default_retention_ms())
@@ -467,7 +480,7 @@ impl Loading<'_> {
         match &error {
             HistoryError::Cluster(ClientError::Stopped) => return Err(Error::Stopped),
             HistoryError::Cluster(refusal) if what == TOPIC && offsets_log::is_hidden(refusal) => {
-                self.found.log_refusal = Some(format!("cannot read {what}: {error}"));
+                self.found.is_log_hidden = true;
                 return Ok(());
             }
             HistoryError::Cluster(error) => {

@@ -43,8 +43,8 @@ pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) ->
     }
 
     if !found.is_current && found.sources.is_empty() {
-        if let Some(refusal) = &found.log_refusal {
-            session.note(refusal);
+        if found.is_log_hidden {
+            session.note("the cluster does not let this user read __consumer_offsets");
         }
         return Err(no_history(&found));
     }

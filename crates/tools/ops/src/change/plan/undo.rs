@@ -28,7 +28,7 @@ use milepost_kafka_admin::recorded::choice;
 use milepost_kafka_admin::recorded::scope::Scope;
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{removed, words};
-use milepost_kafka_admin::{Reason, TopicFilter, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, counted, gather, shown_name};
 
 use milepost_systems::kafka::logs::partition_of;
 
@@ -128,7 +128,7 @@ fn plan_for_group(
         return Err(reason.into());
     }
 
-    let found = load_history(session, &mut cluster, name, id)?;
+    let found = load_history(session, &mut cluster, &group, id)?;
     let history = &found.history;
     let causes = Causes::read(session, &mut cluster, history)?;
     let timelines = found.timelines(&group);
@@ -258,13 +258,21 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
 fn load_history(
     session: &Session,
     cluster: &mut Cluster,
-    group: &str,
+    facts: &GroupFacts,
     id: Option<EventId>,
 ) -> Result<Found, Error> {
+    let group = facts.group.as_str();
     let found = past::load_events(session, cluster, group, id);
-    // Without a history, a snapshot may still help the user.
+    // Without a history, a snapshot or the times of the records may still help the user.
     if matches!(found, Err(Error::Failed(_))) {
         refuse_after_unfinished_change(session, cluster, group, None)?;
+        let live = if facts.has_members() { " --live" } else { "" };
+        let flags = format!(" --topic TOPIC{live}{}", session.cluster_flags());
+        session.note(&format!(
+            "{}: to read again from a time before the first missed record, such as 2026-01-27T09:00Z, run: {}",
+            shown_name(group),
+            quote::command("group reset", [group, "@TIME"], &flags)
+        ));
     }
 
     let found = found?;
