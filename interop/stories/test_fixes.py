@@ -178,7 +178,10 @@ def reset_of_stopped_group(request, kind):
     service.run()
     fix = fix_of(service, "skipped-records")
     if kind == "assign":
-        service.apply(plain_undo(service))
+        # Nothing shows yet that the consumer has stopped, so `--strict` refuses.
+        refused = service.cli.run("group", "undo", service.name, "--yes", "--strict")
+        assert refused.code == 1 and "seems to be committing" in refused.err, refused
+        service.apply(f"milepost group undo {service.name}")
         assert service.offsets() == [5, 16]
         # Only steady commits show that such a consumer has read the records. After a short run, the fix would go back again.
         with service.running() as step:
