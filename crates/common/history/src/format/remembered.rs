@@ -73,8 +73,10 @@ impl Remembered {
         let mut events = Vec::new();
         let mut cursor = Cursor::default();
         while !bytes.is_empty() {
-            let (chunk, rest) = bytes.split_at_checked(ChunkHeader::parse(bytes)?.size_bytes).ok_or(CUT)?;
-            Opened::new(chunk, Some(cluster_id))?.for_each(|entry| {
+            let header = ChunkHeader::parse(bytes)?;
+            let (chunk, rest) = bytes.split_at_checked(header.size_bytes).ok_or(CUT)?;
+            let opened = Opened::new(chunk, Some(cluster_id))?;
+            opened.for_each(|entry| {
                 match entry.kind {
                     Kind::Event => events.push(events::decode_event(entry)?),
                     Kind::Cursor => cursor = Cursor::decode(entry.body)?,
