@@ -34,15 +34,15 @@ pub(crate) enum Command {
     AbortHanging(AbortHanging),
     /// Show the servers, the owner of the journal and the last failovers
     ///
-    /// In a milepost cluster, one active server, the owner, writes the data and serves clients. The others
-    /// are standbys. A `warm` standby can take over at once, while a `cold` one must first load data from the
+    /// In a milepost cluster, one server, the owner, writes the data and serves clients. The others are
+    /// standbys. A `warm` standby can take over at once, while a `cold` one must first load data from the
     /// shared storage. An `absent` server is not connected to the owner.
     Status(Status),
     /// Move the journal to another server
     ///
-    /// A hand-over is a planned failover: a standby becomes the cluster's active server. Clients keep their
-    /// connections, and their requests are briefly delayed. The active server also hands over automatically
-    /// when it gets SIGTERM.
+    /// A hand-over is a planned failover: a standby becomes the cluster's owner. Clients keep their
+    /// connections, and their requests are briefly delayed. The owner also hands over automatically when it
+    /// gets SIGTERM.
     HandOver(HandOver),
     /// Raise the format level after all servers have been updated
     ///

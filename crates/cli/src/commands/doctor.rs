@@ -28,7 +28,7 @@ use crate::{output, statement};
 const FOLDED_FROM: usize = 4;
 
 const HELP: &str = "\
---format wide also explains why each problem matters, includes minor notices, and says how to enable the \
+--format wide also explains why each finding matters, includes minor notices, and says how to enable the \
 checks that could not run.
 
 Exit codes:

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::VERSION;
 
-/// The state of a milepost cluster, as its active server reports it.
+/// The state of a milepost cluster, as its owner reports it.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ClusterStatus {

@@ -41,10 +41,10 @@ pub(crate) struct ClusterFlags {
     /// Rack or zone of this server, which clients see
     #[arg(long, value_name = "NAME", value_parser = name, requires = "store", hide_short_help = true, help_heading = HEADING)]
     rack: Option<String>,
-    /// Take over if the serving server does not answer for this long
+    /// Take over if the owner does not answer for this long
     ///
-    /// Raise --failover-ms if your machines often stall, to avoid needless failovers. If the active server's
-    /// process ends, a standby takes over at once, without waiting for this timeout.
+    /// Raise --failover-ms if your machines often stall, to avoid needless failovers. If the owner's process
+    /// ends, a standby takes over at once, without waiting for this timeout.
     #[arg(long, value_name = "MS", default_value_t = 1200, value_parser = value_parser!(u64).range(1_000..=600_000))]
     #[arg(requires = "store", hide_short_help = true, help_heading = HEADING)]
     failover_ms: u64,

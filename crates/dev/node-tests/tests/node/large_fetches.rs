@@ -322,7 +322,7 @@ fn paused_fetches_share_the_limit_of_their_user() {
     assert!((7_000_000..=8_000_000).contains(&bytes), "{bytes}");
 }
 
-/// It used to wait, which a server without an ownership cannot do.
+/// A server without an ownership cannot let a fetch wait.
 #[test]
 fn a_fetch_of_a_topic_without_partitions_does_not_wait() {
     let mut broker = filled(&[], 0, 0);
