@@ -49,6 +49,8 @@ jobs:
           - suite: gate
     runs-on: ubuntu-24.04
     timeout-minutes: 150
+    env:
+      PROPTEST_RNG_SEED: "1"
     steps:
       - uses: actions/checkout@v6
         with:
@@ -68,7 +70,7 @@ jobs:
   # A fresh seed can find a rare fault of any age. This job reports it, and does not fail the workflow.
   fresh-seeds:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     continue-on-error: true
     steps:
       - uses: actions/checkout@v6
@@ -76,6 +78,9 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
       - run: SIM_SEEDS=fresh cargo test --locked -p milepost-tools-sim seeds -- --nocapture
+      - name: Draw new cases in the property tests
+        if: ${{ !cancelled() }}
+        run: cargo test --locked --no-fail-fast
 
   advisories:
     runs-on: ubuntu-24.04

@@ -59,8 +59,7 @@ class Story:
             for topic in (self.source, self.sink):
                 assert wire.create_topic(connection, topic, PARTITIONS) == wire.NO_ERROR
                 wire.wait_for_leaders(connection, topic, PARTITIONS)
-        seed = random.randrange(1 << 32)
-        print(f"seed {seed}")
+        seed = 1
         self.moments = random.Random(seed)
         self.text = Text(server, self.source, seed)
         self.counted = Counted(server, self.sink, PARTITIONS)

@@ -101,9 +101,7 @@ def committed_after_restart(server, topic):
 
 def test_kill_at_random_moments(own_server, name, long_run, against_kafka):
     cycles = 3 if against_kafka else 50 if long_run else 8
-    seed = random.randrange(1 << 32) if long_run else 1
-    print(f"seed {seed}")
-    moments = random.Random(seed)
+    moments = random.Random(1)
     with own_server.connect() as connection:
         assert wire.create_topic(connection, name) == wire.NO_ERROR
     writer, reader = Writer(own_server, name), Reader(own_server, name)

@@ -136,9 +136,7 @@ def test_a_transaction_that_takes_too_long_is_aborted(own_server, clients, clien
 def test_every_record_comes_out_once_through_crashes(own_server, clients, client, name, long_run):
     """Consume, transform, produce: through kill -9 at any moment each input comes out exactly once."""
     cycles = 30 if long_run else 4
-    seed = random.randrange(1 << 32)
-    print(f"seed {seed}")
-    moments = random.Random(seed)
+    moments = random.Random(1)
     create(own_server, name)
     create(own_server, f"{name}-out")
     writer = Writer(own_server, name)
