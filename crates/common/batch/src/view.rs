@@ -140,8 +140,8 @@ impl<'a> BatchView<'a> {
     }
 
     /// The largest timestamp of the records; `None` if they have none. If the header of a compressed batch
-    /// has none, the records are read: older releases of sarama write such headers, and stored segments can
-    /// have them. Unreadable records have no timestamp.
+    /// has none, the records are read: older releases of sarama leave the timestamp out, and stored segments
+    /// can contain their batches. Unreadable records have no timestamp.
     #[must_use]
     pub fn largest_timestamp(&self) -> Option<Timestamp> {
         if !self.hides_timestamps() {
