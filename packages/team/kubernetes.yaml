@@ -52,7 +52,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: milepost
-          image: milepost:0.1.7
+          image: milepost:0.2.0
           command: [milepost, ui]
           args:
             - --profile=team
