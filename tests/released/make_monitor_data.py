@@ -1,8 +1,8 @@
-"""Lets a released program write the silences, rhythms and kept groups that crates/cli/tests/commands/released_monitor.rs opens.
+"""Lets a released program write the silences, baselines and kept groups that crates/cli/tests/commands/released_monitor.rs opens.
 
     PYTHONPATH=interop python tests/released/make_monitor_data.py PROGRAM FOLDER
 
-It needs confluent-kafka, and a program of 0.1.4 or later.
+It needs confluent-kafka, and a program of 0.1.7 or later.
 """
 
 import contextlib
@@ -21,21 +21,21 @@ from make_team_data import PAGE_URL, WITHOUT_RETENTION, ask_page, commit_as_tool
 
 from harness.patience import PATIENCE_SECONDS
 
-#: A rhythm is known after this many waits.
-WAITS = 10
+#: A baseline is known after this many commits.
+COMMITS = 10
 COMMITS_MAX = 200
 
 
-def has_saved_rhythm(state: Path) -> bool:
+def has_saved_baseline(state: Path) -> bool:
     for file in state.glob("*.behaviour"):
-        topics = json.loads(file.read_text())["content"].get("billing", {}).get("sources", {})
-        if "bills" in topics and len(topics["bills"]["rhythm"]["waits_ms"]) == WAITS:
+        topics = json.loads(file.read_text())["content"].get("billing", {}).get("clocks", {}).get("topics", {})
+        if "bills" in topics and topics["bills"]["commits"] == COMMITS:
             return True
     return False
 
 
-def teach_rhythm(server: Server, state: Path) -> None:
-    """A member of `billing` commits three records of `bills` every second, until the page has saved that rhythm."""
+def teach_baseline(server: Server, state: Path) -> None:
+    """A member of `billing` commits three records of `bills` every second, until the page has saved that baseline."""
     producer = Producer(server.client)
     settings = {**server.client, "group.id": "billing", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     with contextlib.closing(Consumer(settings)) as consumer:
@@ -45,9 +45,9 @@ def teach_rhythm(server: Server, state: Path) -> None:
             assert len(consumer.consume(3, PATIENCE_SECONDS)) == 3
             time.sleep(1)
             consumer.commit(asynchronous=False)
-            if has_saved_rhythm(state):
+            if has_saved_baseline(state):
                 return
-    raise AssertionError("the page has saved no rhythm")
+    raise AssertionError("the page has saved no baseline")
 
 
 def let_offsets_expire(program: str, folder: Path) -> None:
@@ -85,7 +85,7 @@ def main(program: str, target: Path, work: Path) -> None:
                 for readers, rule in [("payments.*", ""), ("search", "beyond-log-end"), ("ahead", "stuck")]:
                     form = {"readers": readers, "rule": rule, "duration": "7d", "reason": "planned work"}
                     ask_page(url, "/silence", urllib.parse.urlencode(form).encode())
-                teach_rhythm(server, state)
+                teach_baseline(server, state)
             finally:
                 page.terminate()
     finally:

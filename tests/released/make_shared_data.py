@@ -97,7 +97,7 @@ def add_level_7(program: str, address: str) -> None:
 
 
 def store(program: str, target: Path, level: str) -> None:
-    """Two owners each write ten records and an offset, and are killed. At level 6, a chain of manifests comes first."""
+    """Two owners each write ten records and an offset, and the second is killed. At level 6, a chain of manifests comes first."""
     with postgres() as database:
         database.append("postgresql.conf", "fsync=on")
         database.start()
@@ -105,7 +105,7 @@ def store(program: str, target: Path, level: str) -> None:
         if int(level) == 6:
             write_chain(program, store_address, level)
         for turn, offset in enumerate(["7", "17"]):
-            with owner(program, store_address, level, is_killed=True) as address:
+            with owner(program, store_address, level, is_killed=turn == 1) as address:
                 to = ["--bootstrap", address, "--timeout", "60s"]
                 if turn == 0:
                     run(program, "topic", "create", "orders", "--partitions", "1", "--config", "retention.ms=-1", *to)
