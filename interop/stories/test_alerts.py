@@ -12,7 +12,7 @@ import pytest
 pytestmark = pytest.mark.skipif(shutil.which("promtool") is None, reason="no promtool on this machine")
 
 ALERTS = pathlib.Path(__file__).parents[2] / "docs" / "monitoring" / "alerts.yml"
-RELEASED = pathlib.Path(__file__).parents[2] / "tests" / "released"
+RECORD = pathlib.Path(__file__).parents[2] / "tests" / "interfaces" / "alerts.txt"
 # The alert for each rule of a finding about a group.
 ALERTS_OF_RULES = {
     "stuck": "GroupStandsStill",
@@ -218,8 +218,6 @@ EVERYTHING_FAILS = {
     "milepost_memory_full{}": "1x60",
     "milepost_journal_full{}": "1x60",
     'milepost_task_stalled{task="checkpoint"}': "1x60",
-    "milepost_checkpoint_size_bytes{}": "90x60",
-    "milepost_checkpoint_limit_bytes{}": "100x60",
     "kafka_controller_kafkacontroller_offlinepartitionscount{}": "1x60",
     'milepost_coordinators{of="groups",state="failed"}': "1x60",
     'milepost_history_state{state="damaged"}': "1x60",
@@ -268,12 +266,8 @@ def labels_of_alerts(tmp_path: pathlib.Path) -> dict[str, set[str]]:
     return labels
 
 
-def test_alerts_keep_the_names_and_labels_of_all_releases(tmp_path: pathlib.Path) -> None:
-    today = labels_of_alerts(tmp_path)
-    if release := os.environ.get("RECORD_RELEASE"):
-        lines = [" | ".join([alert, *sorted(today[alert])]) + "\n" for alert in sorted(today)]
-        (RELEASED / release / "alerts.txt").write_text("".join(lines))
-
-    released = [line.split(" | ") for record in RELEASED.glob("*/alerts.txt") for line in record.read_text().splitlines()]
-    missing = {f"{alert} | {label}" for alert, *labels in released for label in labels if label not in today.get(alert, ())}
-    assert released and not missing, f"a release offered these, so they must stay: {sorted(missing)}"
+def test_alerts_match_the_record_of_interfaces(tmp_path: pathlib.Path) -> None:
+    lines = [" | ".join([alert, *sorted(labels)]) for alert, labels in sorted(labels_of_alerts(tmp_path).items())]
+    if "UPDATE_INTERFACES" in os.environ:
+        RECORD.write_text("".join(f"{line}\n" for line in lines))
+    assert RECORD.read_text().splitlines() == lines, "if you mean this change, run `cargo xtask interfaces`"

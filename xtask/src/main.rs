@@ -8,6 +8,7 @@ mod check;
 mod clients_table;
 mod counts;
 mod faults;
+mod interfaces;
 mod interop;
 mod java;
 mod javascript;
@@ -48,6 +49,8 @@ enum Command {
     Faults(faults::Options),
     /// Compare the table of clients in the documentation with the last run of the suite `clients`
     ClientsTable(clients_table::Options),
+    /// Write the record of the program's interfaces again
+    Interfaces,
     /// Start a real Kafka broker on loopback, in the foreground
     Kafka(kafka::Options),
     /// Draw the pictures of the documentation from real output of the command line
@@ -63,6 +66,7 @@ fn main() -> ExitCode {
         Command::Stories(options) => stories::run_alone(&options),
         Command::Faults(options) => faults::run(&options),
         Command::ClientsTable(options) => clients_table::run(&options),
+        Command::Interfaces => interfaces::run(),
         Command::Kafka(options) => kafka::run(&options),
         Command::Pictures(options) => pictures::run(&options),
         Command::Package(options) => package::run(&options),

@@ -22,6 +22,8 @@ mod help_topics;
 mod host;
 #[doc(hidden)]
 pub mod hosted;
+#[cfg(test)]
+mod interface_tests;
 mod interrupt;
 mod json_input;
 #[cfg(test)]
@@ -37,8 +39,6 @@ mod private_server;
 mod progress;
 #[cfg(test)]
 mod reference;
-#[cfg(test)]
-mod released_tests;
 mod remarks;
 mod report;
 mod short_help;

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod day_of_commits;
+mod interface;
 mod released;
 mod store;
 mod worker;

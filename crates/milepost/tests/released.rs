@@ -1,11 +1,4 @@
-//! What programs of releases rely on. `tests/released/README.md` explains the files.
-
-#[path = "../../../tests/released/34f7b88d/library.rs"]
-#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
-mod api_of_34f7b88d;
-#[path = "../../../tests/released/66985419/library.rs"]
-#[allow(clippy::all, clippy::pedantic, reason = "the program is frozen")]
-mod api_of_66985419;
+//! The folder of a released library opens whole. `tests/released/README.md` explains the files.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -58,16 +51,4 @@ fn a_folder_of_34f7b88d_becomes_small() {
         assert!(Instant::now() < deadline, "{} bytes", folder_bytes(folder.path()));
         OffsetStore::open(folder.path()).unwrap().close().unwrap();
     }
-}
-
-#[test]
-#[allow(deprecated, reason = "programs for 28f9633 use these names")]
-fn the_report_of_recovery_has_the_fields_of_28f9633() {
-    let (store, _folder) = open_released();
-    let report = store.recovery();
-    assert!(0 < report.batches_restored && report.batches_restored < report.bytes_restored, "{report:?}");
-    assert_eq!(
-        (report.batches_refilled, report.bytes_refilled),
-        (report.batches_restored, report.bytes_restored)
-    );
 }

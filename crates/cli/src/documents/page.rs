@@ -9,7 +9,7 @@ use super::{
     group_members, group_peek, group_state, group_watch, import, offset_change, offsets_dump,
     offsets_history, positions, record, records, snapshots, topics,
 };
-use crate::{generated, released_tests};
+use crate::{generated, interface_tests};
 
 const INTRODUCTION: &str = "\
 # JSON output
@@ -190,8 +190,8 @@ fn every_documented_field_has_a_description() {
 }
 
 #[test]
-fn released_fields_keep_their_types_and_values() {
-    let mut today = released_tests::record::Facts::new();
+fn fields_match_the_record_of_interfaces() {
+    let mut today = interface_tests::record::Facts::new();
     for document in all() {
         for field in &document.fields {
             let optional = if field.is_optional { ", optional" } else { "" };
@@ -200,5 +200,5 @@ fn released_fields_keep_their_types_and_values() {
             facts.extend(field.values.iter().map(|(value, _)| format!("{value:?}")));
         }
     }
-    released_tests::record::check("json.txt", &today);
+    interface_tests::record::check("json.txt", &today);
 }

@@ -9,8 +9,8 @@ use serde_json::Value;
 use crate::commands::exporter::series;
 use crate::commands::group_describe::{commit, fill};
 use crate::commands::group_undo::delete;
+use crate::commands::interfaces::word;
 use crate::commands::quiet_partitions::{findings, follow_fix, offsets_of};
-use crate::commands::released::word;
 use crate::commands::support::{PATIENCE, Ran, Server, eventually};
 
 const SKIPPED: &str =

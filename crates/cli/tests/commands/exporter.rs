@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use crate::commands::doctor_history::{ago, committed, server_with_old_records};
-use crate::commands::released::word;
+use crate::commands::interfaces::word;
 use crate::commands::released_page::{BEYOND_END, server_with_groups};
 use crate::commands::support::{Server, eventually};
 

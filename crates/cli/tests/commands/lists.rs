@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::commands::exporter::series;
 use crate::commands::group_describe::{commit, server};
-use crate::commands::released::word;
+use crate::commands::interfaces::word;
 use crate::commands::support::{Server, eventually};
 
 const LEFTOVER: &str = "console-consumer-1";

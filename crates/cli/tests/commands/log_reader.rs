@@ -11,8 +11,8 @@ use milepost_model::{PartitionIndex, Timestamp, TopicId};
 use crate::commands::doctor_history::{ago, committed, server_with_offsets};
 use crate::commands::exporter::series;
 use crate::commands::group_describe::commit;
+use crate::commands::interfaces::word;
 use crate::commands::proxy::{FETCH, LIST_OFFSETS, Proxied};
-use crate::commands::released::word;
 use crate::commands::support::{Server, eventually};
 
 /// The log is large enough for the cache.

@@ -1,7 +1,7 @@
 //! The folders, backups, snapshots and exports of releases open whole. `tests/released/make_data.py` says
 //! what they contain.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use milepost_client::{Address, Cluster, Options, Target};
@@ -18,7 +18,6 @@ use milepost_wire::messages::describe_transactions::{
 use milepost_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use milepost_wire::{ErrorCode, Request, Response};
 
-use crate::commands::released_interfaces::releases;
 use crate::commands::support::{Server, eventually, run_alone};
 
 /// Nothing expires, however old the data is and however slow the test.
@@ -42,6 +41,11 @@ const GROUP: i8 = 32;
 fn start(folder: tempfile::TempDir, more: &[&str]) -> Server {
     let flags: Vec<&str> = SETTINGS.iter().chain(more).flat_map(|setting| ["--set", setting]).collect();
     Server::start_with(folder, &flags)
+}
+
+/// The folder that has a folder for each release.
+pub(crate) fn releases() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released")
 }
 
 pub(crate) fn unpack(release: &str, archive: &str, into: &Path) {
@@ -268,6 +272,13 @@ fn folders_and_backups_of_0_1_6_open_whole() {
     }
 }
 
+#[test]
+fn folders_and_backups_of_0_1_7_open_whole() {
+    for archive in ["folder", "folder-killed", "backup"] {
+        check_protection(opens_whole("0.1.7", archive));
+    }
+}
+
 /// The history has all events of the deleted group `retired`, and brings it back.
 fn check_history(server: &Server, flags: &str) {
     let events =
@@ -315,6 +326,11 @@ fn histories_of_0_1_6_open_whole() {
     check_histories("0.1.6");
 }
 
+#[test]
+fn histories_of_0_1_7_open_whole() {
+    check_histories("0.1.7");
+}
+
 fn restore_snapshot_of_address(release: &str) {
     let server = open(release, "folder");
     let saved = std::fs::read_to_string(releases().join(release).join("snapshot-kafka.jsonl")).unwrap();
@@ -334,11 +350,12 @@ fn a_snapshot_of_an_address_is_restored() {
     restore_snapshot_of_address("0.1.4");
     restore_snapshot_of_address("0.1.5");
     restore_snapshot_of_address("0.1.6");
+    restore_snapshot_of_address("0.1.7");
 }
 
 #[test]
 fn snapshots_and_exports_are_restored() {
-    for release in ["28f9633", "34f7b88d", "66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6"] {
+    for release in ["28f9633", "34f7b88d", "66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"] {
         let server = open(release, "folder");
         let (files, snapshots) = (releases().join(release), server.folder.path().join("snapshots"));
         std::fs::create_dir(&snapshots).unwrap();

@@ -6,11 +6,10 @@
 use milepost_kafka_admin::snapshot::Store;
 use milepost_ops::log::{Kind, Log, State};
 
-use crate::commands::released_data::{open, restart, rows, unpack};
-use crate::commands::released_interfaces::releases;
+use crate::commands::released_data::{open, releases, restart, rows, unpack};
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 4] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6"];
+const RELEASES: [&str; 5] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"];
 const FOLDER: &str = "folder-level-5";
 /// A time before all releases, so that commands show their events at any age.
 const SINCE: &str = "--since 2020-01-01T00:00:00Z";

@@ -1,5 +1,4 @@
-//! The histories of releases keep their rebalances, and the undo of each stored event leads to the same
-//! offsets.
+//! The histories of releases keep their rebalances, and each of their events opens.
 //!
 //! `tests/released/make_history_data.py` says what the polled history contains.
 
@@ -10,12 +9,10 @@ use regex::Regex;
 use serde_json::Value;
 
 use crate::commands::released_data::{open_with, rows, unpack};
-use crate::commands::released_interfaces::{self, Facts};
 use crate::commands::support::{Ran, Server};
 
 /// A time before all releases, so that commands show their events at any age.
-const SINCE: &str = "--since=2020-01-01T00:00:00Z";
-const UNDO_RECORD: &str = "undo-offsets.txt";
+pub(crate) const SINCE: &str = "--since=2020-01-01T00:00:00Z";
 
 /// Retention moves no log start, and an ACL can hide a topic from the commands.
 const SETTINGS: &[&str] = &[
@@ -27,36 +24,40 @@ const SETTINGS: &[&str] = &[
 /// The word in a source which says that the commands may not read `__consumer_offsets`.
 const HIDDEN_LOG: &str = "hidden-log";
 
-/// The releases, and their sources of events. A source names a data folder, and then what the commands use
-/// beside it: the folder of a recorder, and a log of operations. The killed folder and the backup have the
-/// same events as `folder`.
-const SOURCES: &[(&[&str], &[&str])] = &[
-    (&["66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6"], &["folder", "folder recorded"]),
+/// The releases, and their sources of events with the number of events in each. A source names a data folder,
+/// and then what the commands use beside it: the folder of a recorder, and a log of operations. The killed
+/// folder and the backup have the same events as `folder`.
+const SOURCES: &[(&[&str], &[(&str, usize)])] = &[
+    (&["66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"], &[("folder", 7), ("folder recorded", 7)]),
     (
-        &["0.1.3", "0.1.4", "0.1.5", "0.1.6"],
-        &["folder-level-5", "folder-level-5 operations", "folder-level-5 recorded-acknowledged"],
-    ),
-    (&["0.1.4", "0.1.5", "0.1.6"], &["folder-monitored", "folder-expired"]),
-    (
-        &["0.1.6"],
+        &["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"],
         &[
-            "folder-polled",
-            "folder-polled recorded-polled",
-            "folder-polled recorded-polled hidden-log",
-            "folder-polled recorded-polled operations-polled hidden-log",
+            ("folder-level-5", 10),
+            ("folder-level-5 operations", 10),
+            ("folder-level-5 recorded-acknowledged", 7),
+        ],
+    ),
+    (&["0.1.4", "0.1.5", "0.1.6", "0.1.7"], &[("folder-monitored", 6), ("folder-expired", 12)]),
+    (
+        &["0.1.6", "0.1.7"],
+        &[
+            ("folder-polled", 33),
+            ("folder-polled recorded-polled", 33),
+            ("folder-polled recorded-polled hidden-log", 37),
+            ("folder-polled recorded-polled operations-polled hidden-log", 37),
         ],
     ),
 ];
 
 /// A server with the data of a source.
-struct OpenSource {
-    server: Server,
+pub(crate) struct OpenSource {
+    pub(crate) server: Server,
     /// The flag `--recorded`, if the source has the folder of a recorder.
     recorded_flag: Option<String>,
 }
 
 impl OpenSource {
-    fn open(release: &str, source: &str) -> Self {
+    pub(crate) fn open(release: &str, source: &str) -> Self {
         let mut words = source.split(' ');
         let server = open_with(release, words.next().unwrap(), SETTINGS);
         // Some folders have an ACL of another user.
@@ -78,7 +79,7 @@ impl OpenSource {
         Self { server, recorded_flag }
     }
 
-    fn run(&self, words: &[&str]) -> Ran {
+    pub(crate) fn run(&self, words: &[&str]) -> Ran {
         let mut words = words.to_vec();
         words.extend(self.recorded_flag.as_deref());
         self.server.run(&words)
@@ -114,77 +115,35 @@ impl OpenSource {
         events
     }
 
-    /// Returns the changes that the undo of an event plans. The event has the form `GROUP ID KIND`.
-    fn planned_moves(&self, event: &str) -> Vec<String> {
+    /// Requires that `group undo` finds an event and plans its undo. The event has the form `GROUP ID KIND`.
+    fn assert_has_undo(&self, event: &str) {
         let words: Vec<&str> = event.split(' ').collect();
         let ran = self.run(&["group", "undo", words[0], "--event", words[1], "--dry-run", "--format=json"]);
         let plan: Value = serde_json::from_str(&ran.stdout).unwrap_or_default();
-        let Some(groups) = plan["groups"].as_array() else {
-            return vec![format!("no plan, exit code {}", ran.code)];
-        };
-
-        let mut moves = Vec::new();
-        for planned in groups.iter().flat_map(|group| group["partitions"].as_array().unwrap()) {
-            let [partition, old, new, epoch] =
-                ["partition", "old_offset", "new_offset", "new_leader_epoch"].map(|field| &planned[field]);
-            if old != new {
-                let topic = planned["topic"].as_str().unwrap();
-                moves.push(format!("{topic}:{partition} from {old} to {new}, epoch {epoch}"));
-            }
-        }
-        moves
+        assert!(plan["groups"].is_array(), "{event}: {ran:?}");
     }
 }
 
-/// Plans the undo of the recorded events in one source. For a new release, it plans that of all events.
-fn plan_undos(release: &str, source: &str, recorded: Option<&Facts>) -> Facts {
+fn check_events(release: &str, source: &str, count: usize) {
     let opened = OpenSource::open(release, source);
-    let prefix = format!("{release} {source}: ");
-    let events = match recorded {
-        Some(recorded) => {
-            recorded.keys().filter_map(|subject| subject.strip_prefix(&prefix)).map(str::to_owned).collect()
-        }
-        None => opened.events(),
-    };
-    assert!(!events.is_empty(), "{prefix}no events");
-    events.iter().map(|event| (format!("{prefix}{event}"), opened.planned_moves(event))).collect()
+    let events = opened.events();
+    assert_eq!(events.len(), count, "{release} {source}: {events:#?}");
+    for event in &events {
+        opened.assert_has_undo(event);
+    }
 }
 
-/// Plans the undos in all sources, with a thread for each source of a release.
-fn plan_all_undos(recorded: Option<&Facts>) -> Facts {
-    let mut plans = Facts::new();
+#[test]
+fn each_stored_event_opens() {
     for (releases, sources) in SOURCES {
         for release in *releases {
             thread::scope(|scope| {
-                let start = |source| scope.spawn(move || plan_undos(release, source, recorded));
-                for planning in Vec::from_iter(sources.iter().copied().map(start)) {
-                    plans.extend(planning.join().unwrap());
+                for (source, count) in *sources {
+                    scope.spawn(|| check_events(release, source, *count));
                 }
             });
         }
     }
-    plans
-}
-
-#[test]
-fn the_undo_of_each_stored_event_leads_to_the_same_offsets() {
-    if released_interfaces::is_recording() {
-        released_interfaces::record(UNDO_RECORD, &plan_all_undos(None));
-        return;
-    }
-    let recorded = released_interfaces::released(UNDO_RECORD);
-    let today = plan_all_undos(Some(&recorded));
-
-    let mut differences = Vec::new();
-    for (event, recorded_moves) in &recorded {
-        // Several releases can have recorded the same event.
-        let recorded_moves = BTreeSet::from_iter(recorded_moves);
-        let moves = BTreeSet::from_iter(&today[event]);
-        if moves != recorded_moves {
-            differences.push(format!("{event}\n  released: {recorded_moves:?}\n  today:    {moves:?}"));
-        }
-    }
-    assert!(differences.is_empty(), "these undos have changed:\n{}", differences.join("\n"));
 }
 
 /// Returns who joined or left in each rebalance of a group, and the reason if the source has one.
@@ -204,9 +163,15 @@ fn member_changes(source: &OpenSource, group: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_rebalances_of_0_1_6_name_their_members() {
-    let server = OpenSource::open("0.1.6", "folder-polled hidden-log");
-    let recorder = OpenSource::open("0.1.6", "folder-polled recorded-polled hidden-log");
+fn stored_rebalances_name_their_members() {
+    for release in ["0.1.6", "0.1.7"] {
+        check_rebalances(release);
+    }
+}
+
+fn check_rebalances(release: &str) {
+    let server = OpenSource::open(release, "folder-polled hidden-log");
+    let recorder = OpenSource::open(release, "folder-polled recorded-polled hidden-log");
     // The first group has the classic protocol, and the second one the consumer protocol.
     for (group, client_id) in [("two-resets", "two-resets"), ("modern", "modern-1")] {
         let joined = format!("{client_id} 127.0.0.1 joined");

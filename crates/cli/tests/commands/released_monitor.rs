@@ -14,7 +14,9 @@ use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_page::{Page, request};
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 3] = ["0.1.4", "0.1.5", "0.1.6"];
+const RELEASES: [&str; 4] = ["0.1.4", "0.1.5", "0.1.6", "0.1.7"];
+/// The releases whose baselines have version 1.
+const RELEASES_WITHOUT_CLOCKS: [&str; 3] = ["0.1.4", "0.1.5", "0.1.6"];
 const DAY_MS: i64 = 86_400_000;
 
 /// The server that the released page has watched, with the state of that page beside it.
@@ -88,7 +90,7 @@ fn check_silences(release: &str) {
 
 #[test]
 fn baselines_are_converted_and_need_not_be_learned_again() {
-    for release in RELEASES {
+    for release in RELEASES_WITHOUT_CLOCKS {
         check_baselines(release);
     }
 }
@@ -110,18 +112,34 @@ fn check_baselines(release: &str) {
         paths.find(|path| path.file_name().unwrap().to_string_lossy().starts_with("cluster-"))
     };
     eventually("the page has saved the baselines", || file_of_id().is_some());
-    assert_eq!(read_json(&file)["content"], released, "{release} still has its file after a downgrade");
+    assert_eq!(read_json(&file)["content"], released, "the file of {release} stays as it is");
     let file = file_of_id().unwrap();
     let saved = read_json(&file)["content"].take();
     assert_eq!(read_json(&file)["version"], 2);
+    assert_keeps_baselines(&saved, &released, release);
+}
 
+fn assert_keeps_baselines(saved: &Value, released: &Value, release: &str) {
     // `billing` has stopped since, so only the released file shows its ten commits, and that it has run.
     let bills = &saved["billing"]["clocks"]["topics"]["bills"];
     assert_eq!((&bills["commits"], &bills["has_run"]), (&json!(10), &json!(true)), "{release}: {bills}");
     let misplaced_since = |content: &Value| {
         content["ahead"]["sources"]["parcels"]["lanes"]["0"]["misplacement"]["since_ms"].as_i64().unwrap()
     };
-    assert_eq!(misplaced_since(&saved), misplaced_since(&released), "{release}");
+    assert_eq!(misplaced_since(saved), misplaced_since(released), "{release}");
+}
+
+#[test]
+fn baselines_of_version_2_need_not_be_learned_again() {
+    let server = monitored_server("0.1.7");
+    let mut paths = fs::read_dir(state_folder(&server)).unwrap().map(|entry| entry.unwrap().path());
+    let file = paths.find(|path| path.extension().is_some_and(|extension| extension == "behaviour")).unwrap();
+    let released = read_json(&file);
+    assert_eq!(released["version"], 2);
+
+    let _page = start_page(&server, &[]);
+    eventually("the page has saved the baselines", || read_json(&file) != released);
+    assert_keeps_baselines(&read_json(&file)["content"], &released["content"], "0.1.7");
 }
 
 /// After the expiry, only the file of the release names the group, and shows that its topic is still the

@@ -1,4 +1,5 @@
-//! The page of a team continues with the state of a release, and keeps its routes and the JSON for webhooks.
+//! The page of a team continues with the state of a release, and its routes and the JSON for webhooks match the
+//! record of interfaces.
 //!
 //! The tests repeat the steps of `page` in `tests/released/make_team_data.py`.
 
@@ -15,12 +16,12 @@ use serde_json::Value;
 
 use crate::commands::doctor_history::ago;
 use crate::commands::exporter::series;
-use crate::commands::released::{add_fields, word};
-use crate::commands::released_data::unpack;
-use crate::commands::released_interfaces::{self, Facts, releases};
+use crate::commands::interface_record::{self, Facts};
+use crate::commands::interfaces::{add_fields, word};
+use crate::commands::released_data::{releases, unpack};
 use crate::commands::support::{PATIENCE, Running, Server, eventually};
 
-const RELEASES: [&str; 4] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6"];
+const RELEASES: [&str; 5] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"];
 /// An offset beyond the end of `orders`. A group that commits it has the finding `beyond-log-end`.
 pub(crate) const BEYOND_END: i64 = 99;
 /// The fields of a message or alert whose values depend on the time, a port or the wording.
@@ -182,24 +183,25 @@ fn status(address: &str, line: &str, body: &str) -> String {
     request(address, line, body).split(' ').nth(1).unwrap().to_owned()
 }
 
-/// Requires each field of a released object with its type, and with its value unless that varies. Lists are
-/// left out.
-fn assert_has_fields(today: &Value, released: &Value) {
-    for (name, released_value) in released.as_object().unwrap() {
-        let value = today.get(name).unwrap_or_else(|| panic!("{name} is missing in {today}"));
-        match released_value {
-            Value::Null => {}
-            Value::Object(_) => assert_has_fields(value, released_value),
-            Value::Array(_) => assert!(value.is_array(), "{name} is no list in {today}"),
-            _ if !VARYING_FIELDS.contains(&name.as_str()) => assert_eq!(value, released_value, "{name}"),
-            Value::String(_) => assert!(value.is_string(), "{name} is no string in {today}"),
-            _ => assert!(value.is_i64(), "{name} is no integer in {today}"),
+/// The fields of a message or an alert, with their values unless those vary. The alerts of a message are left
+/// out.
+fn fields_with_values(object: &Value) -> Vec<String> {
+    let mut facts = Vec::new();
+    for (name, value) in object.as_object().unwrap() {
+        let path = format!(".{name}");
+        if value.is_array() {
+            facts.push(format!("{path} list"));
+        } else if value.is_object() || VARYING_FIELDS.contains(&name.as_str()) {
+            add_fields(&path, value, &mut facts);
+        } else {
+            facts.push(format!("{path} {value}"));
         }
     }
+    facts
 }
 
 #[test]
-fn messages_for_webhooks_keep_their_fields() {
+fn messages_for_webhooks_match_the_record_of_interfaces() {
     let offsets = [("slow", 0), ("accepted", BEYOND_END), ("ahead", BEYOND_END), ("retired", BEYOND_END)];
     let server = server_with_groups(&offsets);
     let mut webhook = Webhook::start();
@@ -211,16 +213,18 @@ fn messages_for_webhooks_keep_their_fields() {
     assert_eq!(status(&page.address, &format!("POST {path}"), &page.acknowledgement_form(path)), "200");
     server.run(&["group", "delete", "retired", "--yes"]).ok();
 
-    for released in RELEASES.map(released_messages) {
-        for alert in alerts(&released) {
-            let today =
-                webhook.wait_for(alert["reader"].as_str().unwrap(), alert["status"].as_str().unwrap());
-            assert_has_fields(&today, alert);
-        }
-        // The first message is the test, and the second one has alerts.
-        assert_has_fields(&webhook.messages[0], &released[0]);
-        assert_has_fields(&webhook.messages[1], &released[1]);
+    let mut today = Facts::new();
+    for (reader, status) in
+        [("slow", "begins"), ("accepted", "begins"), ("accepted", "acknowledged"), ("retired", "ends")]
+    {
+        today.insert(
+            format!("alert: {reader} {status}"),
+            fields_with_values(&webhook.wait_for(reader, status)),
+        );
     }
+    today.insert("test message".to_owned(), fields_with_values(&webhook.messages[0]));
+    today.insert("message".to_owned(), fields_with_values(&webhook.messages[1]));
+    interface_record::check("webhook.txt", &today);
 }
 
 /// An acknowledgement names the address of its cluster and lasts for a week, so it gets this server's address
@@ -271,7 +275,7 @@ fn continue_with_state(release: &str) {
 }
 
 #[test]
-fn the_page_of_a_team_keeps_its_routes_and_metrics() {
+fn the_page_of_a_team_matches_the_record_of_interfaces() {
     let server = server_with_groups(&[("ahead", BEYOND_END)]);
     let mut webhook = Webhook::start();
     let page = Page::start(&server, &webhook);
@@ -318,5 +322,5 @@ fn the_page_of_a_team_keeps_its_routes_and_metrics() {
     }
     let metrics = series(&page.metrics, &[up, "# TYPE milepost_webhook_", "milepost_webhook_failing"]);
     today.get_mut("metrics: GET /metrics").unwrap().extend(metrics);
-    released_interfaces::check("team-page.txt", &today);
+    interface_record::check("team-page.txt", &today);
 }

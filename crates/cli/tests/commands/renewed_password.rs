@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::commands::exporter::series;
-use crate::commands::released::word;
+use crate::commands::interfaces::word;
 use crate::commands::support::{Server, eventually};
 
 fn start_with_password(folder: tempfile::TempDir, address: &str, password: &str) -> Server {
