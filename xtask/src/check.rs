@@ -163,7 +163,6 @@ mod tests {
         let touched = |file: &str| Vec::from_iter(touched_packages(&workspace, &[file.to_owned()]).unwrap());
 
         assert_eq!(touched("crates/tools/doctor/src/rules/new.rs"), ["milepost-doctor"]);
-        assert_eq!(touched("crates/broker/engine/alias/src/lib.rs"), ["milepost-storage"]);
         assert_eq!(touched("crates/broker/engine-shared/src/lib.rs"), ["milepost-engine-shared"]);
         assert!(touched("tests/scenarios/new.txt").contains(&"milepost-groups"));
         assert!(touched("fuzz/corpus/decode_request/new").contains(&"milepost-fuzzing"));

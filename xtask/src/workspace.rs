@@ -118,7 +118,6 @@ mod tests {
             "milepost-fuzzing",
             "milepost-measure",
             "milepost-sim",
-            "milepost-storage",
             "milepost-tools-sim",
             "xtask",
         ];

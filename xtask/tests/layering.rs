@@ -37,8 +37,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // Only for Windows, and only the lowest crates that use Unix's interfaces need it.
     ("unix-only", &[]),
     ("engine", &["unix-only"]),
-    // The name under which programs of releases know the engine.
-    ("storage", &["engine"]),
     // Requests to a shared store. The journal of a cluster uses them, adapters answer them.
     ("shared-store", &[]),
     // What the connections to both kinds of store share. It reads certificates as the client does.

@@ -96,7 +96,7 @@ pub use error::{Error, OpenError};
 pub use future::{CommitFuture, StoreFuture};
 pub use next_offset::{CommittedPartition, NextOffset};
 pub use options::{DEFAULT_TIMEOUT_MS, Options, Surroundings};
-pub use recovery::{FormerNames, RecoveryReport};
+pub use recovery::RecoveryReport;
 pub use store::OffsetStore;
 
 pub use milepost_consumer::{

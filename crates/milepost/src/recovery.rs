@@ -1,10 +1,6 @@
 //! What recovery did. The library has its own type for it, because programs may list all its fields, so it
 //! can never get another one.
 
-use std::collections::BTreeMap;
-use std::ops::Deref;
-use std::sync::{Mutex, PoisonError};
-
 use milepost_engine::TornTail;
 use milepost_model::TopicPartition;
 
@@ -38,35 +34,5 @@ impl RecoveryReport {
             offline: report.offline,
             files_removed: report.files_removed,
         }
-    }
-}
-
-/// Two fields of [`RecoveryReport`] under their former names. A report dereferences to them, so
-/// `report.batches_refilled` compiles.
-#[derive(Debug)]
-#[non_exhaustive]
-pub struct FormerNames {
-    /// The same as [`RecoveryReport::batches_restored`].
-    #[deprecated(note = "use `batches_restored`")]
-    pub batches_refilled: u64,
-    /// The same as [`RecoveryReport::bytes_restored`].
-    #[deprecated(note = "use `bytes_restored`")]
-    pub bytes_refilled: u64,
-}
-
-impl Deref for RecoveryReport {
-    type Target = FormerNames;
-
-    #[allow(deprecated, reason = "this provides the deprecated fields")]
-    fn deref(&self) -> &FormerNames {
-        // The reference needs an owner, and the report cannot get a field. Only a program that reads a former
-        // name adds entries: at most one for each time that it opens a folder.
-        static READ: Mutex<BTreeMap<(u64, u64), &'static FormerNames>> = Mutex::new(BTreeMap::new());
-        let (batches_refilled, bytes_refilled) = (self.batches_restored, self.bytes_restored);
-        let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
-        let names: &'static FormerNames = read
-            .entry((batches_refilled, bytes_refilled))
-            .or_insert_with(|| Box::leak(Box::new(FormerNames { batches_refilled, bytes_refilled })));
-        names
     }
 }

@@ -207,32 +207,8 @@ fn log_targets(filter: &str) -> Result<Targets, String> {
         return Err(format!("unknown level {unknown:?}; use error, warn, info, debug, trace or off"));
     }
 
-    let targets: Targets = filter.parse().map_err(|error| format!("{error}"))?;
-    let mut aliased = Vec::new();
-    for (target, level) in &targets {
-        for (alias, module) in MODULE_ALIASES {
-            if let Some(rest) = target.strip_prefix(alias) {
-                aliased.push((format!("{module}{rest}"), level));
-            }
-        }
-    }
-    Ok(targets.with_targets(aliased))
+    filter.parse().map_err(|error| format!("{error}"))
 }
-
-/// The module names of released versions, which existing log filters use, each with a module that it stands
-/// for.
-const MODULE_ALIASES: [(&str, &str); 10] = [
-    ("milepost_broker", "milepost_node"),
-    ("milepost_broker", "milepost_server"),
-    ("milepost_broker", "milepost_data_folder"),
-    ("milepost_broker::node", "milepost_node"),
-    ("milepost_broker::server", "milepost_server"),
-    ("milepost_broker::config", "milepost_config"),
-    ("milepost_storage", "milepost_engine"),
-    ("milepost_volumes", "milepost_engine_shared"),
-    ("milepost_store", "milepost_shared_store"),
-    ("milepost_remote", "milepost_store_backends"),
-];
 
 /// What a server from plain `cargo run` or `cargo build` logs, so that nobody measures it or deploys it by
 /// mistake.
@@ -544,9 +520,6 @@ mod tests {
         let alone = log_targets("warn,milepost_log").unwrap();
         assert!(alone.would_enable("milepost_log::logset", &tracing::Level::TRACE));
         assert!(!alone.would_enable("milepost_node", &tracing::Level::INFO));
-        let released = log_targets("warn,milepost_broker::server=debug").unwrap();
-        assert!(released.would_enable("milepost_server::accept", &tracing::Level::DEBUG));
-        assert!(!released.would_enable("milepost_node", &tracing::Level::INFO));
         for (filter, unknown) in [("warning", "warning"), ("loud", "loud"), ("milepost_log,loud", "loud")] {
             let why = log_targets(filter).unwrap_err();
             assert!(why.starts_with(&format!("unknown level {unknown:?}; use error, warn, ")), "{why}");
