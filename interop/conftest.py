@@ -43,6 +43,7 @@ def pytest_addoption(parser):
     group.addoption("--rust", help="the folder of the Rust client programs")
     group.addoption("--tools-class-path", help="the class path of Kafka's command-line tools")
     group.addoption("--store-server", help="the program of a server compatible with S3, for clusters")
+    group.addoption("--previous-release", help="the program of the last release, for a rolling upgrade")
     group.addoption("--suite", choices=list(suites.SUITES), help="run only the stories of this entry of suites.toml")
     group.addoption("--counts", help="the file for the numbers of passed, failed and skipped stories")
     group.addoption("--results", help="the file for the results of each client")

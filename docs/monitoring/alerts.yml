@@ -47,11 +47,6 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The task {{ $labels.task }} of {{ $labels.instance }} makes no progress"
-      - alert: MilepostCheckpointNearLimit
-        expr: milepost_checkpoint_size_bytes / milepost_checkpoint_limit_bytes >= 0.5
-        labels: { severity: warning }
-        annotations:
-          summary: "A checkpoint of {{ $labels.instance }} has {{ $value | humanizePercentage }} of the size that its format level allows"
       - alert: MilepostPartitionOffline
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0
         for: 1m

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from faults.load import Client
-from harness import batches, pairs, wire, wire_admin
+from harness import batches, pairs, wire
 from harness.failovers import query
 from harness.patience import wait_until
 from stories.test_cluster_moving import stores  # noqa: F401
@@ -21,13 +21,12 @@ REFUSE_DELETIONS = (
 class Watched:
     """A cluster of one server, with a client and the commands of its operator."""
 
-    def __init__(self, stores, *flags):  # noqa: F811
+    def __init__(self, stores):  # noqa: F811
         self.stores = stores
         self.address = f"postgres://milepost@127.0.0.1:{stores.server.port}/postgres"
-        self.server = stores.single("--store", self.address, "--node", "a", *flags).join()
+        self.server = stores.single("--store", self.address, "--node", "a").join()
         self.client = Client([self.server])
         self.batch = batches.batch([os.urandom(100_000)])
-        self.produced_mb = 0
         pairs.create_topic(self.client, "bulk", 10)
 
     def run(self, *arguments):
@@ -42,10 +41,6 @@ class Watched:
     def produce(self, megabytes):
         for _ in range(megabytes):
             self.client.insist(lambda line: pairs.produce_to_all(line, "bulk", 10, self.batch))
-        self.produced_mb += megabytes
-
-    def is_checkpoint_due(self):
-        return any(task["backlog"] for task in self.background()["tasks"] if task["name"] == "checkpoint")
 
     def commit(self, offset):
         self.client.insist(lambda line: wire.commit(line, "billing", {("bulk", 0): (offset, "")})["bulk", 0])
@@ -72,40 +67,10 @@ def test_a_store_that_refuses_deletions_shows_everywhere_until_it_is_mended(stor
     assert "stalled-task" not in cluster.run("doctor").out
 
 
-def stuck_cluster(stores):  # noqa: F811
-    """Its producers alone are too large for a manifest of level 5."""
-    cluster, filled = Watched(stores, "--max-format-level", "5"), pairs.Pairs("pairs", 1000)
-    filled.add_producers(cluster.client, 400)
-    cluster.produce(100)
-    # A large state puts checkpoints further apart.
-    while not cluster.is_checkpoint_due():
-        cluster.produce(5)
-    wait_until(lambda: "the task checkpoint has made no progress" in cluster.run("cluster", "status").ok(), pause_seconds=2)
-    report = cluster.run("doctor").out
-    assert "checkpoint-near-limit" in report and "stalled-task" in report, report
-    cluster.commit(1)
-    return cluster, filled
-
-
-def test_checkpoints_end_again_when_the_topic_with_too_many_producers_is_deleted(stores):  # noqa: F811
-    cluster, _ = stuck_cluster(stores)
-    cluster.client.insist(lambda line: wire_admin.delete_topic(line, "pairs"))
-    wait_until(lambda: cluster.background()["checkpoint_bytes"] < 1 << 20, "no checkpoint ends", pause_seconds=1)
-    needed_bytes = cluster.produced_mb * 1.1e6
-    wait_until(lambda: cluster.stored_bytes("segment") < needed_bytes, "the store keeps parts that it does not need", pause_seconds=1)
-    cluster.server.kill()
-    cluster.server.join()
-    assert len(set(pairs.read_values(cluster.client, "bulk", 9, 0, 100))) == 1
-
-
-def test_after_the_upgrade_a_checkpoint_holds_a_million_producers(stores):  # noqa: F811
-    cluster, filled = stuck_cluster(stores)
-    cluster.server.kill()
-    del cluster.server.flags[-2:]
-    cluster.server.join()
+def test_a_checkpoint_holds_a_million_producers(stores):  # noqa: F811
+    cluster, filled = Watched(stores), pairs.Pairs("pairs", 1000)
+    filled.add_producers(cluster.client, 1000)
     cluster.commit(2)
-    cluster.run("cluster", "upgrade", "--yes").ok()
-    filled.add_producers(cluster.client, 600)
     assert cluster.server.stop() == 0
     assert cluster.stored_bytes("piece") > 190e6
     cluster.server.join()

@@ -215,18 +215,34 @@ def test_a_backup_under_load_is_restored_to_a_new_cluster(stores, tmp_path):
     assert history.log[-1].epoch > last_epoch, "clients of the old cluster would ignore the new one"
 
 
+def test_an_imported_cluster_records_its_history_at_once(stores):
+    (single, _), address = crashed_server(stores), stores.new()
+    assert stores.run("import", "--from", single.data, "--store", address, "--format", "json").json()["format_level"] == 7
+    server = stores.serve(address)
+
+    def run(*arguments):
+        return stores.run(*arguments, "--bootstrap", server.bootstrap, "--timeout", f"{PATIENCE_SECONDS}s")
+
+    run("group", "create", "new", "1", "--topic", "orders:0", "--yes").ok()
+    run("group", "protect", "new", "--yes").ok()
+    run("group", "delete", "new", "--yes").ok()
+    history = run("group", "history", "new", "--format", "json").json()
+    assert (history["sources"][0], history["is_current"]) == ("the server", True)
+    assert [event["kind"] for event in history["events"]] == ["start", "deletion"]
+    assert run("cluster", "status", "--format", "json").json()["format_level"] == 7
+
+
 @pytest.mark.parametrize("stores", ["postgres"], indirect=True)
 def test_a_database_without_a_standby_is_reported_and_its_password_is_not(stores):
     (single, _), plain = crashed_server(stores), stores.new()
     address = plain.replace("milepost@", "milepost:very-secret@")
-    imported = stores.run("import", "--from", single.data, "--store", address).ok()
-    assert "the cluster has format level 1; " in imported and "milepost cluster upgrade" in imported
+    stores.run("import", "--from", single.data, "--store", address).ok()
     server = stores.serve(address)
     assert f" store={plain} " in server.ready_line
     bootstrap = ("--bootstrap", f"127.0.0.1:{server.port}")
     assert "warning: the database has no synchronous standby" in stores.run("cluster", "status", *bootstrap).ok()
     status = stores.run("cluster", "status", "--format", "json", *bootstrap).json()
-    assert (status["store_synchronous_standby"], status["format_level"]) == (False, 1)
+    assert (status["store_synchronous_standby"], status["format_level"]) == (False, 7)
     assert "store-without-standby" in stores.run("doctor", "--history", "0", *bootstrap).out
     psql = ("psql", "--dbname", plain, "--command", "drop table milepost_objects")
     assert stores.server.spawn(*psql).wait() == 0

@@ -29,7 +29,6 @@ NO_AUTO = {"enable_auto_commit": "false", "auto_offset_reset": "earliest"}
 # No server takes a busy machine for a failure.
 PATIENT = ("--failover-ms", "30000")
 OUTAGE_SECONDS = int(os.environ.get("OUTAGE_SECONDS", 0))
-OLD = ["--max-format-level", "1"]
 SASL_HANDSHAKE, CREATE_ACLS, SASL_AUTHENTICATE, ALTER_USERS = 17, 30, 36, 51
 # The first bytes of a seal in the store.
 SEAL = b"MPob\x01\x03"
@@ -313,52 +312,6 @@ def test_a_server_without_the_authorizer_never_serves_a_cluster_with_acls(start,
     assert b.wait() == 1
     assert "the data has ACLs" in b.log_tail(1)
     assert is_denied(c.join())
-
-
-def test_two_format_levels_take_over_from_each_other_until_the_raise(start, name):
-    cluster, operator = start(OLD)
-    offsets = itertools.count()
-
-    def check(owner, level):
-        offset = next(offsets)
-        with cluster.servers[owner].connect() as connection:
-            assert committed(connection, name) == (offset - 1 if offset else None)
-            assert commit(connection, name, name, offset) == wire.NO_ERROR
-        status = operator.status()
-        assert (status["owner"], status["format_level"], bool(status["takeovers"])) == (owner, level, level >= 2)
-
-    def update(server):
-        del cluster.servers[server].flags[-len(OLD) :]
-        operator.restart(server)
-
-    update("b")
-    assert cluster.servers["c"].stop() == 0
-    for killed, successor in ["ab", "ba"]:
-        cluster.servers[killed].kill()
-        check(successor, 1)
-        cluster.servers[killed].join()
-        operator.wait_for_warm(1)
-    cluster.servers["c"].join()
-    operator.hand_over("b")
-    check("b", 1)
-    assert "understands only levels up to 1; update it first" in operator.run("upgrade", "--yes").err
-    # The owner goes back to the old version.
-    cluster.servers["b"].flags += OLD
-    operator.restart("b")
-    check("c", 1)
-    update("a")
-    update("b")
-    assert cluster.servers["c"].stop() == 0
-    operator.wait_for_warm(1)
-    assert "the server c is absent" in operator.run("upgrade", "--yes").err
-    assert operator.run("upgrade", "--ignore-absent", "--dry-run").ok() == "would raise the format level from 1 to 7\n"
-    assert operator.run("upgrade", "--ignore-absent", "--yes").ok() == "raised the format level from 1 to 7\n"
-    is_refused(cluster.servers["c"], "the cluster has format level 7")
-    assert operator.run("hand-over").ok() == "handed the journal over from a to b\n"
-    check("b", 7)
-    # The history is there from this level on, also through a server that does not own the journal.
-    history = operator.cli.run("group", "history", name, "--bootstrap", cluster.servers["a"].bootstrap, "--format", "json").json()
-    assert (history["sources"], history["is_current"], history["events"][0]["kind"]) == (["the server"], True, "start")
 
 
 def test_without_the_store_the_owner_stays_or_stops_and_abandoned_requests_are_dropped(start, name):

@@ -1,4 +1,4 @@
-"""The stores that releases wrote open whole, also after a raise of their format level."""
+"""The stores that releases wrote open whole, and their first owner raises them to the present format level."""
 
 import contextlib
 import gzip
@@ -37,7 +37,7 @@ def test_a_store_of_34f7b88d_opens_whole(stores, level):  # noqa: F811
             path = pathlib.Path(stores.server.folder, address.removeprefix("s3://"), member.name)
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(archive.extractfile(member).read())
-    opens_whole(stores, address, level)
+    opens_whole(stores, address)
 
 
 @contextlib.contextmanager
@@ -54,7 +54,7 @@ def restored_dump(release, level):
 @pytest.mark.parametrize("level", [3, 4])
 def test_a_store_of_66985419_opens_whole(stores, level):  # noqa: F811
     with restored_dump("66985419", level) as address:
-        opens_whole(stores, address, level)
+        opens_whole(stores, address)
 
 
 @pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
@@ -62,7 +62,7 @@ def test_a_store_of_66985419_opens_whole(stores, level):  # noqa: F811
 def test_a_store_of_0_1_3_opens_whole(stores):  # noqa: F811
     with restored_dump("0.1.3", 5) as address:
         keeps_the_content_of_level_5(stores, address)
-        opens_whole(stores, address, 5)
+        opens_whole(stores, address)
 
 
 def test_the_store_of_0_1_4_has_a_chain_of_manifests_and_pieces() -> None:
@@ -83,16 +83,29 @@ def test_a_store_of_0_1_4_opens_whole(stores: Stores, monkeypatch: pytest.Monkey
     with restored_dump("0.1.4", 6) as address:
         keeps_the_content_of_level_6(stores, address)
         keeps_the_content_of_level_5(stores, address)
-        opens_whole(stores, address, 6)
+        opens_whole(stores, address)
 
 
 @pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
 @pytest.mark.parametrize("stores", ["postgres"], indirect=True)
-def test_a_store_of_0_1_6_opens_whole(stores):  # noqa: F811
-    with restored_dump("0.1.6", 7) as address:
+@pytest.mark.parametrize("release", ["0.1.6", "0.1.7"])
+def test_a_store_of_level_7_opens_whole(stores, release):  # noqa: F811
+    with restored_dump(release, 7) as address:
         keeps_the_content_of_level_7(stores, address)
         keeps_the_content_of_level_5(stores, address)
-        opens_whole(stores, address, 7)
+        opens_whole(stores, address)
+
+
+@pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+@pytest.mark.parametrize(("level", "manifest_version"), [(1, "01"), (5, "02")])
+def test_a_store_that_0_1_7_has_kept_at_a_low_level_opens_whole(stores, level, manifest_version):  # noqa: F811
+    dump = gzip.decompress((RELEASED / "0.1.7" / f"store-level-{level}.sql.gz").read_bytes()).decode()
+    assert re.findall(r"(?m)^checkpoint/.*\\x4d50636b(..)", dump)[-1] == manifest_version
+    with restored_dump("0.1.7", level) as address:
+        if level == 5:
+            keeps_the_content_of_level_5(stores, address)
+        opens_whole(stores, address)
 
 
 def keeps_the_content_of_level_7(stores, address):  # noqa: F811
@@ -151,7 +164,7 @@ def keeps_the_content_of_level_5(stores, address):  # noqa: F811
     server.kill()
 
 
-def opens_whole(stores, address, level):  # noqa: F811
+def opens_whole(stores, address):  # noqa: F811
     assert stores.run("check", "--store", address).code == 0
     server = stores.single("--store", address, "--node", "a")
     server.settings["offsets.topic.num.partitions"] = 1
@@ -160,15 +173,19 @@ def opens_whole(stores, address, level):  # noqa: F811
     def run(*arguments):
         return stores.run(*arguments, "--bootstrap", server.bootstrap, "--timeout", "60s")
 
-    def check(level, offset):
+    def check(offset):
         assert run("consume", "orders", "--until-end").lines() == [f"order-{number}" for number in range(20)]
         assert run("group", "export", "billing", "--as", "csv").lines() == [f"orders,0,{offset}"]
-        assert run("cluster", "status", "--format", "json").json()["format_level"] == level
+        assert run("cluster", "status", "--format", "json").json()["format_level"] == 7
 
-    check(level, 17)
-    run("cluster", "upgrade", "--yes").ok()
+    check(17)
     asked(server, lambda line: wire.commit(line, "billing", {("orders", 0): (18, "")})["orders", 0])
     server.kill()
     server.join()
-    check(7, 18)
+    check(18)
+    # The stop writes a manifest of today's version, which the next start reads.
+    assert server.stop() == 0
+    server.join()
+    check(18)
+    assert run("group", "history", "billing", "--format", "json").json()["sources"][0] == "the server"
     server.kill()

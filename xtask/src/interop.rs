@@ -26,7 +26,7 @@ impl Kit {
     /// Downloads and builds whatever is missing or outdated. The parts run side by side, because each waits
     /// for downloads.
     pub(crate) fn set_up(workspace: &Workspace, needs: &[Need]) -> Result<Self, TaskError> {
-        let parts: [(&str, bool, SetUp); 6] = [
+        let parts: [(&str, bool, SetUp); 7] = [
             ("the Java clients", JAVA.is_met(), set_up_java),
             ("the JavaScript clients", needs.contains(&Need::JsClients) && NODE.is_met(), set_up_javascript),
             ("the Go clients", needs.contains(&Need::GoClients) && GO.is_met(), set_up_go),
@@ -37,6 +37,7 @@ impl Kit {
             ),
             ("the S3 server", needs.contains(&Need::S3) && GO.is_met(), set_up_s3),
             ("the program bench", needs.contains(&Need::Bench), set_up_bench),
+            ("the previous release", needs.contains(&Need::PreviousRelease), set_up_previous_release),
         ];
         thread::scope(|scope| {
             let threads: Vec<_> = (parts.into_iter().filter(|(_, is_wanted, _)| *is_wanted))
@@ -103,4 +104,8 @@ fn set_up_bench(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError>
 
 fn set_up_s3(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {
     Ok(vec![("--store-server", programs::build_versitygw(workspace)?)])
+}
+
+fn set_up_previous_release(workspace: &Workspace, _: &[Need]) -> Result<Options, TaskError> {
+    Ok(vec![("--previous-release", programs::build_previous_release(workspace)?)])
 }

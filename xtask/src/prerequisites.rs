@@ -140,6 +140,7 @@ const KUBERNETES: &[Prerequisite] = &[
     ),
     Prerequisite::given("etcd (etcd in conda-forge)", "etcd --version"),
 ];
+const GIT: Prerequisite = Prerequisite::package("git", "git --version", "git");
 const VALGRIND: Prerequisite = Prerequisite::package("Valgrind (valgrind)", "valgrind --version", "valgrind");
 
 /// What a suite can ask for in `interop/suites.toml`. `interop::Kit` builds the clients and the S3 server.
@@ -163,6 +164,8 @@ pub(crate) enum Need {
     OldJavaClient,
     PackageTools,
     Postgres,
+    /// The program of the last release, which is built from the history of the clone.
+    PreviousRelease,
     Prometheus,
     Root,
     S3,
@@ -188,6 +191,7 @@ impl Need {
             Self::OldJavaClient => &[JAVA],
             Self::PackageTools => PACKAGE_TOOLS,
             Self::Postgres => &[POSTGRES],
+            Self::PreviousRelease => &[GIT],
             Self::Prometheus => &[PROMETHEUS],
             Self::Root => ROOT,
             Self::ShellTools => SHELL_TOOLS,

@@ -1,5 +1,5 @@
 //! Builds programs in Go and Rust below the target folder: the clients of the stories, each with the name of
-//! its client, and a store for the Rust tests. Called by `interop`.
+//! its client, a store for the Rust tests, and the previous release. Called by `interop`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -63,4 +63,42 @@ pub(crate) fn build_rust(workspace: &Workspace) -> Result<PathBuf, TaskError> {
             .arg(&folder),
     )?;
     Ok(folder.join("debug"))
+}
+
+/// The commit of the release from which a rolling upgrade must work.
+const PREVIOUS_RELEASE: &str = "a701ea6c";
+
+/// Builds the program of the previous release once, and returns its path. The clone must have that commit.
+pub(crate) fn build_previous_release(workspace: &Workspace) -> Result<PathBuf, TaskError> {
+    let program = workspace.interop_cache().join(format!("milepost-{PREVIOUS_RELEASE}"));
+    if program.exists() {
+        return Ok(program);
+    }
+
+    let sources = workspace.interop_cache().join("previous-release");
+    fs::create_dir_all(&sources).map_err(TaskError::file(&sources))?;
+    let archive = sources.join("sources.tar");
+    process::run(
+        Command::new("git")
+            .current_dir(&workspace.root)
+            .args(["archive", PREVIOUS_RELEASE, "--output"])
+            .arg(&archive),
+    )?;
+    process::run(Command::new("tar").current_dir(&sources).arg("-xf").arg(&archive))?;
+
+    // A server needs none of the adapters for other systems.
+    let build = [
+        "build",
+        "--locked",
+        "--quiet",
+        "--package",
+        "milepost-cli",
+        "--no-default-features",
+        "--target-dir",
+        "target",
+    ];
+    process::run(workspace.cargo().current_dir(&sources).args(build))?;
+    fs::rename(sources.join("target/debug/milepost"), &program).map_err(TaskError::file(&program))?;
+    fs::remove_dir_all(&sources).map_err(TaskError::file(&sources))?;
+    Ok(program)
 }

@@ -62,7 +62,7 @@ spec:
       labels:
         app.kubernetes.io/name: milepost
     spec:
-      # The server does not need MILEPOST_PORT and the other variables for services, and older versions refuse them.
+      # The server does not need MILEPOST_PORT and the other variables for services.
       enableServiceLinks: false
       # On SIGTERM the owner hands the journal over, so it needs no preStop hook.
       terminationGracePeriodSeconds: 60

@@ -28,8 +28,7 @@ const ID_FILE: &str = "cluster-id";
 /// The longest id that is read from that file. Kafka's have 22 bytes, and the metadata log takes none above
 /// this.
 const ID_BYTES_MAX: usize = 1 << 15;
-/// The first and the longest pause between two looks for the object. An owner of an older version never
-/// writes it.
+/// The first and the longest pause between two looks for the object.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
@@ -177,7 +176,7 @@ fn compare(
     Err(JoinError::OtherCluster(why))
 }
 
-/// The id of the cluster in this store. `None` if it is empty, or only older versions have owned its journal.
+/// The id of the cluster in this store. `None` if it is empty, or no owner has written the id yet.
 ///
 /// # Errors
 /// If the store fails several times.

@@ -1,6 +1,6 @@
 //! The servers of a cluster: who they are, which one owns the journal, and who takes it over.
 //!
-//! The store decides who owns the journal (`milepost-volumes`). This crate only decides when a server *tries*
+//! The store decides who owns the journal (`milepost-engine-shared`). This crate only decides when a server *tries*
 //! to take it over: when the owner's process has ended or does not answer. A wrong suspicion costs a short
 //! pause and loses nothing.
 //!
@@ -297,8 +297,6 @@ impl Cluster {
     /// Tells the other servers the format level. Those that do not understand it end.
     pub fn set_format_level(&self, level: i16) {
         self.0.change(|state| state.format_level = Some(level));
-        let progress = self.0.state().progress.clone();
-        progress.set_format_level(level);
     }
 
     /// Tells the other servers which checks of clients a successor must make. Those that lack one end.
@@ -309,12 +307,7 @@ impl Cluster {
     /// The size for a test of the store: that of the largest object that this owner has not got into it.
     #[must_use]
     pub fn probe_bytes(&self) -> usize {
-        let state = self.0.state();
-        // The tests of two servers can only be compared if they have the same size.
-        if state.links.values().any(|(_, report)| !report.heeds_probe_bytes) {
-            return probe::TINY_PROBE_BYTES;
-        }
-        state.progress.largest_unwritten_bytes().max(probe::PROBE_BYTES_MIN)
+        self.0.state().progress.largest_unwritten_bytes().max(probe::PROBE_BYTES_MIN)
     }
 
     /// Begins to test whether this server can write an object of this size.

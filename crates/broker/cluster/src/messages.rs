@@ -58,7 +58,6 @@ pub(crate) struct Beat {
 
 /// The answer of the watching server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::struct_excessive_bools)] // Servers of other versions read these fields.
 pub(crate) struct Report {
     pub(crate) is_warm: bool,
     pub(crate) is_leaving: bool,
@@ -67,9 +66,6 @@ pub(crate) struct Report {
     /// Whether the disk of its cache was nearly full in that test.
     #[serde(default)]
     pub(crate) lacks_space: bool,
-    /// Whether its tests have the size that the owner names. Up to 0.1.6, they do not.
-    #[serde(default)]
-    pub(crate) heeds_probe_bytes: bool,
 }
 
 /// A client, as the server that accepted its connection knows it.

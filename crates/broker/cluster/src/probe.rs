@@ -9,7 +9,7 @@
 //! A cut line and a machine without power look the same on a link. A probe tells them apart, also if the
 //! owner is idle.
 //!
-//! The deletion of the probe counts as an answer too, and older servers know no other. But it may come late,
+//! The deletion of the probe counts as an answer too. But it may come late,
 //! because Google's storage allows one change a second for each key.
 //!
 //! A test of the store stands in for a real write, and a store that is full or limits sizes may take the one
@@ -40,8 +40,8 @@ const ANSWER_REQUESTS: u32 = 3;
 const POLL: Duration = Duration::from_millis(100);
 /// The least size of a test of the store. It stands for the first objects of a takeover.
 pub(crate) const PROBE_BYTES_MIN: usize = 4 << 10;
-/// The size of a question, and of every test that a server up to 0.1.6 makes.
-pub(crate) const TINY_PROBE_BYTES: usize = 5;
+/// The size of a question.
+const TINY_PROBE_BYTES: usize = 5;
 /// The pause after a failed test, which may have sent megabytes.
 pub(crate) const PROBE_PAUSE: Duration = Duration::from_millis(500);
 
@@ -71,8 +71,7 @@ pub(crate) fn answer(shared: &Arc<Shared>) -> io::Result<()> {
                 continue;
             }
             if let Err(failure) = responder.look() {
-                // Log filters know this target.
-                tracing::debug!(target: "milepost_cluster::knock", "cannot look for questions of other servers: {failure}");
+                tracing::debug!("cannot look for questions of other servers: {failure}");
             }
         }
     };

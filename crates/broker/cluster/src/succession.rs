@@ -43,10 +43,6 @@ pub(crate) fn open_engine(shared: &Shared) -> Result<Engine, AcquireError> {
         shared.set_role(if taken.is_ok() { Role::Owner } else { Role::Waiting });
         match taken {
             Ok((engine, progress)) => {
-                let level = shared.state().format_level;
-                if let Some(level) = level {
-                    progress.set_format_level(level);
-                }
                 shared.state().progress = progress;
                 shared.identity.note_takeover(engine.journal.epoch());
                 tracing::info!("took the journal over, with epoch {}", engine.journal.epoch());

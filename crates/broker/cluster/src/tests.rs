@@ -171,18 +171,6 @@ fn a_slow_link_hears_of_a_hand_over_that_is_complete() {
 }
 
 #[test]
-fn a_standby_of_0_1_6_makes_every_test_of_the_store_as_small_as_its_own() {
-    let world = World::new();
-    let [owner, new, old] = ["a", "b", "c"].map(|name| world.join(name));
-    let _engine = owner.open_engine().unwrap();
-    follow(&new, &owner);
-    assert_eq!(owner.probe_bytes(), probe::PROBE_BYTES_MIN);
-    let report = r#"{"is_warm":true,"is_leaving":false,"probed":0,"lacks_space":false}"#;
-    owner.0.state().note_report(u64::MAX, old.me(), serde_json::from_str(report).unwrap());
-    assert_eq!(owner.probe_bytes(), "probe".len());
-}
-
-#[test]
 fn warm_servers_come_first_then_the_ids_after_the_owner_and_none_that_leaves() {
     let me = World::new().join("a").me().clone();
     let member = |id: i32| Member { id, name: id.to_string(), ..me.clone() };

@@ -117,7 +117,7 @@ impl<'a> Watch<'a> {
                 (self.shared.state().is_warm.load(Ordering::Relaxed), self.probed.load(Ordering::Acquire));
             let is_leaving = self.shared.state().stands_aside();
             let lacks_space = self.lacks_space.load(Ordering::Relaxed);
-            channel.send(&Report { is_warm, is_leaving, probed, lacks_space, heeds_probe_bytes: true })?;
+            channel.send(&Report { is_warm, is_leaving, probed, lacks_space })?;
             beat = channel.receive()?;
         }
     }

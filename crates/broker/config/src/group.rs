@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use milepost_groups::{GroupConfig, Hold, OffsetsRetention};
-use milepost_metadata::{COMMIT_GUARD_FROM_LEVEL, GROUP_RETENTION_FROM_LEVEL, HOLDS_FROM_LEVEL};
 
 use super::kind::Kind;
 use super::lookup::broker_setting;
@@ -92,15 +91,6 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
         bounds: None,
         documentation: "How long to keep the committed offsets of the group while it does not use them. With -1 they never expire.",
     },
-];
-
-/// The settings of groups that Kafka does not have, with the format level from which every server of a
-/// cluster knows them.
-pub const GROUP_SETTINGS_FROM_LEVEL: [(&str, i16); 4] = [
-    (HOLD_BYTES, HOLDS_FROM_LEVEL),
-    (PROTECTED_TOPICS, HOLDS_FROM_LEVEL),
-    (COMMIT_GUARD, COMMIT_GUARD_FROM_LEVEL),
-    (OFFSETS_RETENTION, GROUP_RETENTION_FROM_LEVEL),
 ];
 
 /// The setting with the size of a group's hold.

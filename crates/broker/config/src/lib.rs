@@ -54,9 +54,7 @@ pub use connections::ConnectionLimits;
 pub use dynamic::{check_broker_configs, is_dynamic, is_without_effect};
 pub use endpoint::Endpoint;
 pub use error::ConfigError;
-pub use group::{
-    GROUP_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, GroupSetting, GroupSettings, HOLD_BYTES, check_group_configs,
-};
+pub use group::{GROUP_SETTINGS, GroupSetting, GroupSettings, HOLD_BYTES, check_group_configs};
 pub use history::HistorySettings;
 pub use kind::Kind;
 pub use kind::stored_value;

@@ -26,14 +26,14 @@ pub(crate) fn finish(mut out: Vec<u8>) -> Bytes {
     out.into_boxed_slice().into()
 }
 
-/// A version of the formats of journal objects and manifests. All are always read.
+/// A version of the formats of journal objects and manifests. All are read. Rounds are written in version 2,
+/// and manifests in version 3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Version {
     #[default]
     One = 1,
-    /// From format level 3 on.
     Two = 2,
-    /// Only manifests have it, from format level 6 on.
+    /// Only manifests have it.
     Three = 3,
 }
 

@@ -3,17 +3,12 @@
 //! The last object is the opening of the first volume, which names the checkpoint. Without it the store
 //! counts as new, so no server ever finds a part of the data. Later owners delete the objects of an
 //! interrupted import like those of any unfinished checkpoint.
-//!
-//! Importing or recovering a very large cluster can write a newer format than its format level allows. If the
-//! list of segment files (the *manifest*) exceeds 64 MiB, milepost always stores it in version 3. Older
-//! releases cannot read that version, but they could not run so large a cluster anyway.
 
 use bytes::Bytes;
 use milepost_engine::{AcquireError, Copied, FileName, StoreError, WholeCheckpoint};
 use milepost_shared_store::Store;
 
 use crate::VolumeSettings;
-use crate::codec::Version;
 use crate::files::{Extent, Manifest, piece_of};
 use crate::keys::{self, ObjectRef};
 use crate::object::{Body, Object};
@@ -112,8 +107,7 @@ pub(crate) fn begin_volume(
     }
 }
 
-/// Uploads the manifest with the names after `last`, and returns that of its root. It has version 1, which
-/// every server reads, unless that is too large.
+/// Uploads the manifest with the names after `last`, and returns that of its root.
 fn upload_manifest(
     requests: &mut Requests<'_>,
     manifest: &mut Manifest,
@@ -122,9 +116,7 @@ fn upload_manifest(
     settings: &VolumeSettings,
 ) -> Result<ObjectRef, AcquireError> {
     let document = Bytes::from(document);
-    let mut encode =
-        |version| manifest.draft(version, settings.slice_bytes).encode(&document, settings, &mut last);
-    let encoded = encode(Version::One).or_else(|_| encode(Version::Three)).expect("pieces hold any size");
+    let encoded = manifest.draft(settings.slice_bytes).encode(&document, settings, &mut last);
     for (name, content) in &encoded.pieces {
         requests.upload(&keys::piece(*name), &piece_of(content))?;
     }

@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex, Weak};
 
 use milepost_engine::{Entry, Journal, JournalState, ProofNumber, RoundNumber, Space, Waker};
 
-use crate::codec::Version;
 use crate::locked;
 use crate::takeover::JournalEnd;
 
@@ -20,11 +19,6 @@ mod verification;
 mod write;
 
 pub(crate) use core::JournalCore;
-
-/// The first format level whose servers read version 2 of rounds and manifests.
-const VERSION_2_FROM_LEVEL: i16 = 3;
-/// The first format level whose servers read manifests in pieces and chains.
-const VERSION_3_FROM_LEVEL: i16 = 6;
 
 /// The journal of an owner, for the threads beside the one that writes. Without an engine it does nothing.
 #[derive(Clone, Default)]
@@ -52,16 +46,6 @@ impl Progress {
     #[must_use]
     pub fn loss(&self) -> Option<String> {
         self.0.upgrade().and_then(|core| locked(&core).loss())
-    }
-
-    /// Tells the durable format level of the cluster, which decides the version of further objects.
-    pub fn set_format_level(&self, level: i16) {
-        let version = match level {
-            VERSION_3_FROM_LEVEL.. => Version::Three,
-            VERSION_2_FROM_LEVEL.. => Version::Two,
-            _ => return,
-        };
-        self.0.upgrade().inspect(|core| locked(core).use_version(version));
     }
 }
 

@@ -15,8 +15,8 @@ use crate::codec::{self, Invalid, Version, get_bytes, get_round, get_text, get_u
 use crate::keys::ObjectRef;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"MPob");
-/// No owner that writes version 1 has more rounds in flight.
-pub(crate) const VERSION_1_ROUNDS_IN_FLIGHT: usize = 6;
+/// No owner that wrote rounds in version 1 had more of them in flight.
+const VERSION_1_ROUNDS_IN_FLIGHT: usize = 6;
 /// How far ahead of the first free place a contender seals if the owner keeps winning.
 pub(crate) const SEAL_AHEAD: u64 = 64;
 /// The round in a seal that may have free places before it.
@@ -47,7 +47,8 @@ pub(crate) struct Object {
     pub(crate) trimmed_below: RoundNumber,
     /// The newest checkpoint.
     pub(crate) checkpoint: Option<ObjectRef>,
-    /// All places of the volume below this one were durable when the object was made. `None` in version 1.
+    /// All places of the volume below this one were durable when the object was made. `None` in version 1,
+    /// in which a contender writes its seal and its opening.
     pub(crate) settled_below: Option<u64>,
     pub(crate) body: Body,
 }

@@ -29,20 +29,11 @@ struct Clocked {
     settings: VolumeSettings,
     now: Duration,
     attempts: u128,
-    /// The format level of its owners.
-    level: i16,
 }
 
 impl Clocked {
     fn new(faults: StoreFaults, settings: VolumeSettings) -> Self {
-        Self {
-            store: SimulatedStore::new(7, faults),
-            faults,
-            settings,
-            now: Duration::ZERO,
-            attempts: 0,
-            level: 1,
-        }
+        Self { store: SimulatedStore::new(7, faults), faults, settings, now: Duration::ZERO, attempts: 0 }
     }
 }
 
@@ -54,9 +45,7 @@ impl TestStorage for Clocked {
         let cache = MemoryEngine::open(&MemoryDisk::new())?.segments;
         let taken = Standby::new(cache, self.settings).take_over(&|| self.store.connect(), &contender, None);
         self.now = self.now.max(self.store.now());
-        let (engine, progress) = taken?;
-        progress.set_format_level(self.level);
-        Ok(engine)
+        taken.map(|(engine, _)| engine)
     }
 
     fn pass_time(&mut self) {
@@ -112,7 +101,7 @@ mod chained {
             cache_bytes_max: 1,
             ..VolumeSettings::default()
         };
-        Clocked { level: 6, ..Clocked::new(StoreFaults::many(), settings) }
+        Clocked::new(StoreFaults::many(), settings)
     }
     milepost_engine::engine_tests!(fresh);
 }

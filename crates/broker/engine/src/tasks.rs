@@ -108,8 +108,6 @@ pub struct StoreReport {
     pub tasks: Vec<TaskReport>,
     /// The size of the last manifest, also if the store could not take it.
     pub manifest_bytes: Option<u64>,
-    /// The largest manifest that the format level allows; `None` if there is no limit.
-    pub manifest_bytes_max: Option<u64>,
     /// The size of all objects that this ownership has created in a shared store.
     pub written_bytes: Option<u64>,
     /// `None` without a shared store, and until a new owner has listed it.

@@ -10,7 +10,7 @@ use milepost_records::EncodeError;
 use milepost_records::metadata::{self as records, Config, Takeover};
 
 use crate::credentials::{Credentials, ScramCredential};
-use crate::format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, TAKEOVERS_FROM_LEVEL};
+use crate::format_level::{FORMAT_LEVEL_MAX, UNRECORDED_LEVEL};
 use crate::known_time::KNOWN_TIME_KEY;
 
 mod acl_record;
@@ -129,26 +129,6 @@ pub enum MetadataRecord {
 }
 
 impl MetadataRecord {
-    /// The first format level that has this record. There is no wildcard here, so that a new record cannot be
-    /// forgotten.
-    pub(crate) fn format_level(&self) -> i16 {
-        match self {
-            Self::Topic(_)
-            | Self::TopicDeletion(_)
-            | Self::ClusterId(_)
-            | Self::ProducerIdBlock { .. }
-            | Self::GroupConfigs(_)
-            | Self::BrokerConfigs(_)
-            | Self::ClientQuotas(_)
-            | Self::Acl(_)
-            | Self::AclDeletion(_)
-            | Self::ScramCredential(_)
-            | Self::ScramCredentialDeletion { .. }
-            | Self::LoginSecret(_) => FORMAT_LEVEL_MIN,
-            Self::FormatLevel(_) | Self::Takeovers(_) => TAKEOVERS_FROM_LEVEL,
-        }
-    }
-
     /// The record's key and value.
     ///
     /// # Errors
@@ -285,9 +265,9 @@ pub enum InvalidRecord {
         "format level {0} is above the newest one of this version, {FORMAT_LEVEL_MAX}; run a newer version"
     )]
     LevelUnknown(i16),
-    /// The record is too new for this format level, or would lower it.
-    #[error("format level {0} does not allow the record")]
-    LevelForbids(i16),
+    /// The record would lower this format level.
+    #[error("format level {0} cannot be lowered")]
+    LevelLowered(i16),
     /// Another topic has this name.
     #[error("topic {0} already exists")]
     NameTaken(String),
@@ -380,7 +360,7 @@ impl Default for MetadataImage {
             quotas: BTreeMap::new(),
             acls: Arc::default(),
             credentials: Credentials::default(),
-            format_level: FORMAT_LEVEL_MIN,
+            format_level: UNRECORDED_LEVEL,
             takeovers: Vec::new(),
         }
     }
@@ -581,7 +561,7 @@ impl MetadataImage {
             return Err(InvalidRecord::LevelUnknown(level));
         }
         if level < self.format_level {
-            return Err(InvalidRecord::LevelForbids(self.format_level));
+            return Err(InvalidRecord::LevelLowered(self.format_level));
         }
         self.format_level = level;
         Ok(MetadataChange::ClusterChanged)

@@ -22,11 +22,7 @@ pub use first_records::{
     DEFAULT_OFFSETS_PARTITIONS, DEFAULT_OFFSETS_SEGMENT_BYTES, FirstRecords, OFFSETS_TOPIC,
     new_offsets_topic, offsets_partition_config, random_uuid,
 };
-pub use format_level::{
-    COMMIT_GUARD_FROM_LEVEL, DELIVERIES_FROM_LEVEL, FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN,
-    GROUP_RETENTION_FROM_LEVEL, HISTORY_FROM_LEVEL, HOLDS_FROM_LEVEL, REPLICATION_FACTOR_FROM_LEVEL,
-    TAKEOVERS_FROM_LEVEL, UNCOMMITTED_JUMPS_FROM_LEVEL,
-};
+pub use format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 pub use image::{
     BrokerConfigs, ClientEntity, ClientQuotas, EntityName, GroupConfigs, InvalidRecord, MetadataChange,
     MetadataImage, MetadataRecord, Topic,

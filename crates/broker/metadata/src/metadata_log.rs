@@ -252,9 +252,6 @@ impl MetadataLog {
             let undo = self.proposed.undo_of(record);
             self.proposed.replay(record)?;
             undos.push(undo);
-            if record.format_level() > self.proposed.format_level() {
-                return Err(InvalidRecord::LevelForbids(self.proposed.format_level()).into());
-            }
             let (key, value) = record.encode()?;
             batch.append(now.wall, Some(&key), value.as_deref(), &[])?;
         }

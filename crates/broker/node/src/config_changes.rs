@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_config::{
-    BROKER_SETTINGS, GROUP_SETTINGS_FROM_LEVEL, GroupSettings, HOLD_BYTES, Kind, PlantedBug, TOPIC_SETTINGS,
-    TopicSetting, TopicSettings, check_broker_configs, check_group_configs, check_topic_configs,
+    BROKER_SETTINGS, GroupSettings, HOLD_BYTES, Kind, PlantedBug, TOPIC_SETTINGS, TopicSetting,
+    TopicSettings, check_broker_configs, check_group_configs, check_topic_configs,
 };
 use milepost_metadata::Topic;
 use milepost_model::Offset;
@@ -324,11 +324,6 @@ fn alter_group(
         return Err(invalid_request("Default group resources are not allowed."));
     }
     check_group_configs(&changed, &node.settings().values).map_err(invalid_config)?;
-    for (name, needed) in GROUP_SETTINGS_FROM_LEVEL {
-        if changed.get(name).is_some_and(|value| own.get(name) != Some(value)) {
-            check_level(node, name, needed)?;
-        }
-    }
     check_hold(node, context, &group, &own, &mut changed)?;
     let is_new = own.is_empty() && !changed.is_empty();
     if is_new && node.metadata().groups_with_configs_count(&group) >= GROUPS_WITH_CONFIGS_MAX {
@@ -372,19 +367,6 @@ fn check_hold(
     }
     changed.insert(HOLD_BYTES.to_owned(), hold.max_bytes.to_string());
     Ok(())
-}
-
-/// An older server could take over and ignore the setting of a group: it would delete its offsets, or store
-/// foreign ones.
-fn check_level(node: &Node, name: &str, needed: i16) -> Result<(), Refusal> {
-    let level = node.metadata().format_level();
-    if node.placement().me().is_none() || level >= needed {
-        return Ok(());
-    }
-    Err(invalid_config(format!(
-        "{name} of a group needs format level {needed}, and the cluster has level {level}; \
-         update all servers, then run `milepost cluster upgrade`"
-    )))
 }
 
 /// Kafka allows the deletion of committed offsets by age. Consumers would then silently start from the

@@ -225,12 +225,6 @@ fn background_warnings(background: &Background) -> String {
             background.journal_bytes
         ));
     }
-    if let Some(max_bytes) = background.near_checkpoint_limit() {
-        warnings.push(format!(
-            "a checkpoint has {} bytes, and this format level allows {max_bytes}; run milepost cluster upgrade",
-            background.checkpoint_bytes
-        ));
-    }
     warnings.iter().map(|warning| format!("warning: {}\n", visible(warning))).collect()
 }
 

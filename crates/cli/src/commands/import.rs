@@ -13,7 +13,6 @@ use milepost_data_folder::import::{
 };
 use milepost_engine_shared::VolumeSettings;
 use milepost_kafka_admin::counted;
-use milepost_node::FORMAT_LEVEL_MAX;
 use milepost_ops::quote;
 use milepost_server::{SystemClock, SystemRandom};
 use milepost_store_backends::RemoteStore;
@@ -180,18 +179,6 @@ pub(super) fn failed(error: impl Display) -> Failure {
     Failure::Failed(error.to_string())
 }
 
-/// Names the format level of the new cluster. The import keeps the level of its source, so that older servers
-/// can run the cluster.
-fn level_sentence(level: i16) -> String {
-    if level >= FORMAT_LEVEL_MAX {
-        return format!("the cluster has format level {level}, the newest\n");
-    }
-    let upgrade = quote::command("cluster upgrade", [], "");
-    format!(
-        "the cluster has format level {level}; when its servers run, raise it to {FORMAT_LEVEL_MAX}: {upgrade}\n"
-    )
-}
-
 fn sentences(import: &Import, imported: &Imported) -> String {
     let verb = if import.dry_run { "would import" } else { "imported" };
     let partitions: usize = imported.topics.iter().map(|(_, partitions)| partitions).sum();
@@ -235,7 +222,6 @@ fn sentences(import: &Import, imported: &Imported) -> String {
         // The text does not repeat the address of the store, which may contain a password.
         text +=
             "to start the cluster, run milepost serve with the same --store, and a --node for each server\n";
-        text += &level_sentence(imported.format_level);
     } else if !import.dry_run {
         let flag = quote::flag("--data-dir", &import.data_dir.to_string_lossy());
         text += &format!("to start the server: {}\n", quote::command("serve", [], &flag));

@@ -31,7 +31,7 @@ pub(crate) struct ClusterStatus {
     store_synchronous_standby: Option<bool>,
     /// The owner, the other servers in the order in which they take over, and the absent ones.
     pub(crate) servers: Vec<Server>,
-    /// The last ten takeovers, oldest first; none below format level 2.
+    /// The last ten takeovers, oldest first.
     pub(crate) takeovers: Vec<Takeover>,
     /// The background work of the owner; null if it is too old to tell.
     background: Option<Background>,
@@ -49,8 +49,6 @@ struct Background {
     journal_full: bool,
     /// Size of the last manifest.
     checkpoint_bytes: i64,
-    /// Size of the largest manifest; null from format level 6 on.
-    checkpoint_limit_bytes: Option<i64>,
     /// Size of the segment files in the store; null if it is not known.
     live_bytes: Option<i64>,
     /// Size of the objects that hold them, with their garbage; null if it is not known.
@@ -95,7 +93,6 @@ impl From<tasks::Background> for Background {
             journal_limit_bytes: background.journal_max_bytes,
             journal_full: background.refuses_producers,
             checkpoint_bytes: background.checkpoint_bytes,
-            checkpoint_limit_bytes: background.checkpoint_max_bytes,
             live_bytes: background.live_bytes,
             stored_bytes: background.stored_bytes,
             tasks: tasks.collect(),

@@ -14,8 +14,6 @@ use crate::report::{Report, Verdict, line};
 const EXTENT_BYTES: usize = 64;
 /// As in a cluster with this many active partitions.
 const EXTENTS_PER_PART: usize = 100;
-/// The first format level with chains of manifests.
-const FORMAT_LEVEL: i16 = 6;
 /// What an extent takes in a manifest.
 const MANIFEST_BYTES_PER_EXTENT: usize = 32;
 const PAUSE: Duration = Duration::from_micros(200);
@@ -23,7 +21,7 @@ const PAUSE: Duration = Duration::from_micros(200);
 /// The flags of `fragment-store`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Fragments {
-    /// Change this store, which has format level 6 and whose servers are stopped
+    /// Change this store, whose servers are stopped
     #[arg(long, value_name = "ADDRESS")]
     store: String,
     /// Cut the records of this topic into extents of 64 bytes
@@ -76,9 +74,7 @@ fn take_over(address: &str, settings: VolumeSettings) -> Result<Engine, Box<dyn 
     let attempt = SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos();
     let contender = Contender { node: "bench".to_owned(), about: Vec::new().into(), attempt };
     let cache = MemoryEngine::open(&MemoryDisk::new())?.segments;
-    let (engine, progress) =
-        Standby::new(cache, settings).take_over(&|| store.connect(), &contender, None)?;
-    progress.set_format_level(FORMAT_LEVEL);
+    let (engine, _) = Standby::new(cache, settings).take_over(&|| store.connect(), &contender, None)?;
     Ok(engine)
 }
 

@@ -16,17 +16,14 @@ const SERVERS_MAX: usize = 5;
 const ATTEMPTS_MAX: usize = 10;
 /// A server that dies during its takeover has sent fewer requests than this.
 const LAST_REQUESTS_MAX: u64 = 8;
-/// The rounds in flight of the first format, and a seal.
+/// More than the rounds in flight, and a seal.
 const UNPROVEN_OBJECTS: usize = 7;
-/// The first format level with manifests in pieces and chains.
-const CHAINS_LEVEL: i16 = 6;
-/// The largest object of a store at that level. A checkpoint of any run is larger.
+/// The largest object of a store with a limit. A checkpoint of any run is larger.
 const OBJECT_BYTES_MAX: usize = 4_000;
 
 pub(crate) struct Cluster {
     store: SimulatedStore,
     settings: VolumeSettings,
-    format_level: i16,
     bug: Option<PlantedBug>,
     dice: Rng,
     /// All servers but the owner.
@@ -59,9 +56,9 @@ impl Cluster {
             cache_bytes_max: dice.pick(&[2_000, 1 << 30, 1 << 30]),
             ..VolumeSettings::default()
         };
-        let mut levels = Rng::new(seed, "level");
-        let format_level = levels.pick(&[2, 3, CHAINS_LEVEL, CHAINS_LEVEL, CHAINS_LEVEL]);
-        settings.slice_bytes = levels.pick(&[1, 2_000]);
+        let mut sizes = Rng::new(seed, "level");
+        let has_limit = sizes.pick(&[false, false, true, true, true]);
+        settings.slice_bytes = sizes.pick(&[1, 2_000]);
         let mut garbage = Rng::new(seed, "garbage");
         settings.spare_garbage_bytes = 0;
         settings.garbage_ms = garbage.pick(&[10_000, settings.garbage_ms]);
@@ -69,13 +66,13 @@ impl Cluster {
         if let Some(PlantedBug::Collector(bug)) = bug {
             settings.collector_bug = Some(bug);
         }
-        if format_level == CHAINS_LEVEL {
+        if has_limit {
             settings.part_bytes = settings.part_bytes.min(OBJECT_BYTES_MAX);
             settings.object_bytes_max = OBJECT_BYTES_MAX;
             store.limit_objects(OBJECT_BYTES_MAX);
         }
         let others = (0..dice.index(SERVERS_MAX)).map(|_| Other::new(settings)).collect();
-        Self { store, settings, format_level, bug, dice, others, attempts: 0, progress: Progress::default() }
+        Self { store, settings, bug, dice, others, attempts: 0, progress: Progress::default() }
     }
 
     /// The number of servers.
@@ -148,9 +145,6 @@ impl Cluster {
                 "a server has written an object that the store cannot take".to_owned(),
             ));
         }
-        if self.dice.chance(4) {
-            self.format_level = CHAINS_LEVEL;
-        }
         let successor = self.choose();
         for _ in 0..ATTEMPTS_MAX {
             if let Some(engine) = self.attempt(&successor, None)? {
@@ -189,7 +183,6 @@ impl Cluster {
         };
         match looked.and_then(|_| server.standby.take_over(&|| self.connect(requests), &contender, told)) {
             Ok((engine, progress)) => {
-                progress.set_format_level(self.format_level);
                 self.progress = progress;
                 Ok(Some(engine))
             }

@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 use milepost_wire::messages::acknowledge_skips::{AcknowledgeSkipsRequest, AcknowledgeSkipsResponse};
 use milepost_wire::messages::read_history::{
-    BELOW_FORMAT_LEVEL, NAMES_MAX, RECORDING, ReadHistoryRequest, ReadHistoryResponse, SHARED_CLIENT,
+    NAMES_MAX, RECORDING, ReadHistoryRequest, ReadHistoryResponse, SHARED_CLIENT,
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
@@ -42,8 +42,6 @@ pub enum State {
     Recording,
     /// The server's settings disable the history.
     Disabled,
-    /// The format level of its cluster is too low.
-    BelowFormatLevel,
 }
 
 /// Why a server cannot tell whether a group was given the records that it has committed.
@@ -123,7 +121,6 @@ pub fn page(cluster: &mut Cluster, asked: &Asked<'_>) -> Result<Option<Page>, Cl
         Ok(Some(Page {
             state: match answer.state {
                 RECORDING => State::Recording,
-                BELOW_FORMAT_LEVEL => State::BelowFormatLevel,
                 _ => State::Disabled,
             },
             is_current: answer.is_current,

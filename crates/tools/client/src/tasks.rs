@@ -20,8 +20,6 @@ pub struct Background {
     pub refuses_producers: bool,
     /// The size of the last checkpoint.
     pub checkpoint_bytes: i64,
-    /// Its limit, in a cluster below format level 6.
-    pub checkpoint_max_bytes: Option<i64>,
     /// Whether the server refuses new groups, offsets, topics and producers.
     pub is_memory_full: bool,
     /// The memory of what clients have stored.
@@ -63,12 +61,6 @@ pub enum Wanted {
 }
 
 impl Background {
-    /// The limit of a checkpoint, if the last one has reached half of it.
-    #[must_use]
-    pub fn near_checkpoint_limit(&self) -> Option<i64> {
-        self.checkpoint_max_bytes.filter(|max_bytes| self.checkpoint_bytes >= max_bytes / 2)
-    }
-
     fn new(answer: &DescribeTasksResponse<'_>) -> Self {
         Self {
             tasks: answer.tasks.iter().map(Task::new).collect(),
@@ -76,7 +68,6 @@ impl Background {
             journal_max_bytes: answer.journal_max_bytes,
             refuses_producers: answer.refuses_producers,
             checkpoint_bytes: answer.checkpoint_bytes,
-            checkpoint_max_bytes: non_negative(answer.checkpoint_max_bytes),
             is_memory_full: answer.is_memory_full,
             state_bytes: answer.state_bytes,
             state_max_bytes: non_negative(answer.state_max_bytes),

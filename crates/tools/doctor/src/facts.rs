@@ -103,8 +103,6 @@ pub struct ServerFacts {
     pub stalled_tasks: Vec<StalledTask>,
     /// The journal since the last checkpoint, if the server refuses records because of it.
     pub full_journal: Option<Usage>,
-    /// The last checkpoint, if it has reached half of its limit.
-    pub large_checkpoint: Option<Usage>,
     /// What clients have stored, if the server refuses more.
     pub full_memory: Option<Usage>,
 }

@@ -1,4 +1,4 @@
-//! Probes of the owner and of the store, on a store that refuses deletions, and with older servers.
+//! Probes of the owner and of the store, on a store that refuses deletions.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -105,7 +105,6 @@ fn a_probe_is_answered_before_it_can_be_deleted_and_leaves_nothing() {
     let mut responder = Responder::new(&world.connect, RUN, world.litter.clone());
     assert_eq!(world.probe_while(|| responder.look().unwrap()), Ok(true));
     world.refuses.store(false, Ordering::SeqCst);
-    // Older servers wait for the deletion.
     for _ in 0..3 {
         responder.look().unwrap();
     }
@@ -125,7 +124,7 @@ fn an_old_answer_does_not_keep_a_dead_owner() {
 }
 
 #[test]
-fn an_older_owner_answers_with_the_deletion_alone() {
+fn the_deletion_of_a_probe_is_an_answer() {
     let world = World::refusing_deletions();
     let delete =
         || _ = ask(&mut *world.store.connect(), Request::Delete { key: key("knock", RUN.0) }).unwrap();

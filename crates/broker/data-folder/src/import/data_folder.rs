@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use milepost_engine::{LocalEngine, LossPolicy, UnchangedFolder, WholeCheckpoint, restore_epoch};
 use milepost_log::{LogSet, LogSettings, read_covered, read_files};
-use milepost_metadata::{METADATA_DIRECTORY, MetadataLog};
+use milepost_metadata::{FORMAT_LEVEL_MIN, METADATA_DIRECTORY, MetadataLog};
 use milepost_model::Now;
 
 use super::{ImportError, Imported, Progress, Stage};
@@ -78,7 +78,7 @@ fn start_and_stop(
     let metadata = MetadataLog::load(&mut logs)?;
     let mut found = Imported {
         cluster_id: metadata.image().cluster_id().map(str::to_owned),
-        format_level: metadata.image().format_level(),
+        format_level: metadata.image().format_level().max(FORMAT_LEVEL_MIN),
         ..Imported::default()
     };
     for topic in metadata.image().topics() {

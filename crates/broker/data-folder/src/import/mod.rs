@@ -100,7 +100,7 @@ pub struct Progress {
 pub struct Imported {
     /// The id of the cluster, which stays the same. `None` if the source does not contain it.
     pub cluster_id: Option<String>,
-    /// The format level of the result.
+    /// The format level at which a cluster begins with this data.
     pub format_level: i16,
     /// Partitions of `__consumer_offsets`.
     pub offsets_partitions: usize,

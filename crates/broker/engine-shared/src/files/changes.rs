@@ -76,24 +76,16 @@ impl Cuts {
 }
 
 impl Changes {
-    /// Below version 3, all entries must be whole.
-    pub(super) fn encode(&self, version: Version) -> Vec<u8> {
+    pub(super) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put_list(&mut out, &self.files, |out, file| {
             put_name(out, &file.name);
-            if version == Version::Three {
-                out.put_u64_le(file.kept_bytes);
-            }
+            out.put_u64_le(file.kept_bytes);
             put_list(out, &file.extents, put_extent);
         });
-        if version == Version::One {
-            return out;
-        }
         put_list(&mut out, &self.folders, |out, folder| {
             put_bytes(out, folder.folder.as_bytes());
-            if version == Version::Three {
-                out.put_u8(folder.is_whole.into());
-            }
+            out.put_u8(folder.is_whole.into());
             put_list(out, &folder.parts, put_ref);
         });
         put_list(&mut out, &self.to_erase, put_ref);

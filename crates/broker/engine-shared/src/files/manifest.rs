@@ -15,7 +15,7 @@ use super::chain::Chain;
 use super::changes::{Changes, FileCuts};
 use super::root::{Draft, Root};
 use super::stored::{Extent, StoredFiles, UNKNOWN};
-use crate::codec::{Invalid, Version};
+use crate::codec::Invalid;
 use crate::keys::{self, ObjectRef};
 
 mod drafting;
@@ -63,11 +63,6 @@ impl Manifest {
     /// The last manifest that was applied or published.
     pub(crate) fn newest(&self) -> Option<ObjectRef> {
         self.chain.newest()
-    }
-
-    /// Its version. A later one never has a lower version.
-    pub(super) fn version(&self) -> Version {
-        self.chain.version
     }
 
     /// The size of its root.

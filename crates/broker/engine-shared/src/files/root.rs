@@ -23,8 +23,6 @@ use crate::keys::ObjectRef;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"MPck");
 const PIECE_MAGIC: u32 = u32::from_le_bytes(*b"MPpc");
-/// The bytes of a manifest of version 1 or 2 beside its document and its changes.
-const WHOLE_FRAME_BYTES: usize = 13;
 /// The bytes of a piece beside its content.
 const PIECE_FRAME_BYTES: usize = 9;
 /// Content up to the size of a part divided by this number stays in the root, which saves requests. A root
@@ -56,7 +54,6 @@ pub(crate) struct Root {
 /// What the next manifest says about the files.
 #[derive(Debug)]
 pub(crate) struct Draft {
-    pub(super) version: Version,
     pub(super) totals: Totals,
     pub(super) earlier: Vec<ObjectRef>,
     pub(super) cuts: Cuts,
@@ -72,10 +69,6 @@ pub(crate) struct Encoded {
     /// The size of all these objects, about.
     pub(super) size_bytes: u64,
 }
-
-/// A manifest below version 3 would have this many bytes, which no object can have.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TooLarge(pub(super) u64);
 
 impl Content {
     pub(super) fn pieces(&self) -> &[ObjectRef] {
@@ -161,33 +154,22 @@ impl Draft {
         document: &Bytes,
         settings: &VolumeSettings,
         last: &mut ObjectRef,
-    ) -> Result<Encoded, TooLarge> {
-        let changes = self.changes.encode(self.version);
+    ) -> Encoded {
         let mut out = Vec::new();
         out.put_u32_le(MAGIC);
-        out.put_u8(self.version as u8);
+        out.put_u8(Version::Three as u8);
+        out.put_u64_le(self.totals.files);
+        out.put_u64_le(self.totals.bytes);
+        put_list(&mut out, &self.earlier, put_ref);
         let mut pieces = VecDeque::new();
-        if self.version < Version::Three {
-            let size_bytes = WHOLE_FRAME_BYTES + document.len() + changes.len();
-            if size_bytes > settings.object_bytes_max {
-                return Err(TooLarge(size_bytes as u64));
-            }
-            out.reserve_exact(size_bytes);
-            put_bytes(&mut out, document);
-            out.put_slice(&changes);
-        } else {
-            out.put_u64_le(self.totals.files);
-            out.put_u64_le(self.totals.bytes);
-            put_list(&mut out, &self.earlier, put_ref);
-            for content in [document.clone(), self.cuts.encode().into(), changes.into()] {
-                split(content, settings.part_bytes, last, &mut pieces).put(&mut out);
-            }
+        for content in [document.clone(), self.cuts.encode().into(), self.changes.encode().into()] {
+            split(content, settings.part_bytes, last, &mut pieces).put(&mut out);
         }
 
         let root_bytes = codec::finish(out);
         let root = Root::decode(last.take_next(), root_bytes.clone()).expect("it was just encoded");
         let size_bytes = root.size_bytes + pieces.iter().map(|(_, bytes)| bytes.len() as u64).sum::<u64>();
-        Ok(Encoded { pieces, root, root_bytes, size_bytes })
+        Encoded { pieces, root, root_bytes, size_bytes }
     }
 }
 
@@ -237,22 +219,29 @@ mod tests {
         ObjectRef { volume: 2, count }
     }
 
-    fn draft(version: Version) -> Draft {
-        let is_whole = version < Version::Three;
+    fn draft() -> Draft {
         let extents = vec![Extent { object: object(4), at: 5, length: 6 }];
-        let file = FileChange { name: name("t", "f"), kept_bytes: if is_whole { 0 } else { 7 }, extents };
-        let folder = FolderChange { folder: "u".into(), is_whole, parts: vec![object(3)] };
-        let mut changes = Changes { files: vec![file], folders: vec![folder], to_erase: vec![object(1)] };
-        if version == Version::One {
-            changes = Changes { files: changes.files, ..Changes::default() };
-        }
+        let file = FileChange { name: name("t", "f"), kept_bytes: 7, extents };
+        let folder = FolderChange { folder: "u".into(), is_whole: false, parts: vec![object(3)] };
+        let changes = Changes { files: vec![file], folders: vec![folder], to_erase: vec![object(1)] };
         let cuts = Cuts { own: [(name("t", "g"), 0)].into(), earlier: [(name("t", "f"), 9)].into() };
-        Draft { version, totals: Totals { files: 1, bytes: 13 }, earlier: vec![object(2)], cuts, changes }
+        Draft { totals: Totals { files: 1, bytes: 13 }, earlier: vec![object(2)], cuts, changes }
     }
 
-    fn encoded(version: Version, part_bytes: usize) -> Encoded {
+    fn encoded(part_bytes: usize) -> Encoded {
         let settings = VolumeSettings { part_bytes, ..VolumeSettings::default() };
-        draft(version).encode(&Bytes::from_static(b"doc"), &settings, &mut object(9)).unwrap()
+        draft().encode(&Bytes::from_static(b"doc"), &settings, &mut object(9))
+    }
+
+    /// The reference to an object of the second volume, in hexadecimal.
+    fn at(count: &str) -> String {
+        format!("0200000000000000{count}00000000000000")
+    }
+
+    /// The object with these bytes in hexadecimal, and a checksum.
+    fn object_from_hex(text: &str) -> Bytes {
+        let byte = |start: usize| u8::from_str_radix(&text[start..start + 2], 16).unwrap();
+        codec::finish((0..text.len()).step_by(2).map(byte).collect())
     }
 
     /// The object in hexadecimal, without its checksum.
@@ -260,25 +249,45 @@ mod tests {
         bytes[..bytes.len() - 4].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    #[test]
-    fn each_version_comes_back_and_damage_is_found() {
-        for version in [Version::One, Version::Two, Version::Three] {
-            let Encoded { root, root_bytes, .. } = encoded(version, 8 << 20);
-            assert_eq!(root.document, Content::Inline("doc".into()));
-            let Content::Inline(changes) = root.changes else { panic!("they are small") };
-            assert_eq!(Changes::decode(changes, version), Ok(draft(version).changes));
-            for at in 0..root_bytes.len() {
-                let mut damaged = root_bytes.to_vec();
-                damaged[at] ^= 1;
-                assert_eq!(Root::decode(root.name, damaged.into()), Err(Invalid::Damaged));
-            }
+    #[track_caller]
+    fn assert_decodes_unless_damaged(bytes: &Bytes, expected: Changes) {
+        let root = Root::decode(object(10), bytes.clone()).unwrap();
+        assert_eq!(root.document, Content::Inline("doc".into()));
+        let Content::Inline(changes) = root.changes else { panic!("they are small") };
+        assert_eq!(Changes::decode(changes, root.version), Ok(expected));
+
+        for at in 0..bytes.len() {
+            let mut damaged = bytes.to_vec();
+            damaged[at] ^= 1;
+            assert_eq!(Root::decode(root.name, damaged.into()), Err(Invalid::Damaged));
         }
+    }
+
+    #[test]
+    fn a_manifest_comes_back_and_damage_is_found() {
+        assert_decodes_unless_damaged(&encoded(8 << 20).root_bytes, draft().changes);
+    }
+
+    #[test]
+    fn versions_one_and_two_are_read() {
+        let document = "03000000646f63";
+        let files =
+            format!("010000000100000074010000006601000000{}05000000000000000600000000000000", at("04"));
+        let folders = format!("01000000010000007501000000{}", at("03"));
+        let to_erase = format!("01000000{}", at("01"));
+        let mut whole = draft().changes;
+        whole.files[0].kept_bytes = 0;
+        whole.folders[0].is_whole = true;
+
+        let first = object_from_hex(&format!("4d50636b01{document}{files}"));
+        assert_decodes_unless_damaged(&first, Changes { files: whole.files.clone(), ..Changes::default() });
+        let second = object_from_hex(&format!("4d50636b02{document}{files}{folders}{to_erase}"));
+        assert_decodes_unless_damaged(&second, whole);
     }
 
     /// These bytes are in users' stores. A change needs a new version and a new format level.
     #[test]
     fn the_bytes_of_version_three_never_change() {
-        let at = |count: &str| format!("0200000000000000{count}00000000000000");
         let root = [
             "4d50636b03",
             "0100000000000000",
@@ -300,7 +309,7 @@ mod tests {
             &format!("0100000001000000750001000000{}", at("03")),
             &format!("01000000{}", at("01")),
         ];
-        let encoded = encoded(Version::Three, 200);
+        let encoded = encoded(200);
         assert_eq!((encoded.root.name, hex(&encoded.root_bytes)), (object(12), root.concat()));
         let pieces: Vec<_> = encoded.pieces.iter().map(|(_, content)| hex(&piece_of(content))).collect();
         assert_eq!(pieces, [cuts.concat(), changes.concat()]);

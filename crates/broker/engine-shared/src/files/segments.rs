@@ -20,7 +20,6 @@ use super::garbage::Garbage;
 use super::leftovers::Leftovers;
 use super::manifest::Manifest;
 use super::upload::{Removed, Upload};
-use crate::codec::Version;
 use crate::journal::JournalCore;
 use crate::keys::{self, ObjectRef};
 use crate::requests::log_lost_part;
@@ -386,7 +385,6 @@ impl SegmentStore for StoreSegments {
 
     fn report(&self) -> StoreReport {
         let state = self.state.borrow();
-        let is_limited = state.version() < Version::Three;
         let core = locked(&self.core);
         let own = [
             state.creations.report(),
@@ -400,7 +398,6 @@ impl SegmentStore for StoreSegments {
         StoreReport {
             tasks: own.into_iter().chain(core.reports()).collect(),
             manifest_bytes: Some(state.manifest_bytes),
-            manifest_bytes_max: is_limited.then_some(self.settings.object_bytes_max as u64),
             written_bytes: Some(core.written_bytes()),
             usage: state.garbage.usage(state.manifest.files()),
         }

@@ -13,9 +13,8 @@ use super::creations::Creations;
 use super::erasure::{Cause, Erasing, Erasure, Placed};
 use super::garbage::Garbage;
 use super::manifest::Manifest;
-use super::root::{Draft, Encoded, Root, TooLarge, piece_of};
+use super::root::{Draft, Encoded, Root, piece_of};
 use super::stored::Extent;
-use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
 use crate::requests::log_lost_part;
 use crate::{CollectorBug, VolumeSettings};
@@ -59,8 +58,6 @@ pub(super) struct Means<'a> {
     pub(super) garbage: &'a mut Garbage,
     /// The name of the last object of this ownership.
     pub(super) last_object: &'a mut ObjectRef,
-    /// The newest version that the format level allows.
-    pub(super) version: Version,
     /// The size of the last manifest.
     pub(super) manifest_bytes: &'a mut u64,
 }
@@ -373,24 +370,12 @@ impl Upload {
 
     /// Encodes the manifest.
     fn describe(&mut self, means: &mut Means<'_>) -> Next {
-        let draft = means.manifest.draft(means.version, self.settings.slice_bytes);
+        let draft = means.manifest.draft(self.settings.slice_bytes);
         #[cfg(test)]
         let draft = self.cut_early(draft);
-        match draft.encode(&std::mem::take(&mut self.document), &self.settings, means.last_object) {
-            Ok(encoded) => {
-                *means.manifest_bytes = encoded.size_bytes;
-                self.enter(Stage::Describing { draft, encoded })
-            }
-            Err(TooLarge(size_bytes)) => {
-                *means.manifest_bytes = size_bytes;
-                means.creations.fail(format!(
-                    "the manifest has {size_bytes} bytes, and the format level allows {}; update all servers, and run milepost \
-                     cluster upgrade",
-                    self.settings.object_bytes_max
-                ));
-                Next::Wait
-            }
-        }
+        let encoded = draft.encode(&std::mem::take(&mut self.document), &self.settings, means.last_object);
+        *means.manifest_bytes = encoded.size_bytes;
+        self.enter(Stage::Describing { draft, encoded })
     }
 
     #[cfg(test)]

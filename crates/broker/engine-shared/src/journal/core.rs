@@ -11,9 +11,8 @@ use super::sweep::Sweep;
 use super::trimming::Trimming;
 use super::verification::{Settled, Verdict, Verification};
 use super::write::{Kind, Write};
-use crate::codec::Version;
 use crate::keys::{self, ObjectRef};
-use crate::object::{Body, ENTRY_BYTES, Object, ROUND_HEADER_BYTES_MAX, VERSION_1_ROUNDS_IN_FLIGHT};
+use crate::object::{Body, ENTRY_BYTES, Object, ROUND_HEADER_BYTES_MAX};
 use crate::takeover::{ClosedVolume, JournalEnd, Taken, opening_of};
 use crate::{Contender, ROUNDS_IN_FLIGHT_MAX, VolumeSettings};
 
@@ -46,7 +45,6 @@ pub(crate) struct JournalCore {
     settings: VolumeSettings,
     epoch: u32,
     volume: u64,
-    version: Version,
     /// This volume is closed as soon as possible, however small it is.
     to_close: u64,
     /// The number of the next object in the volume.
@@ -118,7 +116,6 @@ impl JournalCore {
             settings,
             epoch: taken.epoch,
             volume: taken.volume,
-            version: Version::One,
             to_close: 0,
             next_number: 1,
             volume_bytes: 0,
@@ -175,14 +172,6 @@ impl JournalCore {
 
     pub(crate) fn set_waker(&mut self, waker: Waker) {
         self.store.set_waker(waker);
-    }
-
-    pub(crate) fn version(&self) -> Version {
-        self.version
-    }
-
-    pub(crate) fn use_version(&mut self, version: Version) {
-        self.version = version;
     }
 
     /// Begins a verification. Its answers wake the owner.
@@ -246,9 +235,7 @@ impl JournalCore {
             return 0;
         }
         let rounds = self.next_round.0 - self.verification.confirmed().durable.next().0;
-        let most =
-            if self.version == Version::One { VERSION_1_ROUNDS_IN_FLIGHT } else { ROUNDS_IN_FLIGHT_MAX };
-        self.settings.rounds_in_flight.min(most).saturating_sub(rounds as usize)
+        self.settings.rounds_in_flight.min(ROUNDS_IN_FLIGHT_MAX).saturating_sub(rounds as usize)
     }
 
     pub(crate) fn round_bytes_max(&self) -> u64 {
@@ -355,8 +342,7 @@ impl JournalCore {
             round,
             trimmed_below: self.trim_wanted,
             checkpoint: self.manifest,
-            settled_below: (self.version >= Version::Two)
-                .then(|| self.writes.front().map_or(self.next_number, |first| first.place.1)),
+            settled_below: Some(self.writes.front().map_or(self.next_number, |first| first.place.1)),
             body,
         };
         let place = (self.volume, self.next_number);

@@ -57,7 +57,7 @@ fn content(number: u8) -> Vec<u8> {
 fn chained() -> (Clocked, Engine, Standby) {
     let settings =
         VolumeSettings { part_bytes: 200, slice_bytes: 1, merged_bytes_max: 0, ..VolumeSettings::default() };
-    let (mut storage, mut owner, _, standby) = cluster(6, settings);
+    let (mut storage, mut owner, _, standby) = cluster(settings);
     let files: Vec<_> = (0..FILES).map(|number| owner.segments.create(&file_name(number)).unwrap()).collect();
     for at in (0..usize::from(STEPS)).map(|step| step * 10) {
         for (number, file) in (0..).zip(&files) {
@@ -73,28 +73,16 @@ fn chained() -> (Clocked, Engine, Standby) {
 }
 
 #[test]
-fn a_manifest_that_is_too_large_for_its_level_fails_until_the_upgrade() {
+fn a_manifest_that_no_object_holds_is_stored_in_pieces() {
     let settings = VolumeSettings { part_bytes: 500, object_bytes_max: 1_000, ..VolumeSettings::default() };
-    let (mut storage, mut owner, progress, _) = cluster(5, settings);
+    let (mut storage, mut owner, ..) = cluster(settings);
     storage.store.limit_objects(1_000);
     let (log, document) = (name("t-0", "0.log"), [5; 3_000]);
     let file = owner.segments.create(&log).unwrap();
     owner.segments.write(file, 0, &[1; 1_500]).unwrap();
-    for _ in 0..3 {
-        let CheckpointState::Failed(reason) = try_checkpoint(&mut storage, &mut owner, &[file], &document)
-        else {
-            panic!("no object holds this manifest");
-        };
-        assert!(reason.contains("allows 1000") && reason.contains("milepost cluster upgrade"), "{reason}");
-        write_rounds(&mut storage, &mut owner, 1);
-    }
-    let sizes = owner.segments.report();
-    assert!(sizes.manifest_bytes > Some(3_000) && sizes.manifest_bytes_max == Some(1_000), "{sizes:?}");
-
-    progress.set_format_level(6);
     assert_eq!(try_checkpoint(&mut storage, &mut owner, &[file], &document), CheckpointState::Done);
     work(&mut storage, &mut owner);
-    assert_eq!(owner.segments.report().manifest_bytes_max, None);
+    assert!(owner.segments.report().manifest_bytes > Some(3_000));
     assert_eq!(keys_in(&storage, &["segment/"]).len(), 3, "the bytes were uploaded once");
     assert_eq!(storage.store.oversized_objects(), 0);
     let mut successor = storage.open().unwrap();
@@ -141,7 +129,7 @@ fn what_the_store_refuses_shows_in_its_task_and_stops_no_round() {
 /// manifests that stay.
 fn cost_beside(other_files: usize) -> (u64, usize) {
     let settings = VolumeSettings { slice_bytes: 16 << 10, ..VolumeSettings::default() };
-    let (mut storage, mut owner, ..) = cluster(6, settings);
+    let (mut storage, mut owner, ..) = cluster(settings);
     let mut files = Vec::new();
     for number in 0..=other_files {
         files.push(owner.segments.create(&name("t-0", &format!("{number}.log"))).unwrap());

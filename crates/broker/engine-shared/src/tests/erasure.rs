@@ -16,11 +16,9 @@ fn has_secret(storage: &Clocked) -> bool {
 fn nothing_of_a_removed_folder_stays_in_rounds_or_parts() {
     let cases =
         [(StoreFaults::default(), false), (StoreFaults::many(), false), (StoreFaults::default(), true)];
-    for (level, (faults, changes_owner)) in
-        [3, 6].into_iter().flat_map(|level| cases.map(|case| (level, case)))
-    {
+    for (faults, changes_owner) in cases {
         let settings = VolumeSettings { slice_bytes: 1, ..VolumeSettings::default() };
-        let (mut storage, mut owner, _, standby) = cluster(level, settings);
+        let (mut storage, mut owner, _, standby) = cluster(settings);
         storage.store.configure(faults);
         let secret = name("deleted-0", "0.log");
         let file = owner.segments.create(&secret).unwrap();
@@ -63,7 +61,7 @@ fn nothing_of_a_removed_folder_stays_in_rounds_or_parts() {
 #[test]
 fn nothing_stays_of_a_file_that_is_removed_while_a_checkpoint_uploads_it() {
     let settings = VolumeSettings { part_bytes: 12, ..VolumeSettings::default() };
-    let (mut storage, mut owner, ..) = cluster(3, settings);
+    let (mut storage, mut owner, ..) = cluster(settings);
     let secret = name("deleted-0", "0.log");
     let file = owner.segments.create(&secret).unwrap();
     owner.segments.write(file, 0, &SECRET.repeat(100)).unwrap();

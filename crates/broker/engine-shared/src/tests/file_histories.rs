@@ -25,7 +25,6 @@ struct History {
     refusals: Refusals,
     dice: u64,
     owner: Engine,
-    progress: Progress,
     /// Its copies may be of any age.
     standby: Standby,
     files: Files,
@@ -71,14 +70,12 @@ impl History {
             ..VolumeSettings::default()
         };
         let store = SimulatedStore::new(seed, StoreFaults::default());
-        let level = [6, 6, 6, 5, 2][seed as usize % 5];
-        let mut storage = Clocked { store, level, ..Clocked::new(StoreFaults::default(), settings) };
+        let mut storage = Clocked { store, ..Clocked::new(StoreFaults::default(), settings) };
         let mut history = Self {
             owner: storage.open().unwrap(),
             storage,
             refusals: Refusals::new(|_| false),
             dice: seed,
-            progress: Progress::default(),
             standby: new_standby(settings),
             files: Files::new(),
             open: BTreeMap::new(),
@@ -116,11 +113,7 @@ impl History {
             (19, Some(name)) if self.below(2) == 0 => self.remove_folder(folder_of(&name)),
             (20, _) => self.take_over()?,
             // A failure only leaves the copies incomplete.
-            (21 | 22, _) => drop(self.standby.follow(&mut *self.storage.store.connect())),
-            (23, _) if self.below(2) == 0 => {
-                self.storage.level = 6;
-                self.progress.set_format_level(6);
-            }
+            (21..=23, _) => drop(self.standby.follow(&mut *self.storage.store.connect())),
             (24..=26, _) => {
                 self.begin_checkpoint();
                 for _ in 0..self.below(30) {
@@ -234,7 +227,7 @@ impl History {
         if self.below(2) == 0 {
             std::mem::swap(&mut standby, &mut self.standby);
         }
-        (self.owner, self.progress) = loop {
+        self.owner = loop {
             self.storage.attempts += 1;
             let contender =
                 Contender { node: "next".to_owned(), about: Bytes::new(), attempt: self.storage.attempts };
@@ -243,13 +236,12 @@ impl History {
                 .find_owner(&mut *connect())
                 .and_then(|_| standby.take_over(&connect, &contender, None))
             {
-                Ok(taken) => break taken,
+                Ok((engine, _)) => break engine,
                 Err(AcquireError::Owned { .. } | AcquireError::Io { .. }) => {}
                 Err(error) => return Err(error.to_string()),
             }
         };
         self.storage.now = self.storage.store.now();
-        self.progress.set_format_level(self.storage.level);
         self.is_running = false;
 
         let index = |document: &Vec<u8>| usize::from_be_bytes(document[..8].try_into().unwrap());
@@ -309,7 +301,7 @@ impl History {
     }
 
     /// Lets a last owner clean up in a calm store. Returns the number of manifests that its checkpoint needs.
-    fn finish(&mut self, erases: bool) -> Result<usize, String> {
+    fn finish(&mut self) -> Result<usize, String> {
         self.storage.store.configure(StoreFaults::default());
         for _ in 0..2 {
             while let Some(at) = self.storage.store.next_event_at() {
@@ -329,7 +321,7 @@ impl History {
         let objects = self.storage.store.objects();
         let is_removed = |byte: &u8| self.removed_folders.contains_key(&(byte / VALUES_PER_FOLDER));
         for (key, bytes) in objects.iter().filter(|(key, _)| key.as_str().starts_with("segment/")) {
-            if erases && bytes.iter().any(is_removed) {
+            if bytes.iter().any(is_removed) {
                 return Err(format!("{key} has bytes of a removed folder"));
             }
         }
@@ -342,12 +334,10 @@ impl History {
 /// Returns the length of the last chain.
 fn play(seed: u64, bug: Option<Bug>) -> Result<usize, String> {
     let mut history = History::new(seed, bug);
-    // Manifests below level 3 do not tell which parts hold unused bytes.
-    let erases = history.storage.level >= 3;
     for _ in 0..ACTS {
         history.act()?;
     }
-    history.finish(erases)
+    history.finish()
 }
 
 #[test]

@@ -29,7 +29,7 @@ struct Mixed {
 impl Mixed {
     fn new(settings: VolumeSettings) -> Self {
         let settings = VolumeSettings { merged_bytes_max: 0, ..settings };
-        let mut storage = Clocked { level: 6, ..Clocked::new(StoreFaults::default(), settings) };
+        let mut storage = Clocked::new(StoreFaults::default(), settings);
         let mut owner = storage.open().unwrap();
         owner.segments.create(&quiet_name()).unwrap();
         Self { storage, owner, quiet: Vec::new() }

@@ -222,7 +222,6 @@ impl World {
             }
             Err(_) => return None,
         };
-        progress.set_format_level([2, 3, 6][usize::try_from(self.below(3)).unwrap()]);
         let (covered, mut values) = engine.checkpoint.as_deref().map(read_document).unwrap_or_default();
         loop {
             let rounds = engine.replay.rounds.read().unwrap();

@@ -1,18 +1,19 @@
 //! A store that loses objects or goes back in time.
 
 use milepost_engine::conformance::{entry, name};
-use milepost_engine::{DocumentReader, FoundRound, Journal, JournalState, RoundNumber};
+use milepost_engine::{DocumentReader, Journal, JournalState, RoundNumber};
 use milepost_shared_store::{Key, Request, ask};
 
 use super::standbys::{checkpoint, fresh, read, warm_up, write_file, write_rounds};
 use super::*;
+use crate::codec::Version;
+use crate::object::Object;
 
-/// An owner at a format level, and a standby.
-pub(super) fn cluster(level: i16, settings: VolumeSettings) -> (Clocked, Engine, Progress, Standby) {
+/// An owner, and a standby.
+pub(super) fn cluster(settings: VolumeSettings) -> (Clocked, Engine, Progress, Standby) {
     let ((_, _, first), (_, _, standby)) = (fresh(settings), fresh(settings));
     let storage = Clocked::new(StoreFaults::default(), settings);
     let (owner, progress) = take_over_with(&storage, &first, 1_000).unwrap();
-    progress.set_format_level(level);
     (storage, owner, progress, standby)
 }
 
@@ -48,13 +49,34 @@ fn keys_in(storage: &Clocked, folder: &str) -> Vec<Key> {
     storage.store.objects().into_keys().filter(|key| key.as_str().starts_with(folder)).collect()
 }
 
+/// Gives all objects of the journal this version, as in a store whose owner has written it.
+fn rewrite_journal(storage: &Clocked, version: Version) {
+    if version != Version::One {
+        return;
+    }
+    let mut objects = storage.store.objects();
+    for key in keys_in(storage, "journal/") {
+        let object = Object::decode(objects[&key].clone()).unwrap();
+        objects.insert(key, Object { settled_below: None, ..object }.encode());
+    }
+    storage.store.go_back_to(objects);
+}
+
 #[test]
 fn a_gap_is_refused_and_named_and_the_store_opens_when_the_object_is_back() {
-    for (level, rounds, lost) in
-        [(2, 40, 13), (2, 40, 34), (3, 40, 39), (3, 40, 0), (2, 2, 0), (3, 1_200, 1_199), (2, 1_200, 3)]
-    {
-        let (mut storage, mut owner, ..) = cluster(level, VolumeSettings::default());
+    use Version::{One, Two};
+    for (version, rounds, lost) in [
+        (One, 40, 13),
+        (One, 40, 34),
+        (Two, 40, 39),
+        (Two, 40, 0),
+        (One, 2, 0),
+        (Two, 1_200, 1_199),
+        (One, 1_200, 3),
+    ] {
+        let (mut storage, mut owner, ..) = cluster(VolumeSettings::default());
         write_rounds(&mut storage, &mut owner, rounds);
+        rewrite_journal(&storage, version);
         let key = keys::object(1, lost);
         let bytes = storage.store.objects()[&key].clone();
         storage.store.lose(&key);
@@ -70,13 +92,14 @@ fn a_gap_is_refused_and_named_and_the_store_opens_when_the_object_is_back() {
 
 #[test]
 fn the_place_of_a_round_in_flight_is_the_end() {
-    for level in [2, 3] {
-        let (mut storage, mut owner, ..) = cluster(level, VolumeSettings::default());
+    for version in [Version::One, Version::Two] {
+        let (mut storage, mut owner, ..) = cluster(VolumeSettings::default());
         write_rounds(&mut storage, &mut owner, 10);
         while owner.journal.free_slots() > 0 {
             owner.journal.submit(Vec::new());
         }
         (0..10).for_each(|_| storage.pass_time());
+        rewrite_journal(&storage, version);
         // As if the first of the six had never arrived.
         storage.store.lose(&keys::object(1, 11));
         assert_eq!(durable(&mut *storage.open().unwrap().journal), 10);
@@ -85,7 +108,7 @@ fn the_place_of_a_round_in_flight_is_the_end() {
 
 #[test]
 fn a_lost_round_that_a_checkpoint_covers_costs_nothing() {
-    let (mut storage, mut owner, ..) = cluster(3, VolumeSettings::default());
+    let (mut storage, mut owner, ..) = cluster(VolumeSettings::default());
     write_rounds(&mut storage, &mut owner, 20);
     checkpoint(&mut storage, &mut owner, &[]);
     write_rounds(&mut storage, &mut owner, 5);
@@ -98,7 +121,7 @@ fn a_lost_part_manifest_or_journal_is_refused_by_cold_and_warm_servers() {
     for (folder, is_warm) in
         [("segment/", false), ("segment/", true), ("checkpoint/", false), ("journal/", false)]
     {
-        let (mut storage, mut owner, _, standby) = cluster(3, VolumeSettings::default());
+        let (mut storage, mut owner, _, standby) = cluster(VolumeSettings::default());
         write_file(&mut storage, &mut owner, &name("t-0", "0.log"), b"records");
         if is_warm {
             warm_up(&storage, &standby);
@@ -114,7 +137,7 @@ fn a_lost_part_manifest_or_journal_is_refused_by_cold_and_warm_servers() {
 
 #[test]
 fn a_standby_that_stopped_at_a_wide_gap_does_not_take_it_for_the_end() {
-    let (mut storage, mut owner, _, standby) = cluster(3, VolumeSettings::default());
+    let (mut storage, mut owner, _, standby) = cluster(VolumeSettings::default());
     write_rounds(&mut storage, &mut owner, 5);
     warm_up(&storage, &standby);
     write_rounds(&mut storage, &mut owner, 60);
@@ -126,7 +149,7 @@ fn a_standby_that_stopped_at_a_wide_gap_does_not_take_it_for_the_end() {
 
 #[test]
 fn a_standby_that_knows_more_than_the_store_says_so_and_keeps_all_servers_from_taking_over() {
-    let (mut storage, mut owner, _, standby) = cluster(2, VolumeSettings::default());
+    let (mut storage, mut owner, _, standby) = cluster(VolumeSettings::default());
     write_rounds(&mut storage, &mut owner, 5);
     let earlier = storage.store.objects();
     write_rounds(&mut storage, &mut owner, 2);
@@ -143,7 +166,7 @@ fn a_standby_that_knows_more_than_the_store_says_so_and_keeps_all_servers_from_t
 
 #[test]
 fn a_standby_says_so_if_a_new_owner_lacks_rounds_that_it_has_seen() {
-    let (mut storage, mut owner, _, standby) = cluster(3, VolumeSettings::default());
+    let (mut storage, mut owner, _, standby) = cluster(VolumeSettings::default());
     let earlier = storage.store.objects();
     write_rounds(&mut storage, &mut owner, 3);
     warm_up(&storage, &standby);
@@ -157,7 +180,7 @@ fn a_standby_says_so_if_a_new_owner_lacks_rounds_that_it_has_seen() {
 fn an_owner_acknowledges_nothing_on_a_new_connection_until_the_store_has_everything_again() {
     for volume_rounds_max in [10_000, 20] {
         let settings = VolumeSettings { volume_rounds_max, ..VolumeSettings::default() };
-        let (mut storage, mut owner, ..) = cluster(3, settings);
+        let (mut storage, mut owner, ..) = cluster(settings);
         write_rounds(&mut storage, &mut owner, 5);
         let (earlier, file) = (storage.store.objects(), name("t-0", "0.log"));
         write_file(&mut storage, &mut owner, &file, b"records");
@@ -175,7 +198,7 @@ fn an_owner_acknowledges_nothing_on_a_new_connection_until_the_store_has_everyth
 #[test]
 fn an_owner_that_is_asked_finds_a_loss_behind_which_it_has_written_on() {
     for (lost, later) in [(1, 0), (1, 1), (30, 30)] {
-        let (mut storage, mut owner, progress, _) = cluster(3, VolumeSettings::default());
+        let (mut storage, mut owner, progress, _) = cluster(VolumeSettings::default());
         write_rounds(&mut storage, &mut owner, 5);
         progress.verify();
         work(&mut storage, &mut owner);
@@ -192,7 +215,7 @@ fn an_owner_that_is_asked_finds_a_loss_behind_which_it_has_written_on() {
 
 #[test]
 fn an_idle_owner_verifies_with_one_request() {
-    let (mut storage, mut owner, progress, _) = cluster(3, VolumeSettings::default());
+    let (mut storage, mut owner, progress, _) = cluster(VolumeSettings::default());
     write_rounds(&mut storage, &mut owner, 50);
     let mut requests = [0; 2];
     for count in &mut requests {
@@ -206,7 +229,7 @@ fn an_idle_owner_verifies_with_one_request() {
 
 #[test]
 fn an_owner_that_cannot_write_the_lost_objects_again_stops_and_leaves_a_proof() {
-    let (mut storage, mut owner, progress, _) = cluster(3, VolumeSettings::default());
+    let (mut storage, mut owner, progress, _) = cluster(VolumeSettings::default());
     let earlier = storage.store.objects();
     for _ in 0..9 {
         owner.journal.submit(vec![entry(1, 1, &vec![0; 8 << 20])]);
@@ -225,7 +248,7 @@ fn an_owner_that_cannot_write_the_lost_objects_again_stops_and_leaves_a_proof() 
 
 #[test]
 fn an_owner_does_not_repair_a_journal_that_another_server_has_taken_over() {
-    let (mut storage, mut owner, progress, _) = cluster(3, VolumeSettings::default());
+    let (mut storage, mut owner, progress, _) = cluster(VolumeSettings::default());
     let earlier = storage.store.objects();
     write_rounds(&mut storage, &mut owner, 3);
     storage.store.go_back_to(earlier);
@@ -238,7 +261,7 @@ fn an_owner_does_not_repair_a_journal_that_another_server_has_taken_over() {
 
 #[test]
 fn an_owner_does_not_repair_the_store_of_another_cluster() {
-    let (mut storage, ..) = cluster(3, VolumeSettings::default());
+    let (mut storage, ..) = cluster(VolumeSettings::default());
     let mut owner = storage.open().unwrap();
     checkpoint(&mut storage, &mut owner, &[]);
     let mut other = Clocked::new(StoreFaults::default(), VolumeSettings::default());
@@ -256,7 +279,7 @@ fn an_owner_does_not_repair_the_store_of_another_cluster() {
 #[test]
 fn the_remains_have_the_rounds_behind_a_gap_and_name_the_lost_ones() {
     let settings = VolumeSettings { volume_rounds_max: 10, ..VolumeSettings::default() };
-    let (mut storage, mut owner, ..) = cluster(3, settings);
+    let (mut storage, mut owner, ..) = cluster(settings);
     write_rounds(&mut storage, &mut owner, 45);
     let mut objects = storage.store.objects();
     let is_lost = |(volume, number)| volume == 2 || (volume, number) == (1, 3) || (volume, number) == (4, 0);
@@ -274,18 +297,10 @@ fn the_remains_have_the_rounds_behind_a_gap_and_name_the_lost_ones() {
 }
 
 #[test]
-fn rounds_have_version_2_only_from_level_3_on() {
-    let (mut storage, mut owner, progress, _) = cluster(2, VolumeSettings::default());
+fn the_first_round_and_the_first_manifest_have_the_newest_versions() {
+    let (mut storage, mut owner, ..) = cluster(VolumeSettings::default());
     write_file(&mut storage, &mut owner, &name("t-0", "0.log"), b"records");
-    let versions = |storage: &Clocked| {
-        let objects =
-            storage.store.objects().into_iter().filter(|(key, _)| !key.as_str().starts_with("segment/"));
-        objects.map(|(_, bytes)| bytes[4]).max()
-    };
-    assert_eq!(versions(&storage), Some(1));
-    progress.set_format_level(3);
-    write_rounds(&mut storage, &mut owner, 1);
-    assert_eq!(versions(&storage), Some(2));
-    let rounds = storage.open().unwrap().replay.rounds.read().unwrap();
-    assert!(matches!(rounds[..], [FoundRound::Intact(_), FoundRound::Intact(_)]));
+    let objects = storage.store.objects();
+    let manifest = &keys_in(&storage, "checkpoint/")[0];
+    assert_eq!([objects[&keys::object(1, 1)][4], objects[manifest][4]], [2, 3]);
 }

@@ -38,11 +38,7 @@ struct Working {
 
 impl Working {
     fn new(faults: StoreFaults) -> Self {
-        Self::at_level(1, faults)
-    }
-
-    fn at_level(level: i16, faults: StoreFaults) -> Self {
-        let mut storage = Clocked { level, ..small(faults) };
+        let mut storage = small(faults);
         let mut working = Self { engine: storage.open().unwrap(), storage, steps: 0 };
         (0..3).for_each(|_| working.step());
         working
@@ -144,9 +140,9 @@ fn whole_checkpoint() -> WholeCheckpoint {
 #[test]
 fn a_copy_is_of_one_moment_whenever_the_owner_deletes_what_it_reads() {
     let (steady, troubled) = (StoreFaults::default(), StoreFaults::many());
-    for (level, faults, steps) in [(1, steady, 1), (1, steady, 4), (1, troubled, 4), (6, steady, 1)] {
+    for (faults, steps) in [(steady, 1), (steady, 4), (troubled, 4)] {
         for interrupted_at in 1.. {
-            let (mut owner, mut requests) = (Working::at_level(level, faults), 0);
+            let (mut owner, mut requests) = (Working::new(faults), 0);
             let copy = exported(&mut Watched(owner.storage.store.connect(), |request: &Request| {
                 assert!(matches!(request, Request::Get { .. } | Request::List { .. }), "{request:?}");
                 requests += 1;

@@ -249,21 +249,13 @@ fn the_log_is_complete_when_its_files_are_downloaded() {
 }
 
 #[test]
-fn nothing_above_the_format_level_is_written() {
-    use MetadataRecord::{FormatLevel, Takeovers};
+fn the_format_level_only_rises_and_stays_within_the_known_ones() {
     let disk = MemoryDisk::new();
     let mut logs = open(&disk);
     let mut metadata = MetadataLog::load(&mut logs).unwrap();
-    let records = [
-        Takeovers(Vec::new()),
-        FormatLevel(1),
-        FormatLevel(99),
-        FormatLevel(2),
-        Takeovers(Vec::new()),
-        FormatLevel(1),
-    ];
+    let records = [99, 2, 7, 2].map(MetadataRecord::FormatLevel);
     let written = records.map(|record| metadata.propose(&mut logs, vec![record], NOW).ok());
-    assert_eq!(written, [None, None, None, Some(Offset(0)), Some(Offset(1)), None]);
+    assert_eq!(written, [None, Some(Offset(0)), Some(Offset(1)), None]);
 }
 
 #[test]

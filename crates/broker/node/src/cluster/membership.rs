@@ -4,7 +4,7 @@
 
 use milepost_log::{LogSet, ProofNumber};
 use milepost_metadata::{
-    FirstRecords, MetadataImage, MetadataLog, MetadataRecord, TAKEOVERS_FROM_LEVEL, Takeover,
+    FORMAT_LEVEL_MIN, FirstRecords, MetadataImage, MetadataLog, MetadataRecord, Takeover,
 };
 use milepost_model::{Instant, LeaderEpoch, Now, Timestamp};
 
@@ -211,7 +211,8 @@ impl Membership {
         self.store_silence_ms(logs, now) < UNREACHABLE_MS
     }
 
-    /// The records for the beginning of an ownership. The first owner of a cluster also chooses its level.
+    /// The records for the beginning of an ownership. The first owner of a cluster also chooses its level, and
+    /// a later one raises a level that it cannot write.
     pub(crate) fn takeover_records(
         &self,
         placement: &Placement,
@@ -220,18 +221,16 @@ impl Membership {
         (epoch, time): (LeaderEpoch, Timestamp),
     ) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
-        let mut level = image.format_level();
+        let mut level = FORMAT_LEVEL_MIN;
         if first == FirstRecords::Proposed {
             let levels = placement.servers().iter().filter_map(|server| server.format_level_max);
-            level = levels.min().unwrap_or(level);
-            if level > image.format_level() {
-                records.push(MetadataRecord::FormatLevel(level));
-            }
+            level = level.max(levels.min().unwrap_or(level));
+        }
+        if level > image.format_level() {
+            records.push(MetadataRecord::FormatLevel(level));
         }
 
-        if level >= TAKEOVERS_FROM_LEVEL
-            && let Some(me) = placement.me()
-        {
+        if let Some(me) = placement.me() {
             let mut all = image.takeovers().to_vec();
             all.push(Takeover {
                 epoch,

@@ -5,8 +5,8 @@
 //! server that returns and takes over, they would find no owner. librdkafka also waits for ever for a
 //! coordinator that has left the Metadata.
 //!
-//! Each server has a record of broker settings under a key that no client can name. Earlier versions keep and
-//! ignore it, so it needs no format level. Never rename a key here.
+//! Each server has a record of broker settings under a key that no client can name.
+//! Never rename a key here.
 //!
 //! An absent server can still cause these problems for clients:
 //!

@@ -2,7 +2,7 @@
 
 use milepost_config::ListenerId;
 use milepost_log::LogSet;
-use milepost_metadata::{MetadataImage, REPLICATION_FACTOR_FROM_LEVEL, Takeover};
+use milepost_metadata::{MetadataImage, Takeover};
 use milepost_model::Instant;
 use milepost_wire::ErrorCode;
 
@@ -67,7 +67,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether topics keep the replication factor that a client requests.
     pub(crate) fn stores_replication_factors(self) -> bool {
-        self.placement.me().is_some() && self.image.format_level() >= REPLICATION_FACTOR_FROM_LEVEL
+        self.placement.me().is_some()
     }
 
     /// How many replicas clients see of a topic with this replication factor.

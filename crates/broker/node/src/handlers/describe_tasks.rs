@@ -33,7 +33,7 @@ fn describe<'a>(
         journal_max_bytes: on_wire(background.journal_bytes_max),
         refuses_producers: background.refuses_producers,
         checkpoint_bytes: on_wire(background.checkpoint_bytes),
-        checkpoint_max_bytes: background.checkpoint_bytes_max.map_or(-1, on_wire),
+        reserved: -1,
         is_memory_full: memory.room() != Room::Plenty,
         state_bytes: on_wire(memory.stored().total_bytes()),
         state_max_bytes: node.settings().memory.state_bytes.map_or(-1, on_wire),

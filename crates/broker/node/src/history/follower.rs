@@ -10,7 +10,7 @@ use milepost_groups::Groups;
 use milepost_history::{Settings, Tier};
 use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::{LogSet, PartitionConfig, PartitionLog, Progress, Space};
-use milepost_metadata::{HISTORY_FROM_LEVEL, HISTORY_TOPIC};
+use milepost_metadata::HISTORY_TOPIC;
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex};
 
 use super::client_groups;
@@ -37,7 +37,7 @@ const LATE_MS: u64 = 1_000;
 const RECENT_PARTS: usize = 4;
 
 pub(super) enum State {
-    /// The history waits for the id of a new cluster, or for the format level.
+    /// The history waits for the id of a new cluster.
     Waiting,
     /// The settings have switched the history off.
     Off,
@@ -101,9 +101,7 @@ impl History {
         }
         if !settings.is_enabled {
             self.state = State::Off;
-        } else if let Some(cluster_id) = known.image.cluster_id()
-            && known.has_level(HISTORY_FROM_LEVEL)
-        {
+        } else if let Some(cluster_id) = known.image.cluster_id() {
             self.begin_restore(logs, known, cluster_id, now);
         }
     }

@@ -22,15 +22,9 @@ pub(crate) struct Known<'a> {
     pub(crate) settings: &'a BrokerSettings,
     pub(crate) audit: &'a Audit,
     pub(crate) authorizer: &'a Authorizer,
-    pub(crate) is_in_cluster: bool,
 }
 
 impl<'a> Known<'a> {
-    /// Whether every server that may own the data understands this format level.
-    pub(super) fn has_level(self, level: i16) -> bool {
-        !self.is_in_cluster || self.image.format_level() >= level
-    }
-
     pub(super) fn access<'k>(self, key: &'k RequestKey) -> Access<'a, 'k> {
         Access::new(self.authorizer, self.image.acls(), self.audit, key)
     }

@@ -11,7 +11,7 @@ use milepost_history::{ChunkHeader, Damage, Filter, Tier, extract};
 use milepost_history_logs::{self as history_logs, Unread};
 use milepost_log::{LogSet, Space};
 use milepost_model::{Instant, Offset, Timestamp};
-use milepost_wire::messages::read_history::{BELOW_FORMAT_LEVEL, DISABLED, RECORDING};
+use milepost_wire::messages::read_history::{DISABLED, RECORDING};
 
 use super::deliveries::Doubt;
 use super::follower::{History, State};
@@ -71,9 +71,8 @@ impl History {
     ) -> Result<HistoryPage, Unread> {
         let state = match &self.state {
             State::Damaged(why) => return Err(Unread::Damaged(why.clone())),
-            State::Waiting => BELOW_FORMAT_LEVEL,
             State::Off => DISABLED,
-            State::Restoring(_) | State::Recording(_) => RECORDING,
+            State::Waiting | State::Restoring(_) | State::Recording(_) => RECORDING,
         };
         let is_disk_full = logs.space() == Space::Full;
         let mut page =

@@ -10,7 +10,6 @@ use std::ops::Range;
 use milepost_history::{Acknowledgement, Place};
 use milepost_history_logs::Unread;
 use milepost_log::LogSet;
-use milepost_metadata::{DELIVERIES_FROM_LEVEL, UNCOMMITTED_JUMPS_FROM_LEVEL};
 use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
@@ -59,19 +58,8 @@ impl History {
     }
 
     /// Adds an acknowledgement. It is durable once a page that is asked for afterwards is current.
-    pub(crate) fn acknowledge(
-        &mut self,
-        known: Known<'_>,
-        acknowledgement: &Acknowledgement,
-    ) -> Result<(), Refusal> {
+    pub(crate) fn acknowledge(&mut self, acknowledgement: &Acknowledgement) -> Result<(), Refusal> {
         let refused = |why: String| Err(Refusal::with_message(ErrorCode::InvalidRequest, why));
-        // An older server that takes over would ignore the acknowledgement.
-        if !known.has_level(DELIVERIES_FROM_LEVEL) {
-            let level = known.image.format_level();
-            return refused(format!(
-                "an acknowledgement needs format level {DELIVERIES_FROM_LEVEL}, and the cluster has level {level}; run `milepost cluster upgrade`"
-            ));
-        }
         let recording = match &mut self.state {
             State::Recording(recording) => recording,
             State::Restoring(_) => return Err(ErrorCode::CoordinatorLoadInProgress.into()),
@@ -237,9 +225,7 @@ impl History {
         }
 
         let State::Recording(recording) = &mut self.state else { return };
-        // Below this format level an older server may take over, which would take the offsets of such a jump
-        // for committed ones.
-        if by_group.is_empty() || !known.has_level(UNCOMMITTED_JUMPS_FROM_LEVEL) {
+        if by_group.is_empty() {
             return;
         }
         for (group, jumps) in by_group {

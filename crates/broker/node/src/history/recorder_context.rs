@@ -11,7 +11,6 @@ use milepost_groups::OffsetsRetention;
 use milepost_history::{
     Actor, Advance, Cause, Context, Delivery, Event, EventKind, Place, RebalanceCauses, RecordId,
 };
-use milepost_metadata::DELIVERIES_FROM_LEVEL;
 use milepost_model::{Generation, Now, Offset, Timestamp, TopicId, TopicPartition};
 
 use super::causes::Causes;
@@ -63,7 +62,6 @@ impl Notes {
     /// Lends the notes to the recorder for one step.
     pub(super) fn recorder_context<'a>(&'a mut self, known: Known<'a>, now: Now) -> RecorderContext<'a> {
         let Self { causes, deliveries, returns, starts, unchecked, recent, events, began } = self;
-        let deliveries = known.has_level(DELIVERIES_FROM_LEVEL).then_some(&*deliveries);
         RecorderContext {
             known,
             now,
@@ -85,8 +83,7 @@ pub(super) struct RecorderContext<'a> {
     pub(super) known: Known<'a>,
     pub(super) now: Now,
     pub(super) causes: &'a mut Causes,
-    /// `None` while the format level of the cluster allows no deliveries in events.
-    deliveries: Option<&'a Deliveries>,
+    deliveries: &'a Deliveries,
     /// The topic that was looked up last, and its id. Commits for one topic follow each other.
     last_topic: Option<(Arc<str>, Option<TopicId>)>,
     returns: &'a mut Returns,
@@ -118,16 +115,14 @@ impl RecorderContext<'_> {
 impl Context for RecorderContext<'_> {
     fn delivery(&mut self, advance: &Advance<'_>) -> (Delivery, Option<Offset>) {
         let topic = advance.topic_id.or_else(|| self.topic_id(advance.topic));
-        let (Some(deliveries), Some(topic)) = (self.deliveries, topic) else {
-            return (Delivery::Unknown, None);
-        };
+        let Some(topic) = topic else { return (Delivery::Unknown, None) };
 
         let committer = || {
             let client = self.causes.client(advance.record)?;
-            client.is_tracked().then(|| deliveries.hash_client(client))
+            client.is_tracked().then(|| self.deliveries.hash_client(client))
         };
         let partition = TopicPartition { topic, partition: advance.partition };
-        let judgement = deliveries.judge(partition, advance, committer).unwrap_or_default();
+        let judgement = self.deliveries.judge(partition, advance, committer).unwrap_or_default();
 
         if let Some(doubt) = judgement.doubt {
             self.unchecked.note(advance.group, doubt, self.now.monotonic);
@@ -137,8 +132,7 @@ impl Context for RecorderContext<'_> {
 
     fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
         let Some(topic) = self.topic_id(&place.topic) else { return false };
-        let Some(deliveries) = self.deliveries else { return false };
-        deliveries.is_newer(TopicPartition { topic, partition: place.partition }, time)
+        self.deliveries.is_newer(TopicPartition { topic, partition: place.partition }, time)
     }
 
     fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
@@ -160,7 +154,7 @@ impl Context for RecorderContext<'_> {
     fn first_fetch(&mut self, group: &str, place: &Place, record: RecordId) -> Option<Offset> {
         let topic = self.known.image.topic(&place.topic)?;
         let partition = topics::partition(topic, place.partition.0)?;
-        let committer = self.deliveries?.hash_client(self.causes.client(record)?);
+        let committer = self.deliveries.hash_client(self.causes.client(record)?);
         self.starts.offset(committer, group, partition)
     }
 

@@ -49,11 +49,6 @@ const CHECKPOINT_SIZE: Metric = Metric::gauge(
     &[],
     "Size of the last checkpoint: its document, or in a cluster its manifest.",
 );
-const CHECKPOINT_LIMIT: Metric = Metric::gauge(
-    "milepost_checkpoint_limit_bytes",
-    &[],
-    "Size of the largest manifest, in a cluster below format level 6.",
-);
 const DOCUMENTS: Metric = Metric::counter(
     "milepost_checkpoint_written_bytes_total",
     &[],
@@ -87,7 +82,6 @@ pub(super) const METRICS: &[Metric] = &[
     JOURNAL_LIMIT,
     JOURNAL_FULL,
     CHECKPOINT_SIZE,
-    CHECKPOINT_LIMIT,
     DOCUMENTS,
     STORE_WRITTEN,
     STORE_LIVE,
@@ -114,7 +108,6 @@ pub(super) fn write(page: &mut Page<'_>, background: Option<&Background>) -> fmt
     write_one(&JOURNAL_LIMIT, |background| Some(background.journal_bytes_max))?;
     write_one(&JOURNAL_FULL, |background| Some(background.refuses_producers.into()))?;
     write_one(&CHECKPOINT_SIZE, |background| Some(background.checkpoint_bytes))?;
-    write_one(&CHECKPOINT_LIMIT, |background| background.checkpoint_bytes_max)?;
     write_one(&DOCUMENTS, |background| Some(background.all_documents_bytes))?;
     write_one(&STORE_WRITTEN, |background| background.store_written_bytes)?;
     write_one(&STORE_LIVE, |background| Some(background.store_usage?.live_bytes))?;

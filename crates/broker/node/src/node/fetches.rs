@@ -140,8 +140,8 @@ impl Node {
 
     /// See [`History::acknowledge`](crate::history::follower::History::acknowledge).
     pub(crate) fn acknowledge(&mut self, acknowledgement: &Acknowledgement) -> Result<(), Refusal> {
-        let (history, _, known) = self.history().ok_or(ErrorCode::NotLeaderOrFollower)?;
-        history.acknowledge(known, acknowledgement)
+        let (history, ..) = self.history().ok_or(ErrorCode::NotLeaderOrFollower)?;
+        history.acknowledge(acknowledgement)
     }
 
     /// See [`History::read_page`](crate::history::follower::History::read_page).

@@ -359,7 +359,6 @@ impl Node {
             settings: self.settings.present(),
             audit: &self.audit,
             authorizer: &self.authorizer,
-            is_in_cluster: self.placement.me().is_some(),
         };
         Some((&mut owned.history, &mut owned.logs, known))
     }

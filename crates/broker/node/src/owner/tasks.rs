@@ -73,8 +73,6 @@ pub struct Background {
     pub refuses_producers: bool,
     /// The last checkpoint: its document, or in a cluster its manifest.
     pub checkpoint_bytes: u64,
-    /// The largest checkpoint that the format level of a cluster allows; `None` if there is no limit.
-    pub checkpoint_bytes_max: Option<u64>,
     /// The documents of all checkpoints of this ownership.
     pub all_documents_bytes: u64,
     /// The objects that this ownership has created in the store; `None` without a cluster.
@@ -124,7 +122,6 @@ impl TaskTable {
             journal_bytes_max: logs.journal_bytes_max(),
             refuses_producers: logs.refuses_producers(),
             checkpoint_bytes: store.manifest_bytes.unwrap_or(logs.document_bytes()),
-            checkpoint_bytes_max: store.manifest_bytes_max,
             all_documents_bytes: logs.all_documents_bytes(),
             store_written_bytes: store.written_bytes,
             store_usage: store.usage,

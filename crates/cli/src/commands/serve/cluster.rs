@@ -50,8 +50,8 @@ pub(crate) struct ClusterFlags {
     failover_ms: u64,
     /// Act as a version that understands only this format level
     ///
-    /// The format level is the version of a cluster's storage formats. With --max-format-level, a new cluster
-    /// starts at the given level, so that servers with an older milepost version can join it.
+    /// The format level is the version of a cluster's storage formats. A new cluster starts at the given
+    /// level, so that servers with an older milepost version can join it. The lowest level is 7.
     #[arg(long, value_name = "LEVEL", default_value_t = FORMAT_LEVEL_MAX)]
     #[arg(value_parser = value_parser!(i16).range(i64::from(FORMAT_LEVEL_MIN)..=i64::from(FORMAT_LEVEL_MAX)))]
     #[arg(requires = "store", hide_short_help = true, help_heading = HEADING)]

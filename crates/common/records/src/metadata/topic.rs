@@ -24,7 +24,7 @@ pub struct Topic<'a> {
     pub partition_count: i32,
     /// The number of replicas. It means nothing unless a client has requested it.
     pub replication_factor: i16,
-    /// Whether a client has requested the factor. Before format level 7, servers stored 1 for every topic.
+    /// Whether a client has requested the factor. A record without this flag has 1 for every topic.
     pub is_factor_requested: bool,
     /// Whether only the server writes to it (`__consumer_offsets`).
     pub is_internal: bool,

@@ -19,9 +19,10 @@ messages! {
         journal_max_bytes: i64 [0..],
         /// Whether the server refuses records because its checkpoints are behind.
         refuses_producers: bool [0..],
-        /// The last checkpoint, and its limit; −1 without one.
+        /// The size of the last checkpoint.
         checkpoint_bytes: i64 [0..],
-        checkpoint_max_bytes: i64 [0..] = -1,
+        /// Unused. It keeps the later fields in their places.
+        reserved: i64 [0..] = -1,
         /// Whether the server refuses new groups, offsets, topics and producers.
         is_memory_full: bool [0..],
         /// The memory of what clients have stored, and its limit; −1 without one.

@@ -9,8 +9,6 @@ pub const NAMES_MAX: usize = 2_000;
 pub const RECORDING: i8 = 0;
 /// The state of one whose settings say no.
 pub const DISABLED: i8 = 1;
-/// The state of a cluster whose format level has no history.
-pub const BELOW_FORMAT_LEVEL: i8 = 2;
 
 /// The records of a group went to a client that reads for other groups too.
 pub const SHARED_CLIENT: i8 = 0;

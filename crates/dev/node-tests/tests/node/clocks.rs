@@ -141,23 +141,20 @@ fn a_crash_right_after_a_jump_does_not_make_the_clock_trusted() {
 
 #[test]
 fn takeovers_by_servers_with_other_clocks_delete_nothing() {
-    // The lowest level has no record of takeovers, and must have the known time too.
-    for level in [1, 2] {
-        let server = |id| Server {
-            id,
-            name: format!("s{id}"),
-            state: ServerState::Owner,
-            format_level_max: Some(level),
-            ..Server::default()
-        };
-        let mut broker = filled(Broker::founding(server(1), &[]));
-        for (id, ahead_ms) in [(2, EIGHT_DAYS_MS), (3, 0), (4, EIGHT_DAYS_MS), (2, -EIGHT_DAYS_MS)] {
-            broker.set_wall_clock_ahead_ms(ahead_ms);
-            broker.replace_with(server(id), &[]).unwrap();
-            commit(&mut broker, "another");
-            pass_minutes(&mut broker, 60);
-            assert_eq!(present(&mut broker), (true, true), "level {level}, server {id}");
-        }
+    let server = |id| Server {
+        id,
+        name: format!("s{id}"),
+        state: ServerState::Owner,
+        format_level_max: Some(milepost_node::FORMAT_LEVEL_MAX),
+        ..Server::default()
+    };
+    let mut broker = filled(Broker::founding(server(1), &[]));
+    for (id, ahead_ms) in [(2, EIGHT_DAYS_MS), (3, 0), (4, EIGHT_DAYS_MS), (2, -EIGHT_DAYS_MS)] {
+        broker.set_wall_clock_ahead_ms(ahead_ms);
+        broker.replace_with(server(id), &[]).unwrap();
+        commit(&mut broker, "another");
+        pass_minutes(&mut broker, 60);
+        assert_eq!(present(&mut broker), (true, true), "server {id}");
     }
 }
 

@@ -20,7 +20,6 @@ use crate::node::acls;
 use crate::node::altering_configs::{incremental, resource};
 use crate::node::harness::{Broker, all_versions};
 use crate::node::members::{join, sync};
-use crate::node::membership::{founded, me, upgrade};
 
 const GUARD: &str = "milepost.commit.guard.enable";
 
@@ -129,16 +128,6 @@ fn the_guard_of_the_server_answers_old_versions_with_an_error_of_rebalances() {
     }
     assert_eq!(guard(&mut broker, "false"), None);
     assert_eq!(commit(&mut broker, 8, &second, 1), [ErrorCode::None; 2]);
-}
-
-#[test]
-fn a_group_has_its_own_guard_only_once_no_older_server_can_take_over() {
-    let mut broker = founded(3, &[]);
-    broker.replace_with(me(4), &[]).unwrap();
-    let refused = guard(&mut broker, "true").unwrap();
-    assert!(refused.contains("needs format level 4, and the cluster has level 3"), "{refused}");
-    assert_eq!(upgrade(&mut broker, 4), None);
-    assert_eq!(guard(&mut broker, "true"), None);
 }
 
 #[test]

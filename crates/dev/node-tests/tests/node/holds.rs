@@ -9,7 +9,7 @@ use milepost_wire::messages::incremental_alter_configs::IncrementalAlterConfigsR
 use crate::node::acls;
 use crate::node::altering_configs::{incremental, resource};
 use crate::node::harness::{Broker, batch};
-use crate::node::membership::{founded, me, upgrade};
+use crate::node::membership::{founded, me};
 use crate::node::ownership::{commit, committed, offset_or_code};
 use crate::node::transaction_requests::fetch;
 
@@ -124,11 +124,9 @@ fn a_group_starts_at_the_beginning_and_keeps_its_offsets_until_the_protection_en
 }
 
 #[test]
-fn a_hold_needs_the_format_level_and_a_size_within_the_cap() {
-    let mut broker = founded(4, &[]);
-    broker.replace_with(me(5), &["milepost.holds.max.bytes=10"]).unwrap();
-    assert_eq!(protect(&mut broker, "a", "t", 6), ErrorCode::InvalidConfig);
-    assert_eq!(upgrade(&mut broker, 5), None);
+fn a_hold_needs_a_size_within_the_cap() {
+    let mut broker = founded(&[]);
+    broker.replace_with(me(), &["milepost.holds.max.bytes=10"]).unwrap();
     let steps = [("a", 6), ("b", 10), ("b", 11), ("c", 10)];
     assert_eq!(
         steps.map(|(group, bytes)| protect(&mut broker, group, "t", bytes) == ErrorCode::None),

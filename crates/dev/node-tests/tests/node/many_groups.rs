@@ -276,7 +276,7 @@ fn a_turn_counts_the_partitions_of_groups_and_never_splits_one() {
 #[test]
 fn offsets_of_several_turns_wait_for_their_proof_also_while_the_store_is_down() {
     let mut far = FarStore::start(1, StoreFaults::default());
-    far.brokers[0].notify(ClusterEvent::Joined { me: me(2), store_fingerprint: 0 });
+    far.brokers[0].notify(ClusterEvent::Joined { me: me(), store_fingerprint: 0 });
     create_topic(&mut far, "t");
     far.store.configure(StoreFaults { refused_percent: 100, ..StoreFaults::default() });
     far.pass_ms(20_000);

@@ -141,8 +141,8 @@ fn waits_for_a_proof_of_ownership_expire_in_steps() {
 #[test]
 fn waits_for_a_shard_end_in_steps_when_it_is_loaded_or_their_time_is_up() {
     for waited_ms in [0, 1_000] {
-        let mut broker = founded(2, &[]);
-        broker.replace_unloaded(me(2), &[]).unwrap();
+        let mut broker = founded(&[]);
+        broker.replace_unloaded(me(), &[]).unwrap();
         let clients = senders(&mut broker, MANY, 5, &committed("g"));
         broker.sent_after_ms(waited_ms);
         assert_answered_in_steps(&mut broker, &clients);

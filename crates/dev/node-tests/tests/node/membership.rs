@@ -2,7 +2,7 @@
 
 use milepost_engine::Pace;
 use milepost_node::ClusterEvent;
-use milepost_node::{Server, ServerState};
+use milepost_node::{FORMAT_LEVEL_MAX, Server, ServerState};
 use milepost_shared_store::StoreFaults;
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, UPGRADE};
@@ -27,20 +27,20 @@ fn server(id: i32, state: ServerState, format_level_max: Option<i16>) -> Server 
     Server { id, name: format!("s{id}"), state, format_level_max, ..Server::default() }
 }
 
-pub(crate) fn me(format_level_max: i16) -> Server {
-    server(1, ServerState::Owner, Some(format_level_max))
+pub(crate) fn me() -> Server {
+    server(1, ServerState::Owner, Some(FORMAT_LEVEL_MAX))
 }
 
-pub(crate) fn founded(level: i16, settings: &[&str]) -> Broker {
-    let mut broker = Broker::founding(me(level), settings);
+pub(crate) fn founded(settings: &[&str]) -> Broker {
+    let mut broker = Broker::founding(me(), settings);
     broker.create_topic("t", 1);
     broker
 }
 
 #[test]
 fn right_after_a_takeover_a_request_waits_for_its_own_shard_only() {
-    let mut broker = founded(2, &[]);
-    broker.replace_unloaded(me(2), &[]).unwrap();
+    let mut broker = founded(&[]);
+    broker.replace_unloaded(me(), &[]).unwrap();
     let [client, gone] = [(); 2].map(|()| broker.connect());
     broker.send(client, 8, &commit("g", 7));
     broker.send(gone, 8, &commit("g", 3));
@@ -57,8 +57,8 @@ fn right_after_a_takeover_a_request_waits_for_its_own_shard_only() {
 
 #[test]
 fn a_request_waits_for_its_shard_for_a_second_at_most() {
-    let mut broker = founded(2, &[]);
-    broker.replace_unloaded(me(2), &[]).unwrap();
+    let mut broker = founded(&[]);
+    broker.replace_unloaded(me(), &[]).unwrap();
     let client = broker.connect();
     broker.send(client, 8, &commit("g", 7));
     broker.pass_ms(1_000);
@@ -67,7 +67,7 @@ fn a_request_waits_for_its_shard_for_a_second_at_most() {
 
 #[test]
 fn an_owner_that_hands_over_answers_all_begun_requests_without_errors() {
-    let mut broker = founded(2, &[]);
+    let mut broker = founded(&[]);
     let [reader, writer] = [(); 2].map(|()| broker.connect());
     broker.send(reader, 11, &fetch(0, 60_000));
     broker.disk.set_pace(Pace::Held);
@@ -88,7 +88,7 @@ fn an_owner_that_hands_over_answers_all_begun_requests_without_errors() {
 
 #[test]
 fn standbys_are_replicas_and_the_warm_ones_are_in_sync() {
-    let mut broker = founded(2, &[]);
+    let mut broker = founded(&[]);
     let others = [(3, ServerState::Warm), (2, ServerState::Cold), (4, ServerState::Absent)];
     broker.notify(ClusterEvent::OtherServers(others.map(|(id, state)| server(id, state, None)).into()));
     let frame = broker.ask(12, &MetadataRequest { topics: None, ..MetadataRequest::default() });
@@ -101,10 +101,10 @@ fn standbys_are_replicas_and_the_warm_ones_are_in_sync() {
 
 #[test]
 fn a_server_with_a_shorter_retention_deletes_nothing_until_the_cluster_changes_it() {
-    let mut broker = founded(1, &[]);
+    let mut broker = founded(&[]);
     assert_eq!(broker.produce("t", 0, &batch(&["a"])), Ok(0));
     assert_eq!(commit_code(&broker.ask(8, &commit("g", 1))), ErrorCode::None);
-    broker.replace_with(me(1), &["log.retention.ms=1", "offsets.retention.minutes=1"]).unwrap();
+    broker.replace_with(me(), &["log.retention.ms=1", "offsets.retention.minutes=1"]).unwrap();
     // Removing a change leads back to the value of the cluster.
     for (operation, value) in [(SET, Some("-1")), (DELETE, None)] {
         assert_eq!(change(&mut broker, "", &[("log.retention.ms", operation, value)]), Ok(()));
@@ -132,25 +132,20 @@ fn retain(broker: &mut Broker, operation: i8, minutes: Option<&str>) -> Option<S
 }
 
 #[test]
-fn a_group_has_its_own_retention_only_once_no_older_server_can_take_over() {
+fn the_retention_of_a_group_outlasts_a_takeover() {
     let short = ["offsets.retention.minutes=1"];
-    let mut broker = founded(3, &short);
-    broker.replace_with(me(4), &short).unwrap();
-    let refused = retain(&mut broker, SET, Some("-1")).unwrap();
-    assert!(refused.contains("needs format level 4, and the cluster has level 3"), "{refused}");
-    assert_eq!(upgrade(&mut broker, 4), None);
+    let mut broker = founded(&short);
     assert_eq!(retain(&mut broker, SET, Some("-1")), None);
     assert_eq!(commit_code(&broker.ask(8, &commit("g", 1))), ErrorCode::None);
-    broker.replace_with(me(4), &short).unwrap();
+    broker.replace_with(me(), &short).unwrap();
     pass_minutes(&mut broker, 60);
     assert!(present(&mut broker).1, "the next owner keeps the offset too");
     assert_eq!(retain(&mut broker, DELETE, None), None);
     pass_minutes(&mut broker, 60);
     assert!(!present(&mut broker).1);
-    assert_eq!(retain(&mut Broker::start(&[]), SET, Some("-1")), None, "a single server has no levels");
 }
 
-pub(crate) fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
+fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
     let frame = broker.ask(0, &AlterClusterRequest { action: UPGRADE, format_level, ..Default::default() });
     frame.read::<AlterClusterResponse<'_>>().error_message.map(str::to_owned)
 }
@@ -162,27 +157,43 @@ fn level_and_takeovers(broker: &mut Broker) -> (i16, usize) {
 }
 
 #[test]
-fn a_new_server_writes_its_records_only_after_the_raise() {
-    let mut broker = founded(1, &[]);
-    for level in [2, 1, 2] {
-        broker.replace_with(me(level), &[]).unwrap();
-        assert_eq!(level_and_takeovers(&mut broker), (1, 0));
-    }
-    for (state, level, why) in
-        [(ServerState::Warm, Some(1), "s2 understands only"), (ServerState::Absent, None, "s2 is absent")]
-    {
-        broker.notify(ClusterEvent::OtherServers(vec![server(2, state, level)]));
-        assert!(upgrade(&mut broker, 2).unwrap().contains(why));
-    }
-    broker.notify(ClusterEvent::OtherServers(vec![server(2, ServerState::Warm, Some(2))]));
-    assert_eq!(upgrade(&mut broker, 2), None);
-    assert!(upgrade(&mut broker, 1).unwrap().contains("cannot be lowered"));
-    assert!(upgrade(&mut broker, 3).unwrap().contains("s1 understands only"));
-    assert!(broker.replace_with(me(1), &[]).unwrap_err().contains("the cluster has format level 2"));
+fn an_owner_raises_data_without_a_level_and_keeps_the_last_takeovers() {
+    let mut broker = Broker::start(&[]);
+    broker.create_topic("t", 1);
     for takeovers in 1..=11 {
-        broker.replace_with(me(2), &[]).unwrap();
-        assert_eq!(level_and_takeovers(&mut broker), (2, takeovers.min(10)));
+        broker.replace_with(me(), &[]).unwrap();
+        assert_eq!(level_and_takeovers(&mut broker), (7, takeovers.min(10)));
     }
+    let older = server(1, ServerState::Owner, Some(6));
+    assert!(broker.replace_with(older, &[]).unwrap_err().contains("the cluster has format level 7"));
+}
+
+#[test]
+fn a_higher_level_needs_all_servers() {
+    let next = FORMAT_LEVEL_MAX + 1;
+    let mut broker = founded(&[]);
+    assert!(upgrade(&mut broker, next).unwrap().contains("s1 understands only"));
+    assert!(upgrade(&mut broker, 6).unwrap().contains("cannot be lowered"));
+
+    broker.replace_with(server(1, ServerState::Owner, Some(next)), &[]).unwrap();
+    assert_eq!(level_and_takeovers(&mut broker).0, FORMAT_LEVEL_MAX);
+    for (state, level, why) in [
+        (ServerState::Warm, Some(FORMAT_LEVEL_MAX), "s2 understands only"),
+        (ServerState::Absent, None, "s2 is absent"),
+    ] {
+        broker.notify(ClusterEvent::OtherServers(vec![server(2, state, level)]));
+        assert!(upgrade(&mut broker, next).unwrap().contains(why));
+    }
+
+    // This version cannot store a level that it does not know, so the request only validates.
+    broker.notify(ClusterEvent::OtherServers(vec![server(2, ServerState::Warm, Some(next))]));
+    let request = AlterClusterRequest {
+        action: UPGRADE,
+        format_level: next,
+        validate_only: true,
+        ..Default::default()
+    };
+    assert_eq!(broker.ask(0, &request).read::<AlterClusterResponse<'_>>().error_code, ErrorCode::None);
 }
 
 fn joined(far: &mut FarStore, group: &str) -> String {
@@ -202,7 +213,7 @@ fn commit_as(far: &mut FarStore, (group, member_id, epoch): (&str, &str, i32), o
 fn a_store_that_is_down_for_ten_minutes_costs_no_session_and_no_offset() {
     let healthy = StoreFaults::default();
     let mut far = FarStore::start(1, healthy);
-    far.brokers[0].notify(ClusterEvent::Joined { me: me(2), store_fingerprint: 0 });
+    far.brokers[0].notify(ClusterEvent::Joined { me: me(), store_fingerprint: 0 });
     create_topic(&mut far, "t");
     let (busy, silent) = (joined(&mut far, "busy"), joined(&mut far, "silent"));
     let epoch =

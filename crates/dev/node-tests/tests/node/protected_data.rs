@@ -70,7 +70,7 @@ fn a_server_on_the_loopback_address_warns() {
 
 #[test]
 fn a_server_without_the_authorizer_does_not_lead_a_cluster_with_acls() {
-    let mut broker = founded(2, &[AUTHORIZER, SUPERUSERS]);
+    let mut broker = founded(&[AUTHORIZER, SUPERUSERS]);
     assert_eq!(
         broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
         Protection::default()
@@ -81,29 +81,29 @@ fn a_server_without_the_authorizer_does_not_lead_a_cluster_with_acls() {
         Protection { authorizer: true, logins: false }
     );
     for settings in [&[][..], &["milepost.security.ignore=acls"]] {
-        let why = broker.replace_with(me(2), settings).unwrap_err();
+        let why = broker.replace_with(me(), settings).unwrap_err();
         assert!(why.contains("set authorizer.class.name=") && !why.contains("ignore"), "{why}");
     }
-    assert_eq!(broker.replace_with(me(2), &[AUTHORIZER]), Ok(()));
+    assert_eq!(broker.replace_with(me(), &[AUTHORIZER]), Ok(()));
 }
 
 #[test]
 fn a_cluster_needs_logins_from_the_first_owner_that_has_them_until_its_last_user_is_deleted() {
-    let mut broker = founded(2, &[]);
+    let mut broker = founded(&[]);
     add_user(&mut broker);
     assert_eq!(
         broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
         Protection::default()
     );
-    assert_eq!(broker.replace_with(me(2), &[]), Ok(()));
-    assert_eq!(broker.replace_with(me(2), &LOGINS), Ok(()));
+    assert_eq!(broker.replace_with(me(), &[]), Ok(()));
+    assert_eq!(broker.replace_with(me(), &LOGINS), Ok(()));
     assert_eq!(
         broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
         Protection { authorizer: false, logins: true }
     );
-    assert!(broker.replace_with(me(2), &[]).unwrap_err().contains("the data has users"));
+    assert!(broker.replace_with(me(), &[]).unwrap_err().contains("the data has users"));
 
-    assert_eq!(broker.replace_with(me(2), &[&LOGINS[..], &[AUTHORIZER, SUPERUSERS]].concat()), Ok(()));
+    assert_eq!(broker.replace_with(me(), &[&LOGINS[..], &[AUTHORIZER, SUPERUSERS]].concat()), Ok(()));
     assert_eq!(
         broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
         Protection { authorizer: true, logins: true }
@@ -114,5 +114,5 @@ fn a_cluster_needs_logins_from_the_first_owner_that_has_them_until_its_last_user
         broker.node().cluster_status(milepost_model::Instant(0)).required_protection,
         Protection::default()
     );
-    assert_eq!(broker.replace_with(me(2), &[]), Ok(()));
+    assert_eq!(broker.replace_with(me(), &[]), Ok(()));
 }

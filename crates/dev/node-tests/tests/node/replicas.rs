@@ -10,12 +10,12 @@ use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest
 use milepost_wire::messages::metadata::MetadataResponse;
 
 use crate::node::harness::Broker;
-use crate::node::membership::{me, upgrade};
+use crate::node::membership::me;
 use crate::node::roster::{absent, forget, tell, warm};
 use crate::node::topics::metadata_of;
 
-fn three_servers(level: i16) -> Broker {
-    let mut broker = Broker::founding(me(level), &[]);
+fn three_servers() -> Broker {
+    let mut broker = Broker::founding(me(), &[]);
     tell(&mut broker, &[warm(2), warm(3)], 9092);
     broker
 }
@@ -47,12 +47,12 @@ fn reassign(broker: &mut Broker, request: &AlterPartitionReassignmentsRequest<'_
 
 #[test]
 fn a_topic_keeps_its_factor_through_a_takeover_and_an_absent_server_is_out_of_sync() {
-    let mut broker = three_servers(7);
+    let mut broker = three_servers();
     let topics = [("one", 1), ("two", 2), ("three", 3), ("five", 5), ("default", -1)];
     assert_eq!(topics.map(|(name, factor)| create(&mut broker, name, factor)), [1, 2, 3, 3, 3]);
     assert_eq!(replicas(&mut broker, "three"), "[1, 2, 3] [1, 2, 3] []");
 
-    broker.replace_with(me(7), &[]).unwrap();
+    broker.replace_with(me(), &[]).unwrap();
     tell(&mut broker, &[absent(2), warm(3)], 9092);
     assert_eq!(
         topics.map(|(name, _)| replicas(&mut broker, name)),
@@ -71,12 +71,10 @@ fn a_topic_keeps_its_factor_through_a_takeover_and_an_absent_server_is_out_of_sy
 }
 
 #[test]
-fn a_topic_from_before_level_7_shows_the_running_servers_until_it_is_reassigned() {
-    let mut broker = three_servers(6);
+fn a_topic_without_a_factor_shows_the_running_servers_until_it_is_reassigned() {
+    let mut broker = Broker::start(&[]);
     create(&mut broker, "t", 1);
-    assert_eq!(reassign(&mut broker, &reassignment(&[1, 2])), ErrorCode::None);
-    broker.replace_with(me(7), &[]).unwrap();
-    assert_eq!(upgrade(&mut broker, 7), None);
+    broker.replace_with(me(), &[]).unwrap();
     tell(&mut broker, &[warm(2), warm(3)], 9092);
 
     let same_factor = AlterPartitionReassignmentsRequest {

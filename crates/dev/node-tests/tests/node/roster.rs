@@ -3,9 +3,9 @@
 
 use milepost_config::Endpoint;
 use milepost_node::ClusterEvent;
-use milepost_node::{OtherBroker, Server, ServerState, Succession};
+use milepost_node::{FORMAT_LEVEL_MAX, OtherBroker, Server, ServerState, Succession};
 use milepost_wire::ErrorCode;
-use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, FORGET, UPGRADE};
+use milepost_wire::messages::alter_cluster::{AlterClusterRequest, AlterClusterResponse, FORGET};
 use milepost_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use milepost_wire::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use milepost_wire::messages::describe_servers::{DescribeServersRequest, DescribeServersResponse};
@@ -27,7 +27,12 @@ pub(crate) fn absent(id: i32) -> Server {
 }
 
 pub(crate) fn warm(id: i32) -> Server {
-    Server { state: ServerState::Warm, rack: Some(format!("r{id}")), format_level_max: Some(2), ..absent(id) }
+    Server {
+        state: ServerState::Warm,
+        rack: Some(format!("r{id}")),
+        format_level_max: Some(FORMAT_LEVEL_MAX),
+        ..absent(id)
+    }
 }
 
 /// Tells the node of the other servers, as its driver does.
@@ -41,9 +46,9 @@ pub(crate) fn tell(broker: &mut Broker, others: &[Server], port: u16) {
     broker.settle();
 }
 
-/// A cluster of the lowest format level, in which the servers 2 and 3 have run.
+/// A cluster in which the servers 2 and 3 have run.
 fn with_three_servers(settings: &[&str]) -> Broker {
-    let mut broker = Broker::founding(me(1), settings);
+    let mut broker = Broker::founding(me(), settings);
     broker.create_topic("t", 1);
     tell(&mut broker, &[warm(2), warm(3)], 9092);
     broker
@@ -167,8 +172,6 @@ fn a_forgotten_server_stays_forgotten_until_it_joins_again() {
     fail_over(&mut broker, &[]);
     assert_eq!([in_status(&mut broker), for_producers(&mut broker)], [[2, 1]; 2]);
     tell(&mut broker, &[warm(1), absent(3)], 9092);
-    let upgrade = AlterClusterRequest { action: UPGRADE, format_level: 2, ..AlterClusterRequest::default() };
-    assert_eq!(alter(&mut broker, &upgrade), Ok(()));
     tell(&mut broker, &[warm(1), warm(3)], 9092);
     tell(&mut broker, &[warm(1), absent(3)], 9092);
     assert_eq!([in_status(&mut broker), for_producers(&mut broker)], [[2, 1, 3]; 2]);
@@ -192,7 +195,7 @@ fn forgetting_needs_a_right_and_is_audited() {
 
 #[test]
 fn only_the_clients_of_the_owner_itself_get_groups_transactions_and_sizes() {
-    let mut broker = founded(2, &[]);
+    let mut broker = founded(&[]);
     broker.ask(8, &commit("g", 1));
     broker.ask(3, &FindCoordinatorRequest { key: "x", key_type: 1, ..FindCoordinatorRequest::default() });
     let init = InitProducerIdRequest {

@@ -3,7 +3,6 @@
 mod below_log_start;
 mod beyond_log_end;
 mod blind_history;
-mod checkpoint_near_limit;
 mod commit_storm;
 mod commit_without_epoch;
 mod commits_refused;
@@ -93,7 +92,6 @@ pub const RULES: &[Rule] = &[
     records_refused::RULE,
     server_memory_full::RULE,
     stalled_task::RULE,
-    checkpoint_near_limit::RULE,
     offsets_topic_below_min_in_sync::RULE,
     offsets_topic_under_replicated::RULE,
     offsets_topic_not_compacted::RULE,

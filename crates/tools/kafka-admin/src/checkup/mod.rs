@@ -124,14 +124,12 @@ fn server_facts(background: &Background) -> doctor::ServerFacts {
         error: task.present_error().map(str::to_owned),
     });
     let journal = doctor::Usage { bytes: background.journal_bytes, max_bytes: background.journal_max_bytes };
-    let checkpoint = |max_bytes| doctor::Usage { bytes: background.checkpoint_bytes, max_bytes };
     let memory = background
         .state_max_bytes
         .map(|max_bytes| doctor::Usage { bytes: background.state_bytes, max_bytes });
     doctor::ServerFacts {
         stalled_tasks: stalled.collect(),
         full_journal: if background.refuses_producers { Some(journal) } else { None },
-        large_checkpoint: background.near_checkpoint_limit().map(checkpoint),
         full_memory: if background.is_memory_full { memory } else { None },
     }
 }

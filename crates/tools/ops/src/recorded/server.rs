@@ -60,12 +60,6 @@ impl Loading<'_> {
                 self.is_server_recording = true;
                 self.note_server_as_source();
             }
-            State::BelowFormatLevel => {
-                self.note(
-                    "the cluster records a history from format level 4 on; run `milepost cluster upgrade`"
-                        .to_owned(),
-                );
-            }
             State::Disabled => {}
         }
         Ok(())

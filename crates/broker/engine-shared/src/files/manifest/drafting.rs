@@ -23,12 +23,10 @@ const PART_BYTES: usize = 16;
 const CHAIN_LINKS: usize = 256;
 
 impl Manifest {
-    /// The next manifest. Below version 3 it has everything whole.
-    pub(crate) fn draft(&mut self, version: Version, slice_bytes: usize) -> Draft {
+    /// The next manifest.
+    pub(crate) fn draft(&mut self, slice_bytes: usize) -> Draft {
         // A manifest of version 1 lacks the holders, so no chain can begin with it.
-        let is_whole = version < Version::Three
-            || self.chain.version == Version::One
-            || self.unpublished.is_chain_broken;
+        let is_whole = self.chain.version == Version::One || self.unpublished.is_chain_broken;
         let (slice, earlier) =
             if is_whole { (self.all_subjects(), Vec::new()) } else { self.choose_slice(slice_bytes) };
 
@@ -46,7 +44,7 @@ impl Manifest {
             to_erase: self.to_erase.iter().copied().collect(),
         };
         let cuts = Cuts { own: self.unpublished.cuts.clone(), earlier: self.chain.cuts.clone() };
-        Draft { version, totals: self.files.totals(), earlier, cuts, changes }
+        Draft { totals: self.files.totals(), earlier, cuts, changes }
     }
 
     fn all_subjects(&self) -> Vec<Subject> {

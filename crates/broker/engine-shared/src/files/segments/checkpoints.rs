@@ -5,7 +5,6 @@ use std::collections::{BTreeSet, VecDeque};
 use milepost_engine::{CheckpointState, FileName, Space, StoreError};
 
 use super::{State, StoreSegments};
-use crate::codec::Version;
 use crate::files::upload::{Changed, Means, Next, STEP_BYTES, Upload, work_bytes};
 use crate::keys::ObjectRef;
 use crate::locked;
@@ -113,7 +112,7 @@ impl StoreSegments {
         state.receive();
         for ended in std::mem::take(&mut state.upload_replies) {
             if let Some(upload) = &mut self.upload {
-                upload.answered(ended, &mut state.means(state.version()));
+                upload.answered(ended, &mut state.means());
             }
         }
     }
@@ -126,19 +125,13 @@ impl StoreSegments {
 }
 
 impl State {
-    /// The version of the next manifest. A new owner learns the format level later than its first checkpoint
-    /// may end.
-    pub(super) fn version(&self) -> Version {
-        locked(&self.core).version().max(self.manifest.version())
-    }
-
     /// Whether producers wait for the next checkpoint, or soon will.
     fn is_checkpoint_urgent(&self) -> bool {
         let core = locked(&self.core);
         core.space == Space::Full || core.untrimmed_bytes() > URGENT_JOURNAL_BYTES
     }
 
-    fn means(&mut self, version: Version) -> Means<'_> {
+    fn means(&mut self) -> Means<'_> {
         Means {
             store: &mut *self.store,
             manifest: &mut self.manifest,
@@ -146,20 +139,18 @@ impl State {
             erasure_record: &mut self.erasure_record,
             garbage: &mut self.garbage,
             last_object: &mut self.last_object,
-            version,
             manifest_bytes: &mut self.manifest_bytes,
         }
     }
 
     /// Continues the checkpoint for a few milliseconds.
     fn step(&mut self, upload: &mut Upload) -> Result<Stepped, StoreError> {
-        let version = self.version();
         let mut done_bytes = 0;
         while done_bytes < STEP_BYTES {
-            done_bytes += match upload.next(&mut self.means(version)) {
+            done_bytes += match upload.next(&mut self.means()) {
                 Next::Read { file, at, length } => {
                     let bytes = self.read_cached(&file, at, length)?;
-                    upload.add(&mut self.means(version), bytes.as_deref());
+                    upload.add(&mut self.means(), bytes.as_deref());
                     length
                 }
                 Next::Recorded(Changed { name, generation, .. }) => {

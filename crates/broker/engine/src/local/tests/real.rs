@@ -158,7 +158,7 @@ fn a_folder_without_its_lock_file_still_has_one_owner() {
     assert_eq!(open().unwrap().journal.epoch(), 2, "a refused start takes no epoch");
 }
 
-/// Version 0.1.3 wrote such checkpoints, and refused to read them. The file is sparse.
+/// The file is sparse.
 #[test]
 fn a_checkpoint_above_one_gibibyte_is_read() {
     const LENGTH: usize = (1 << 30) + 1;

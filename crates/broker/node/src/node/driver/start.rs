@@ -232,9 +232,7 @@ fn record_takeover(
         first,
         (owned.logs.leader_epoch(), now.wall),
     ));
-    if !records.is_empty() {
-        owned.metadata.propose(&mut owned.logs, records, now)?;
-    }
+    owned.metadata.propose(&mut owned.logs, records, now)?;
     node.audit.set_now(now);
     node.membership.note_takeover(me, &node.audit, now.monotonic);
     owned.load_waits_until = Some(now.monotonic.plus_ms(LOAD_WAIT_MS));

@@ -27,8 +27,6 @@ const EXPORTER_TIME: Duration = Duration::from_secs(40);
 const SCRAPE_PAUSE: Duration = Duration::from_secs(1);
 const SCRAPES_MAX: u32 = 180;
 const DOCTOR: &str = "doctor --format json";
-/// Up to 0.1.5, `doctor` reads the log for only ten seconds by default.
-const PATIENT_DOCTOR: &str = "doctor --format json --history 300";
 
 const FAR_DOCTOR: Task = Task {
     name: "far-doctor",
@@ -131,7 +129,7 @@ impl LargeLogSamples {
             let second_run_due = Instant::now() + SECOND_RUN_PAUSE.mul_f64(bench.flags.scale);
 
             if bench.is_chosen(FIRST_DOCTOR) && bench.builds.contains_key(&Column::Baseline) {
-                let sample = site.complete_doctor(&bench.new_shell(Column::Baseline)?, PATIENT_DOCTOR)?;
+                let sample = site.complete_doctor(&bench.new_shell(Column::Baseline)?, DOCTOR)?;
                 samples.first.entry(Column::Baseline).or_default().push(sample);
             }
             if bench.is_chosen(SECOND_DOCTOR) {

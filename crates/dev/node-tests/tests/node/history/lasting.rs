@@ -7,13 +7,13 @@ use milepost_log::{LogKind, PartitionConfig};
 use milepost_metadata::{HISTORY_TOPIC, MetadataLog};
 use milepost_model::PartitionIndex;
 use milepost_wire::ErrorCode;
-use milepost_wire::messages::read_history::{BELOW_FORMAT_LEVEL, DISABLED, RECORDING, ReadHistoryResponse};
+use milepost_wire::messages::read_history::{DISABLED, RECORDING, ReadHistoryResponse};
 
 use super::{delete, first_page, history, moves, set, size_bytes, started};
 use crate::node::clocks::pass_minutes;
 use crate::node::harness::{Broker, batch};
 use crate::node::log_capture::log_of;
-use crate::node::membership::{founded, me, upgrade};
+use crate::node::membership::{founded, me};
 use crate::node::ownership::{commit, commit_code};
 
 const SMALL_SEGMENTS: &[&str] = &["offsets.topic.segment.bytes=1048576", "log.cleaner.backoff.ms=1"];
@@ -84,14 +84,14 @@ fn compaction_waits_for_the_history_and_a_clean_stop_leaves_no_gap() {
 
 #[test]
 fn a_takeover_right_after_a_compaction_leaves_no_gap() {
-    let mut broker = founded(6, SMALL_SEGMENTS);
+    let mut broker = founded(SMALL_SEGMENTS);
     set(&mut broker, "g", 50);
     for _ in 0..3 {
         broker.pass_ms(1_000);
         fill(&mut broker, "g");
         compact(&mut broker);
         broker.resign("s2");
-        broker.replace_with(me(6), SMALL_SEGMENTS).unwrap();
+        broker.replace_with(me(), SMALL_SEGMENTS).unwrap();
         assert_eq!(history(&mut broker).gaps, []);
     }
 }
@@ -239,21 +239,14 @@ fn foreign_bytes_in_its_log_stop_the_history_and_no_commit() {
 }
 
 #[test]
-fn a_cluster_records_from_level_4_on_and_the_next_owner_downloads_what_it_needs() {
-    let mut broker = founded(3, &[]);
+fn a_cluster_records_and_the_next_owner_downloads_what_it_needs() {
+    let mut broker = founded(&[]);
     set(&mut broker, "g", 50);
-    broker.replace_with(me(4), &[]).unwrap();
-    pass_minutes(&mut broker, 2);
-    assert_eq!(
-        (state(&mut broker), size_bytes(&mut broker)),
-        ((ErrorCode::None, BELOW_FORMAT_LEVEL, false), [0; 3])
-    );
-    assert_eq!(upgrade(&mut broker, 4), None);
     set(&mut broker, "g", 20);
     broker.stop();
     broker.disk.forget_local_files();
     // The settings that delete are those of the cluster.
-    broker.replace_with(me(4), &["milepost.history.max.bytes=0"]).unwrap();
+    broker.replace_with(me(), &["milepost.history.max.bytes=0"]).unwrap();
     for _ in 0..20 {
         broker.disk.complete_downloads();
         broker.settle();
