@@ -16,16 +16,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("wire", &["model"]),
     ("batch", &["model"]),
     ("records", &["model"]),
-    ("login", &["model"]),
+    // PEM files become text as all other files do.
+    ("login", &["model", "properties"]),
     // Every user of TLS reads keys and verifies certificates in the same way.
     ("keys", &["login"]),
-    // The server and the command line read properties files and placeholders in the same way.
+    // The server and the command line read text, properties files and placeholders in the same way.
     ("properties", &[]),
     // It reads certificates as every other side of a connection does.
     ("http", &["login", "keys"]),
     // The crates of AWS send their requests through our HTTP client. They need tokio, so `client` gets a
     // signer from its caller.
-    ("aws", &["http"]),
+    ("aws", &["http", "properties"]),
     // It knows no cluster: bytes and schemas go in, and JSON comes out.
     ("schemas", &["http"]),
     ("groups", &["model", "records"]),
@@ -143,11 +144,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // It lists and changes ACLs as the values of `access`.
     ("client", &["model", "wire", "batch", "records", "login", "keys", "access"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
-    ("kafka-admin", &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions"]),
+    (
+        "kafka-admin",
+        &["model", "batch", "records", "client", "doctor", "history", "metrics", "positions", "properties"],
+    ),
     // Its rules give the findings of `doctor`, and its notes are entries of a history.
     ("positions", &["model", "doctor", "history"]),
     // Kafka's adapter is `kafka-admin`, and that of PostgreSQL logs in as a store does.
-    ("systems", &["model", "positions", "client", "kafka-admin", "http", "login", "aws", "postgres"]),
+    (
+        "systems",
+        &["model", "positions", "client", "kafka-admin", "http", "login", "aws", "postgres", "properties"],
+    ),
     (
         "cli",
         &[

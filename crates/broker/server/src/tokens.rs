@@ -5,10 +5,6 @@
 //! provider can change its keys at any time, and no client is refused for it.
 
 use std::cell::{Cell, RefCell};
-use std::fmt::Display;
-use std::fs::File;
-use std::io::Read as _;
-use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +14,7 @@ use milepost_http::{ANSWER_BYTES_MAX, Authorities, Method, Request};
 use milepost_login::{KeySet, TokenError, TokenUser};
 use milepost_model::Secret;
 use milepost_node::{Job, Worker};
+use milepost_properties::input;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -156,7 +153,9 @@ impl Worker for Checker {
 
 fn load(settings: &TokenSettings) -> Result<KeySet, String> {
     let json = match &settings.keys {
-        KeySource::File(path) => read(path)?,
+        KeySource::File(path) => input::read_text(path, ANSWER_BYTES_MAX)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?
+            .into_bytes(),
         KeySource::Address(url) => {
             let authorities = match &settings.authorities {
                 None => Authorities::System,
@@ -170,15 +169,4 @@ fn load(settings: &TokenSettings) -> Result<KeySet, String> {
         }
     };
     KeySet::parse(&json)
-}
-
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let fail = |why: &dyn Display| format!("cannot read {}: {why}", path.display());
-    let mut bytes = Vec::new();
-    let file = File::open(path).map_err(|error| fail(&error))?;
-    file.take(ANSWER_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| fail(&error))?;
-    if bytes.len() as u64 > ANSWER_BYTES_MAX {
-        return Err(fail(&format!("it has more than {ANSWER_BYTES_MAX} bytes")));
-    }
-    Ok(bytes)
 }

@@ -38,7 +38,8 @@ pub fn authorities_at(
     for file in files {
         match authorities(&read(&file).map_err(|error| at(&file, &error))?, password) {
             Ok(certificates) => found.extend(certificates),
-            Err(KeyError::Format | KeyError::Pem(PemError::NoCertificate)) if is_folder => {}
+            Err(KeyError::Format | KeyError::Binary(_) | KeyError::Pem(PemError::NoCertificate))
+                if is_folder => {}
             Err(error) => return Err(at(&file, &error.with_setting(password_setting))),
         }
     }

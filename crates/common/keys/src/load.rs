@@ -49,8 +49,13 @@ fn open(bytes: &[u8], password: &str) -> Result<Content, KeyError> {
     } else if parts(bytes).is_some() {
         Ok(Content::Der)
     } else {
-        let sections = pem::sections(bytes)?;
-        if sections.is_empty() { Err(KeyError::Format) } else { Ok(Content::Pem(sections)) }
+        match pem::sections(bytes) {
+            Ok(sections) if sections.is_empty() => Err(KeyError::Format),
+            Ok(sections) => Ok(Content::Pem(sections)),
+            // A damaged store is not valid text either, and another encoding would not mend it.
+            Err(PemError::Text(why)) if !pem::is_pem(bytes) => Err(KeyError::Binary(why)),
+            Err(error) => Err(error.into()),
+        }
     }
 }
 

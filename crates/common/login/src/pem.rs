@@ -2,12 +2,16 @@
 //! Kafka accepts it.
 
 use der::{Reader as _, SliceReader};
+use milepost_properties::input;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 /// Why a text does not have the certificates or the key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
+    /// The bytes are not valid text.
+    #[error("{0}")]
+    Text(String),
     /// A block has no end.
     #[error("a PEM block begins with {BEGIN}…{DASHES} but has no {END}…{DASHES}")]
     Unfinished,
@@ -87,11 +91,11 @@ impl Section {
 /// The blocks of a text. Text between them is ignored.
 ///
 /// # Errors
-/// [`PemError::Unfinished`].
-pub fn sections(text: &[u8]) -> Result<Vec<Section>, PemError> {
-    // Some users write a line end as a backslash and an n. The zeros are those of UTF-16, which PowerShell
-    // writes.
-    let text = String::from_utf8_lossy(text).replace('\0', "").replace("\\n", "\n");
+/// [`PemError::Text`] and [`PemError::Unfinished`].
+pub fn sections(bytes: &[u8]) -> Result<Vec<Section>, PemError> {
+    let text = input::decode(bytes).map_err(|error| PemError::Text(error.to_string()))?;
+    // Some users write a line end as a backslash and an n.
+    let text = text.replace("\\n", "\n");
     let mut sections = Vec::new();
     let mut rest = text.as_str();
     while let Some((_, block)) = rest.split_once(BEGIN) {
@@ -141,6 +145,19 @@ mod tests {
         }
         let two = format!("{lines} {lines}");
         assert_eq!(blocks(two.as_bytes()).unwrap(), format!("{lines}{lines}").into_bytes());
+    }
+
+    #[test]
+    fn a_file_is_text_like_any_other() {
+        let lines = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        let utf16: Vec<u8> = format!("\u{feff}{lines}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(blocks(&utf16).unwrap(), lines.as_bytes());
+
+        let latin1 = [lines.as_bytes(), b"subject=M\xfcller\n"].concat();
+        assert_eq!(
+            blocks(&latin1).unwrap_err().to_string(),
+            "line 4 is not valid text; save the file as UTF-8"
+        );
     }
 
     #[test]

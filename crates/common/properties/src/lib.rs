@@ -2,8 +2,8 @@
 //!
 //! [`properties`] parses Java's properties files, and [`jaas`] its login modules. [`Providers`] replaces
 //! placeholders such as `${env:PASSWORD}` by secrets from the environment or from files (KIP-297, KIP-421).
-//! [`input`] reads the files that settings name, within a limit. The crate knows no setting but those of the
-//! providers.
+//! [`input`] reads the files that settings name, within a limit, and turns their bytes into text. The crate
+//! knows no setting but those of the providers.
 //!
 //! Only text of the process's own operator may be resolved. A client that could send a placeholder would read
 //! the server's files.

@@ -2,13 +2,11 @@
 //! nothing is loaded.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use regex::Regex;
 
-use crate::properties;
+use crate::{input, properties};
 
 /// The setting with the names of the providers.
 pub const PROVIDERS: &str = "config.providers";
@@ -89,17 +87,16 @@ impl<'a> Provider<'a> {
             (_, "") => Err(format!("the path is missing; write ${{{}:PATH:KEY}}", self.name)),
             (Class::File, _) => {
                 let text = read(&self.allowed(path)?)?;
-                let mut all = properties::parse(text.trim_start_matches('\u{feff}'), |_| None)
-                    .map_err(|why| format!("{path}: {why}"))?;
+                let mut all = properties::parse(&text, |_| None).map_err(|why| format!("{path}: {why}"))?;
                 all.remove(key).ok_or_else(|| format!("{path} has no key {key:?}; add it"))
             }
             (Class::Directory, _) if key.contains('/') => {
                 Err(format!("{key:?} is not the name of a file; put its folder into the path"))
             }
             (Class::Directory, _) => {
-                // Editors add a byte order mark or a line break, which nobody means as a part of a password.
+                // Editors add a line break, which nobody means as a part of a password.
                 let text = read(&self.allowed(path)?.join(key))?;
-                Ok(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned())
+                Ok(text.trim_end_matches(['\r', '\n']).to_owned())
             }
         }
     }
@@ -151,11 +148,5 @@ fn read(path: &Path) -> Result<String, String> {
     if !std::fs::metadata(path).map_err(|error| failed(&error))?.is_file() {
         return Err(failed(&"it is not a regular file"));
     }
-    let mut bytes = Vec::new();
-    let file = File::open(path).map_err(|error| failed(&error))?;
-    file.take(TEXT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))?;
-    if bytes.len() > TEXT_BYTES_MAX {
-        return Err(failed(&format!("it has more than {TEXT_BYTES_MAX} bytes")));
-    }
-    String::from_utf8(bytes).map_err(|_| failed(&"it is not UTF-8"))
+    input::read_text(path, TEXT_BYTES_MAX as u64).map_err(|error| failed(&error))
 }

@@ -73,7 +73,7 @@ fn a_placeholder_without_a_value_is_an_error_without_the_text_around_it() {
         ("${dir:@/secrets:none}", "cannot read"),
         ("${dir:@/secrets:..}", "not a regular file"),
         ("${dir:@/secrets:../other/password}", "not the name of a file"),
-        ("${dir:@:large}", "more than 1048576 bytes"),
+        ("${dir:@:large}", "the limit is 1048576 bytes"),
         ("${dir:@:half}${dir:@:half}", "more than 1048576 bytes"),
     ] {
         let why = providers(&[])

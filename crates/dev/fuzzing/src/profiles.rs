@@ -15,7 +15,7 @@ pub(crate) const TARGET: Target = Target {
 };
 
 fn parse(input: &[u8]) {
-    if let Ok(text) = milepost_kafka_admin::formats::text::decode(input) {
+    if let Ok(text) = milepost_properties::input::decode(input) {
         _ = profile_text::parse(&text, "prod");
     }
 }

@@ -23,5 +23,6 @@ fn parse(input: &[u8]) {
 
 /// The settings in a file.
 pub(crate) fn read(content: &[u8]) -> Result<Properties, String> {
-    properties::parse(content)
+    let text = milepost_properties::input::decode(content).map_err(|error| error.to_string())?;
+    properties::parse(&text)
 }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use milepost_client::{ClientError, Cluster, Login, Options};
 use milepost_kafka_admin::Reason;
 
-use crate::session::log_in;
 use crate::{Error, Session};
 
 /// After this time, a kept connection logs in again, which ends the access of a removed user.
@@ -148,7 +147,7 @@ pub(crate) fn reconnect(session: &Session, cluster: &mut Cluster) -> Result<(), 
         }
     }
 
-    log_in(options, |options| cluster.reconnect(options)).map_err(ClusterError::Client)
+    cluster.reconnect(options).map_err(ClusterError::Client)
 }
 
 /// Reads the options for a cluster again. A command never changes its cluster, and a password that is meant

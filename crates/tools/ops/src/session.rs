@@ -240,7 +240,7 @@ impl Session {
     /// inner one about the connection.
     pub fn try_to_connect(&self, timeout: Duration) -> Result<Result<Cluster, ClientError>, Error> {
         let (bootstrap, options) = self.brokers_and_options(timeout)?;
-        let connected = log_in(options, |options| Cluster::connect(bootstrap.clone(), options));
+        let connected = Cluster::connect(bootstrap, options);
         Ok(connected.inspect(|cluster| self.last_cluster.note(cluster)))
     }
 
@@ -587,22 +587,6 @@ pub fn parse_history(text: &str) -> Result<Location, &'static str> {
         Some(name) => Ok(Location::Topic(name.to_owned())),
         None if text.is_empty() => Err("expected a folder, or topic:NAME"),
         None => Ok(Location::Folder(text.into())),
-    }
-}
-
-/// Calls `connect`. A properties file does not name its encoding, so a login that is refused in Latin-1 is
-/// tried once more in UTF-8.
-pub(crate) fn log_in<T>(
-    mut options: Options,
-    mut connect: impl FnMut(Options) -> Result<T, ClientError>,
-) -> Result<T, ClientError> {
-    let in_utf8 = options.security.login.as_ref().and_then(settings::in_utf8);
-    match connect(options.clone()) {
-        Err(ClientError::Authentication { .. }) if in_utf8.is_some() => {
-            options.security.login = in_utf8;
-            connect(options)
-        }
-        result => result,
     }
 }
 

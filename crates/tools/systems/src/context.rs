@@ -2,8 +2,7 @@
 //! and to other systems.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::Read as _;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,9 +10,7 @@ use milepost_client::{Cluster, Stop};
 use milepost_http::{Authorities, Identity, Tls};
 use milepost_model::Timestamp;
 use milepost_positions::{Adapter, Address, Problem};
-
-/// The largest file with a token, a key or certificates.
-const FILE_BYTES_MAX: u64 = 16 << 20;
+use milepost_properties::input;
 
 /// An adapter, or why the settings allow none.
 pub type Opened = Result<Box<dyn Adapter>, Problem>;
@@ -85,24 +82,23 @@ impl Context {
         self.variable(variable?)
     }
 
-    /// Reads the file whose path [`Context::value`] gives for `name`. Returns `None` if no path is set.
+    /// Reads the text file whose path [`Context::value`] gives for `name`. Returns `None` if no path is set.
     ///
     /// # Errors
-    /// If the file cannot be read, or is too large.
+    /// If the file cannot be read, is too large, or is not valid text.
     pub fn file(
         &self,
         address: &Address,
         name: &str,
         variable: Option<&str>,
-    ) -> Result<Option<Vec<u8>>, Problem> {
+    ) -> Result<Option<String>, Problem> {
         let Some(path) = self.value(address, name, variable) else { return Ok(None) };
 
-        // One byte beyond the limit is enough to tell that the file is too large.
-        let mut bytes = Vec::new();
-        let result = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-        match result {
-            Ok(size) if size as u64 <= FILE_BYTES_MAX => Ok(Some(bytes)),
-            Ok(_) => Err(Problem::invalid(format!("{name}: {path} has more than {FILE_BYTES_MAX} bytes"))),
+        match input::read_text(path.as_ref(), input::FILE_BYTES_MAX) {
+            Ok(text) => Ok(Some(text)),
+            Err(error) if matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::InvalidData) => {
+                Err(Problem::invalid(format!("{name}: {path}: {error}")))
+            }
             // The message leaves the path out, because the user may have given the secret itself instead of a
             // path.
             Err(error) => Err(Problem::invalid(format!("cannot read the file that {name} names: {error}"))),
@@ -116,10 +112,12 @@ impl Context {
     /// If a file cannot be read or used.
     pub fn tls(&self, address: &Address, variables: [Option<&str>; 3]) -> Result<Tls, Problem> {
         let [ca_variable, cert_variable, key_variable] = variables;
-        let authorities =
-            self.file(address, "ca", ca_variable)?.map_or(Authorities::System, Authorities::Pem);
-        let certificates = self.file(address, "cert", cert_variable)?;
-        let key = self.file(address, "key", key_variable)?;
+        let authorities = self
+            .file(address, "ca", ca_variable)?
+            .map(String::into_bytes)
+            .map_or(Authorities::System, Authorities::Pem);
+        let certificates = self.file(address, "cert", cert_variable)?.map(String::into_bytes);
+        let key = self.file(address, "key", key_variable)?.map(String::into_bytes);
 
         let identity = match (certificates, key) {
             (Some(certificates), Some(key)) => Some(Identity { key, certificates }),
@@ -161,7 +159,7 @@ mod tests {
         let (context, address) =
             (Context { settings, ..Context::default() }, Address::parse("x://h").unwrap());
         let is_read = |size| {
-            file.as_file().set_len(size).unwrap();
+            std::fs::write(file.path(), " ".repeat(size)).unwrap();
             context.file(&address, "ca", None).is_ok()
         };
         assert_eq!([16 << 20, (16 << 20) + 1].map(is_read), [true, false]);

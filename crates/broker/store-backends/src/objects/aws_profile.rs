@@ -136,11 +136,15 @@ impl Profile {
     /// `None` if the profile does not say how to get keys. Blocks.
     fn keys(&self) -> Result<Option<Keys>, String> {
         let variable = |name: &str| self.variables.get(name).cloned();
-        let bundle = variable("AWS_CA_BUNDLE")
-            .map(|file| input::read(file.as_ref(), input::FILE_BYTES_MAX))
-            .transpose();
-        let bundle = bundle.map_err(|error| format!("AWS_CA_BUNDLE cannot be read: {error}"))?;
-        let tls = Tls { authorities: bundle.map_or(Authorities::System, Authorities::Pem), identity: None };
+        let authorities = match variable("AWS_CA_BUNDLE") {
+            Some(file) => {
+                let text = input::read_text(file.as_ref(), input::FILE_BYTES_MAX)
+                    .map_err(|error| format!("AWS_CA_BUNDLE cannot be read: {file}: {error}"))?;
+                Authorities::Pem(text.into_bytes())
+            }
+            None => Authorities::System,
+        };
+        let tls = Tls { authorities, identity: None };
         let keys = Search { tls, ..Search::default() }.keys_of_profile(&variable, SEARCH_TIME_MAX)?;
         // The client has its address already, and would send the data to Amazon instead.
         if keys.is_some()

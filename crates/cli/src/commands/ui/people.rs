@@ -1,12 +1,13 @@
 //! The flags that say who may use the page, and for what.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
+use milepost_properties::input;
 use milepost_ui::{Access, Backend, Log, MECHANISMS, Network, Roles, Setup, SignOn};
 
-use super::{SECURITY, read};
+use super::SECURITY;
 use crate::failure::Failure;
 
 #[derive(Debug, Args)]
@@ -78,11 +79,7 @@ impl PeopleFlags {
         log: &Log,
     ) -> Result<Access, Failure> {
         if let Some(user_header) = &self.user_header {
-            let secret = self.proxy_secret.as_deref().map(read).transpose()?;
-            // Editors add a byte order mark and a line break.
-            let secret = secret.map(|bytes| {
-                String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned()
-            });
+            let secret = self.proxy_secret.as_deref().map(read_secret).transpose()?;
             let sign_on =
                 SignOn::new(user_header, self.groups_header.as_deref(), self.trusted_proxy.clone(), secret)?;
             return Ok(Access::SignOn(sign_on));
@@ -103,4 +100,11 @@ impl PeopleFlags {
     pub(super) fn roles(&self, setup: &Setup, log: &Log) -> Result<Option<Roles>, Failure> {
         Ok(self.roles.as_deref().map(|path| Roles::read(path, setup.places(), log)).transpose()?)
     }
+}
+
+fn read_secret(path: &Path) -> Result<String, Failure> {
+    let text = input::read_text(path, input::FILE_BYTES_MAX)
+        .map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))?;
+    // Editors add a line break.
+    Ok(text.trim().to_owned())
 }

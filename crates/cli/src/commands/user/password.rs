@@ -5,6 +5,7 @@ use std::path::Path;
 
 use milepost_client::Stop;
 use milepost_model::Secret;
+use milepost_properties::input;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::confirm;
@@ -15,23 +16,33 @@ const PASSWORD_BYTES_MAX: u64 = 4096;
 
 /// Reads the file. Without one, or with `-`, reads standard input.
 pub(super) fn read(file: Option<&Path>, stop: &Stop) -> Result<Secret, Failure> {
-    let bytes = match file.filter(|file| *file != Path::new("-")) {
-        Some(file) => milepost_properties::input::read(file, PASSWORD_BYTES_MAX)
-            // The name is not repeated: it may be the password itself, given by mistake.
-            .map_err(|error| Failure::Usage(format!("cannot read the file of --password-file: {error}")))?,
-        None if io::stdin().is_terminal() => typed_twice(stop)?,
-        None => line(stop, Read::read_to_end)?,
+    let text = match file.filter(|file| *file != Path::new("-")) {
+        Some(file) => read_file(file)?,
+        None => read_standard_input(stop)?,
     };
-    checked(&bytes).map_err(|why| Failure::Usage(format!("the password {why}")))
+    checked(&text).map_err(|why| Failure::Usage(format!("the password {why}")))
 }
 
-fn checked(bytes: &[u8]) -> Result<Secret, &'static str> {
+fn read_file(file: &Path) -> Result<String, Failure> {
+    input::read_text(file, PASSWORD_BYTES_MAX).map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => Failure::Usage(format!("{}: {error}", file.display())),
+        // The name is not repeated: it may be the password itself, given by mistake.
+        _ => Failure::Usage(format!("cannot read the file of --password-file: {error}")),
+    })
+}
+
+fn read_standard_input(stop: &Stop) -> Result<String, Failure> {
+    let bytes = if io::stdin().is_terminal() { typed_twice(stop)? } else { line(stop, Read::read_to_end)? };
     if bytes.len() as u64 > PASSWORD_BYTES_MAX {
-        return Err("is too long; check that the input has only the password");
+        let why = "the password is too long; check that the input has only the password";
+        return Err(Failure::Usage(why.to_owned()));
     }
-    let text = std::str::from_utf8(bytes).map_err(|_| "is not UTF-8; save it in that encoding")?;
-    // Editors add a byte order mark and a line break.
-    match text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']) {
+    input::decode(&bytes).map_err(|error| Failure::Usage(format!("standard input: {error}")))
+}
+
+fn checked(text: &str) -> Result<Secret, &'static str> {
+    // Editors add a line break.
+    match text.trim_end_matches(['\r', '\n']) {
         "" => Err("is empty; pass it on standard input, or with --password-file"),
         text if text.contains(['\r', '\n']) => {
             Err("has several lines; check that the input has only the password")

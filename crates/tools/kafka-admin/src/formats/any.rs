@@ -6,8 +6,10 @@ use std::path::Path;
 
 use milepost_client::TopicPartition;
 use milepost_model::Offset;
+use milepost_properties::input;
 
-use super::{OffsetFile, OffsetRow, first_line, is_commented, json, kafka_csv, rpk, table, text};
+use super::{OffsetFile, OffsetRow, first_line, is_commented, json, kafka_csv, rpk, table};
+use crate::snapshot;
 use crate::words::shown_name;
 
 /// The path that means standard input.
@@ -18,8 +20,6 @@ const FILE_BYTES_MAX: usize = 256 << 20;
 const LINE_BYTES_MAX: usize = 1 << 20;
 /// How many lines with content are examined to detect the format.
 const DETECTION_LINES_MAX: usize = 20;
-/// The byte order mark of UTF-8.
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Reads a file, or standard input if the path is `-`.
 ///
@@ -59,15 +59,21 @@ fn read_any(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
         _ => {}
     }
 
-    // An export may be large, so JSON is read value by value. The other formats are read into memory as a
-    // whole.
-    if json::begins(head.strip_prefix(BYTE_ORDER_MARK).unwrap_or(head)) {
-        return json::read(input);
-    }
+    // An export may be larger than the other formats, and JSON may have all its values in one line.
+    let first_sign = head.iter().find(|byte| byte.is_ascii_graphic());
+    let bytes = if matches!(first_sign, Some(b'{' | b'[')) {
+        input::read_from(input, snapshot::FILE_BYTES_MAX).map_err(|error| error.to_string())?
+    } else {
+        read_bounded(input, FILE_BYTES_MAX)?
+    };
+    let text = input::decode(&bytes).map_err(|error| error.to_string())?;
+    drop(bytes);
 
-    let text = text::decode(&read_bounded(input, FILE_BYTES_MAX)?)?;
+    if json::begins(&text) {
+        return json::read(&text);
+    }
     let rows = match detect(&text)? {
-        Format::Json => return json::read(&mut text.as_bytes()),
+        Format::Json => return json::read(&text),
         Format::Csv(separator) => kafka_csv::read(&text, separator),
         Format::Table => table::read(&text),
         Format::Rpk => rpk::read(&text),
@@ -96,7 +102,7 @@ fn detect(text: &str) -> Result<Format, String> {
         if !is_commented(line) && !table::is_remark(line) {
             if let Some(separator) = kafka_csv::proven_separator(rest) {
                 return Ok(Format::Csv(separator));
-            } else if json::begins(rest.as_bytes()) {
+            } else if json::begins(rest) {
                 return Ok(Format::Json);
             } else if table::is_headings(line) && !line.contains('|') {
                 return Ok(Format::Table);
@@ -114,9 +120,7 @@ fn detect(text: &str) -> Result<Format, String> {
 /// with them.
 fn guess(lines: &[&str]) -> Result<Format, String> {
     let Some(first) = lines.first() else { return Err("the file is empty".to_owned()) };
-    if first.contains('\0') {
-        Err("the file has zero bytes, as in UTF-16 without a byte order mark; save it as UTF-8".to_owned())
-    } else if lines.iter().any(|line| matches!(*line, "groups:" | "rows:" | "events:")) {
+    if lines.iter().any(|line| matches!(*line, "groups:" | "rows:" | "events:")) {
         Err("this is YAML; print the offsets with --format json or --format csv".to_owned())
     } else if let Some(separator) = lines.iter().copied().find_map(kafka_csv::separator) {
         Ok(Format::Csv(separator))
@@ -285,7 +289,7 @@ mod tests {
             ("g|t|0|5\n", "separated by \"|\""),
             ("version: 1\ngroups:\n- group: g\n", "this is YAML"),
             ("PK\u{3}\u{4}", "save the sheet as CSV"),
-            ("g\0,\0t\0", "UTF-16 without a byte order mark"),
+            ("g\0,\0t\0", "line 1 is not valid text; save the file as UTF-8"),
             ("hello\n", "unknown format"),
             (r#"{"groups": [{"group": "g"}]}"#, "line 1: .groups[0]: expected the fields topic, partition"),
             (r#"{"gruppe": "g", "topic": "t", "partition": 0, "offset": 5}"#, "unknown column \"gruppe\""),

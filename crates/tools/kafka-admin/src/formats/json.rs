@@ -2,7 +2,6 @@
 //! like columns.
 
 use std::borrow::Cow;
-use std::io::BufRead;
 
 use serde_json::{Map, Value};
 
@@ -17,17 +16,17 @@ const DOCUMENT_BYTES_MAX: u64 = 64 << 20;
 const LISTS: [&str; 4] = ["groups", "partitions", "rows", "events"];
 
 /// Whether a text begins like JSON. The name of a group may begin with a square bracket too.
-pub(super) fn begins(text: &[u8]) -> bool {
-    match text.trim_ascii_start() {
+pub(super) fn begins(text: &str) -> bool {
+    match text.as_bytes().trim_ascii_start() {
         [b'[', rest @ ..] => matches!(rest.trim_ascii_start(), [] | [b'{' | b']', ..]),
         other => other.starts_with(b"{"),
     }
 }
 
-/// Reads all values of the input, as an export if the first value is the header of one, and otherwise as
+/// Reads all values of a text, as an export if the first value is the header of one, and otherwise as
 /// rows.
-pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
-    let mut values = Values::new(input)?;
+pub(super) fn read(text: &str) -> Result<OffsetFile, String> {
+    let mut values = Values::new(text);
     let mut rows = Vec::new();
     let mut is_first = true;
     while values.advance(DOCUMENT_BYTES_MAX)? {
@@ -46,7 +45,7 @@ pub(super) fn read(input: &mut dyn BufRead) -> Result<OffsetFile, String> {
         }
         is_first = false;
 
-        if values.size_bytes > DOCUMENT_BYTES_MAX {
+        if text.len() as u64 > DOCUMENT_BYTES_MAX {
             return Err(format!(
                 "the file is too large; the limit is {DOCUMENT_BYTES_MAX} bytes, so split it"
             ));

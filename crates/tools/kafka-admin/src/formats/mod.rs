@@ -8,7 +8,6 @@ pub(crate) mod json_values;
 pub mod kafka_csv;
 pub mod rpk;
 mod table;
-pub mod text;
 
 use milepost_client::TopicPartition;
 use milepost_model::{Offset, PartitionIndex};

@@ -7,6 +7,7 @@ use std::io::{self, BufRead, Write};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
+use milepost_properties::input;
 use serde::{Deserialize, Serialize};
 
 use super::{Captured, Header, Place, Row, Snapshot};
@@ -29,8 +30,9 @@ const RETENTION_VERSION: u32 = 4;
 const READER_BYTES_MAX: u64 = 256 << 20;
 /// The maximum length of a line. It must have space for the largest metadata that brokers accept.
 const LINE_BYTES_MAX: u64 = 1 << 20;
-/// The maximum size of a file: the maximum number of rows, with names of the usual length.
-const FILE_BYTES_MAX: u64 = 4 << 30;
+/// The maximum size of a file: the maximum number of rows, with names of the usual length. While a file is
+/// parsed, its text is in memory beside its rows, which are about as large.
+pub(crate) const FILE_BYTES_MAX: u64 = 4 << 30;
 /// The maximum number of rows.
 const ROWS_MAX: usize = 10_000_000;
 
@@ -105,9 +107,8 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
     }
     for reader in &snapshot.readers {
         let line = serde_json::to_string(reader)?;
-        // The limit for reading counts the line end too, so a longer line could be written but never read
-        // back.
-        if line.len() as u64 >= READER_BYTES_MAX - 1 {
+        // A longer line could be written, but never read back.
+        if line.len() as u64 > READER_BYTES_MAX {
             return Err(io::Error::other(format!(
                 "{} needs more than {READER_BYTES_MAX} bytes",
                 reader.address
@@ -162,7 +163,9 @@ fn to_line(row: &Row, cluster_id: Option<&String>) -> RowLine {
 /// # Errors
 /// A description of the problem, with the line number.
 pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
-    let mut values = Values::new(input)?;
+    let text = input::read_from(input, FILE_BYTES_MAX).and_then(|bytes| input::decode(&bytes));
+    let text = text.map_err(|error| error.to_string())?;
+    let mut values = Values::new(&text);
     if !values.advance(LINE_BYTES_MAX)? {
         return Err("the file is empty".to_owned());
     }
@@ -187,9 +190,6 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
     let comments_above = values.comments;
     let line_bytes_max = if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX };
     while values.advance(line_bytes_max)? {
-        if values.size_bytes > FILE_BYTES_MAX {
-            return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
-        }
         if has_readers {
             snapshot.readers.push(values.parse("")?);
         } else {

@@ -98,7 +98,8 @@ fn an_invalid_file_is_refused_with_the_line_number() {
     const HEADER: &str = "{\"format\":\"milepost-offsets\",\"version\":1,\"name\":\"n\",\"created_ms\":0}\n";
     let bad = [
         (String::new(), "the file is empty"),
-        ("hello\n".to_owned(), "line 1: invalid snapshot header"),
+        ("hello\n".to_owned(), "line 1: invalid JSON"),
+        ("{}\n".to_owned(), "line 1: invalid snapshot header"),
         (HEADER.replace("\"version\":1", "\"version\":5"), "line 1: unsupported format milepost-offsets 5"),
         (format!("{HEADER}{{\"topic\":\"t\"}}\n"), "line 2: missing field `group`"),
         (
@@ -125,6 +126,6 @@ fn an_invalid_file_is_refused_with_the_line_number() {
         let error = read(&mut text.as_bytes()).unwrap_err();
         assert!(error.starts_with(words), "{error}");
     }
-    let endless = format!("{HEADER}{}", " ".repeat(2 << 20));
-    assert!(read(&mut endless.as_bytes()).unwrap_err().contains("is too long"));
+    let long = format!("{HEADER}{{{}}}", " ".repeat(2 << 20));
+    assert!(read(&mut long.as_bytes()).unwrap_err().contains("is too long"));
 }

@@ -13,7 +13,7 @@ mod store;
 pub use automatic::{automatic_name, automatic_time};
 pub use capture::{Capture, Scope, capture, checksum, may_hide_topics};
 pub use diff::{Difference, diff};
-pub(crate) use lines::read_from_header;
+pub(crate) use lines::{FILE_BYTES_MAX, read_from_header};
 pub use lines::{FORMAT, VERSION, read, write};
 pub use store::{Kept, NAME_MAX, Store, StoreError, is_name};
 

@@ -8,7 +8,6 @@ use milepost_properties::input;
 use milepost_properties::jaas::{self, Module};
 
 use super::Properties;
-use super::tls::to_path;
 use crate::credentials::{KerberosSettings, Source};
 use crate::environment::Environment;
 
@@ -103,9 +102,7 @@ fn java_property(environment: &Environment, name: &str) -> Option<String> {
 
 /// Java also takes a URL for a file.
 fn file_path(location: &str) -> String {
-    let path =
-        location.strip_prefix("file://").or_else(|| location.strip_prefix("file:")).unwrap_or(location);
-    to_path(path).display().to_string()
+    location.strip_prefix("file://").or_else(|| location.strip_prefix("file:")).unwrap_or(location).to_owned()
 }
 
 impl Settings<'_> {

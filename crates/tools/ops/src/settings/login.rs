@@ -9,7 +9,6 @@ use milepost_properties::jaas;
 
 use super::Properties;
 use super::kerberos::{KERBEROS_MODULE, kerberos_settings};
-use super::properties::utf8;
 use super::tls::{TRUSTSTORE, authorities};
 use crate::credentials::kerberos::Kerberos;
 use crate::credentials::{Endpoint, TokenOrigin, aws_login};
@@ -96,24 +95,6 @@ fn is_local_port(url: &str) -> bool {
     let authority = url.split('/').next().unwrap_or_default();
     let Some((host, port)) = authority.rsplit_once(':') else { return false };
     ["localhost", "127.0.0.1", "[::1]"].contains(&host) && port.parse::<u16>().is_ok()
-}
-
-/// Returns the login that a properties file means if it was saved in UTF-8, although it was read as Latin-1.
-/// The result is `None` if both encodings give the same login.
-pub(crate) fn in_utf8(login: &Login) -> Option<Login> {
-    let decoded = |user: &User| {
-        let name = utf8(&user.name);
-        let password = utf8(&user.password);
-        if name == user.name && password == user.password {
-            return None;
-        }
-        Some(User { name, password })
-    };
-    match login {
-        Login::Plain(user) => decoded(user).map(Login::Plain),
-        Login::Scram(hash, user) => decoded(user).map(|user| Login::Scram(*hash, user)),
-        Login::Token { .. } | Login::Aws(_) | Login::Kerberos(_) => None,
-    }
 }
 
 impl Settings<'_> {

@@ -16,7 +16,6 @@ mod users;
 
 use std::collections::BTreeMap;
 
-use milepost_kafka_admin::formats::text;
 use milepost_properties::Providers;
 use serde::de::DeserializeOwned;
 
@@ -24,7 +23,6 @@ use crate::Error;
 
 pub(crate) use client::resolved;
 pub(crate) use client::{ClientSettings, brokers, with_client_config};
-pub(crate) use login::in_utf8;
 pub(crate) use near_misses::{unread_brokers_key, unread_security};
 pub(crate) use profile::{profile, profiles};
 pub(crate) use profile_text::{ADDRESSES, INCLUDE, LAG_LIMITS};
@@ -72,20 +70,18 @@ fn is_setting(name: &str) -> bool {
 }
 
 /// Reads a settings file that the user named.
-fn read(path: &std::path::Path) -> Result<Vec<u8>, Error> {
+fn read(path: &std::path::Path) -> Result<String, Error> {
     read_small(path).map_err(Error::Usage)
 }
 
-fn read_small(path: &std::path::Path) -> Result<Vec<u8>, String> {
+fn read_small(path: &std::path::Path) -> Result<String, String> {
     const FILE_BYTES_MAX: u64 = 1 << 20;
-    pipes::read(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
+    pipes::read_text(path, FILE_BYTES_MAX).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Reads a TOML file that the user named.
 pub fn toml_file<T: DeserializeOwned>(path: &std::path::Path) -> Result<T, Error> {
-    text::decode(&read(path)?)
-        .and_then(|text| profile_text::from_toml(&text))
-        .map_err(|why| Error::Usage(format!("{}: {why}", path.display())))
+    profile_text::from_toml(&read(path)?).map_err(|why| Error::Usage(format!("{}: {why}", path.display())))
 }
 
 /// Resolves the placeholders of the providers `env`, `file` and `directory`.

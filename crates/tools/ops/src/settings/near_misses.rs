@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     fn unread_key(text: &str) -> Option<String> {
-        unread_brokers_key(&parse(text.as_bytes()).unwrap()).map(str::to_owned)
+        unread_brokers_key(&parse(text).unwrap()).map(str::to_owned)
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_similar_name_counts_only_without_the_right_one() {
-        let count = |text: &str| unread_security(&parse(text.as_bytes()).unwrap()).len();
+        let count = |text: &str| unread_security(&parse(text).unwrap()).len();
         assert_eq!(count("security_protocol=SSL"), 1);
         assert_eq!(count("security.protocol=SSL\nproducer.security.protocol=SSL\nsasl.mechanisms=PLAIN"), 0);
     }

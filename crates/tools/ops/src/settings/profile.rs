@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use milepost_kafka_admin::formats::text;
-
 use super::profile_text::{parse, tables};
 use super::{Properties, read};
 use crate::Error;
@@ -19,15 +17,11 @@ pub(crate) fn profile(path: &Path, name: &str) -> Result<Properties, Error> {
             path.display()
         )));
     }
-    text::decode(&read(path)?)
-        .and_then(|text| parse(&text, name))
-        .map_err(|why| Error::Usage(format!("{}: {why}", path.display())))
+    parse(&read(path)?, name).map_err(|why| Error::Usage(format!("{}: {why}", path.display())))
 }
 
 /// The names of all profiles.
 pub(crate) fn profiles(path: &Path) -> Result<Vec<String>, Error> {
-    let all = text::decode(&read(path)?)
-        .and_then(|text| tables(&text))
-        .map_err(|why| Error::Usage(format!("{}: {why}", path.display())))?;
+    let all = tables(&read(path)?).map_err(|why| Error::Usage(format!("{}: {why}", path.display())))?;
     Ok(all.into_iter().map(|(name, _)| name).collect())
 }

@@ -1,12 +1,8 @@
-//! Reads properties files as `java.util.Properties` does: in Latin-1, with escapes, and with a backslash at
-//! the end of lines that continue.
+//! Parses properties files as `java.util.Properties` does: with escapes, and with a backslash at the end of
+//! lines that continue.
 //!
 //! The tools of librdkafka read such files without escapes, so the settings that only librdkafka has are read
 //! verbatim. This matters for Windows paths and passwords.
-//!
-//! If the broker refuses the credentials, milepost tries again with the file read as UTF-8.
-
-use milepost_kafka_admin::formats::text;
 
 use super::Properties;
 
@@ -25,31 +21,14 @@ const VERBATIM: [&str; 11] = [
     "ssl.key.location",
 ];
 
-/// Parses the bytes of a properties file. If several lines set one name, the last one counts.
-///
-/// A byte order mark selects the encoding. Java would treat it as a part of the first name, and ignore that
-/// setting.
+/// Parses the text of a properties file. If several lines set one name, the last one counts.
 ///
 /// # Errors
 /// If Java refuses the file too, with the line number.
-pub(super) fn parse(bytes: &[u8]) -> Result<Properties, String> {
-    let marked_text = text::marked(bytes).transpose()?;
-    let is_latin1 = marked_text.is_none();
-    let text = marked_text.unwrap_or_else(|| latin1(bytes));
-
-    let mut settings = milepost_properties::properties::parse(&text, |line| {
-        let (name, value) = verbatim(line)?;
-        // librdkafka takes the bytes of a value as they are, so they are most likely UTF-8.
-        let value = if is_latin1 { utf8(value) } else { value.to_owned() };
-        Some((name.to_owned(), value))
-    })?;
+pub(super) fn parse(text: &str) -> Result<Properties, String> {
+    let mut settings = milepost_properties::properties::parse(text, verbatim)?;
     trim_values(&mut settings);
     Ok(settings)
-}
-
-/// Decodes bytes as Latin-1, in which each byte is one character.
-pub(super) fn latin1(bytes: &[u8]) -> String {
-    bytes.iter().copied().map(char::from).collect()
 }
 
 /// Removes white space from the end of each value. Java keeps it, but no setting that is used here has any.
@@ -60,31 +39,24 @@ pub(super) fn trim_values(settings: &mut Properties) {
 }
 
 /// Returns the name and the value in a line, if the line has a setting that is read without escapes.
-fn verbatim(line: &str) -> Option<(&str, &str)> {
+fn verbatim(line: &str) -> Option<(String, String)> {
     let (name, value) = line.split_once('=')?;
     let name = name.trim();
     // Java would give all lines of a shell script the name `export`, and so hide the one with the brokers.
-    if VERBATIM.contains(&name) || name.starts_with("export ") { Some((name, value.trim())) } else { None }
-}
-
-/// Decodes UTF-8 text that was read as Latin-1; any other text stays as it is.
-pub(crate) fn utf8(text: &str) -> String {
-    let bytes: Result<Vec<u8>, _> = text.chars().map(u8::try_from).collect();
-    bytes.ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| text.to_owned())
+    if VERBATIM.contains(&name) || name.starts_with("export ") {
+        Some((name.to_owned(), value.trim().to_owned()))
+    } else {
+        None
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Parses the text of a file that was saved as Latin-1, and returns the settings on one line.
+    /// Parses the text of a file, and returns the settings on one line.
     fn read(text: &str) -> Result<String, String> {
-        let latin: Vec<u8> = text.chars().map(|letter| u8::try_from(letter).unwrap()).collect();
-        Ok(shown(&parse(&latin)?))
-    }
-
-    fn shown(settings: &Properties) -> String {
-        settings.iter().map(|(name, value)| format!("{name}={value}|")).collect()
+        Ok(parse(text)?.iter().map(|(name, value)| format!("{name}={value}|")).collect())
     }
 
     /// The results of `Utils.loadProps` of Kafka 4.4.0, except for blanks at the end.
@@ -114,15 +86,6 @@ mod tests {
         let text = "ssl.ca.location = D:\\new\\ca.pem\nsasl.password=a\\b€\nssl.key.location=C:\\certs\\\nacks=all\n";
         let expected =
             "acks=all|sasl.password=a\\b€|ssl.ca.location=D:\\new\\ca.pem|ssl.key.location=C:\\certs\\|";
-        assert_eq!(shown(&parse(text.as_bytes()).unwrap()), expected);
-        assert_eq!(shown(&parse(format!("\u{feff}{text}").as_bytes()).unwrap()), expected);
-    }
-
-    #[test]
-    fn a_byte_order_mark_is_not_part_of_the_first_name() {
-        let marked = "\u{feff}security.protocol=SASL_SSL\nb=é\n";
-        assert_eq!(shown(&parse(marked.as_bytes()).unwrap()), "b=é|security.protocol=SASL_SSL|");
-        let units: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert_eq!(shown(&parse(&units).unwrap()), "b=é|security.protocol=SASL_SSL|");
+        assert_eq!(read(text).unwrap(), expected);
     }
 }

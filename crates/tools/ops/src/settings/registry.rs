@@ -8,7 +8,6 @@ use milepost_schemas::Endpoint;
 use percent_encoding::percent_decode_str;
 
 use super::client::{resolve, with_client_config};
-use super::properties::utf8;
 use super::{Properties, tls};
 use crate::Error;
 
@@ -157,7 +156,7 @@ fn login_headers(settings: &Properties) -> Result<Vec<Header>, String> {
         (Some(_), Some(_)) => {
             return Err("basic.auth.user.info and bearer.auth.token are both set; remove one".to_owned());
         }
-        (Some(login), None) => headers.push(basic_login(utf8(login).as_bytes())),
+        (Some(login), None) => headers.push(basic_login(login.as_bytes())),
         (None, Some(token)) => headers.push(("authorization", format!("Bearer {}", token.trim()))),
         (None, None) => {}
     }

@@ -5,12 +5,12 @@
 //! host name only in its common name (CN).
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use milepost_client::{NameCheck, Roots, Tls, TlsOptions};
 use milepost_keys::{KeyError, Passwords};
 
-use super::{Properties, properties};
+use super::Properties;
 
 pub(super) const KEYSTORE: &str = "ssl.keystore.location";
 pub(super) const KEYSTORE_PASSWORD: &str = "ssl.keystore.password";
@@ -64,13 +64,13 @@ pub(super) fn authorities(
     }
 
     let Some(location) = locations.iter().find_map(|name| settings.get(*name)) else { return Ok(None) };
-    let path = to_path(location);
+    let path = Path::new(location);
     if path == Path::new(PROBE) && !path.exists() {
         return Ok(None);
     }
 
     let password = password(settings, TRUSTSTORE_PASSWORD);
-    let found = milepost_keys::authorities_at(&path, &password, TRUSTSTORE_PASSWORD, read)?;
+    let found = milepost_keys::authorities_at(path, &password, TRUSTSTORE_PASSWORD, read)?;
     Ok(Some(milepost_keys::certificates_as_pem(&found)))
 }
 
@@ -112,7 +112,7 @@ pub(super) fn identities(settings: &Properties) -> Result<Vec<Identity>, String>
 
 /// Returns the password in a setting, which is empty if it is not set.
 fn password(settings: &Properties, name: &str) -> String {
-    settings.get(name).map(|password| properties::utf8(password)).unwrap_or_default()
+    settings.get(name).cloned().unwrap_or_default()
 }
 
 /// The content of a setting or a file.
@@ -135,17 +135,13 @@ fn read_input(settings: &Properties, inline: &[&str], location: &str) -> Result<
     if let Some((name, text)) = inline.iter().find_map(|name| settings.get_key_value(*name)) {
         return Ok(Some(Input { origin: name.clone(), bytes: text.clone().into_bytes() }));
     }
-    let Some(path) = settings.get(location).map(|location| to_path(location)) else { return Ok(None) };
+    let Some(path) = settings.get(location).map(Path::new) else { return Ok(None) };
     let origin = path.display().to_string();
-    let bytes = read(&path).map_err(|error| format!("{origin}: {error}"))?;
+    let bytes = read(path).map_err(|error| format!("{origin}: {error}"))?;
     Ok(Some(Input { origin, bytes }))
 }
 
-pub(super) fn to_path(location: &str) -> PathBuf {
-    // A properties file is read as Latin-1, but most editors save it as UTF-8.
-    if Path::new(location).exists() { location.into() } else { properties::utf8(location).into() }
-}
-
+/// Reads bytes, because a key store is binary. The parser of PEM turns its own input into text.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     milepost_properties::input::read(path, milepost_properties::input::FILE_BYTES_MAX)
 }

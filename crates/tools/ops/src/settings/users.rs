@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use milepost_kafka_admin::formats::text;
-
 use super::{Properties, properties, read, resolved};
 use crate::Error;
 
@@ -24,13 +22,13 @@ pub enum Password {
 /// Reads a file with a line NAME=PASSWORD for each person, and resolves its placeholders.
 pub fn users(path: &Path) -> Result<BTreeMap<String, Password>, Error> {
     let invalid = |why: String| Error::Usage(format!("{}: {why}", path.display()));
-    let bytes = read(path)?;
-    let mut lines = properties::parse(&bytes).map_err(invalid)?;
+    let text = read(path)?;
+    let mut lines = properties::parse(&text).map_err(invalid)?;
 
     // A line that has only `[hashed]` parses as a setting without a value.
     let mut hashed = Properties::new();
     if lines.get(HASHED).is_some_and(String::is_empty) {
-        let sections = parse_sections(&bytes).map_err(invalid)?;
+        let sections = parse_sections(&text).map_err(invalid)?;
         lines = sections.plain;
         hashed = sections.hashed;
         lines.extend(hashed.clone());
@@ -45,11 +43,10 @@ pub fn users(path: &Path) -> Result<BTreeMap<String, Password>, Error> {
     }
 
     let mut users = BTreeMap::new();
-    for (name, value) in &passwords {
-        let value = properties::utf8(value);
+    for (name, value) in passwords {
         let password =
-            if hashed.contains_key(name) { Password::Hashed(value) } else { Password::Plain(value) };
-        users.insert(properties::utf8(name), password);
+            if hashed.contains_key(&name) { Password::Hashed(value) } else { Password::Plain(value) };
+        users.insert(name, password);
     }
     Ok(users)
 }
@@ -61,8 +58,7 @@ struct Sections {
 }
 
 /// Parses a file with a line `[hashed]`. Below that line, it also accepts the lines that `htpasswd` writes.
-fn parse_sections(bytes: &[u8]) -> Result<Sections, String> {
-    let text = text::marked(bytes).transpose()?.unwrap_or_else(|| properties::latin1(bytes));
+fn parse_sections(text: &str) -> Result<Sections, String> {
     let lines: Vec<&str> = text.lines().flat_map(|line| line.split('\r')).collect();
     let mark = lines.iter().position(|line| line.trim() == HASHED).unwrap_or(lines.len());
     let above = lines[..mark].join("\n");

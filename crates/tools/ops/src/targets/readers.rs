@@ -39,10 +39,9 @@ pub(crate) fn resolve(
         Ok(Typed::Shift(count)) => Target::Shift(count),
         Ok(Typed::Since(time)) => Target::Since(time),
         Ok(Typed::File(path)) => {
-            let unread = |why: String| Error::Usage(format!("{}: {why}", path.display()));
-            let bytes = milepost_properties::input::read(&path, FILE_BYTES_MAX)
-                .map_err(|error| unread(error.to_string()))?;
-            Target::File(milepost_kafka_admin::formats::text::decode(&bytes).map_err(unread)?)
+            let text = milepost_properties::input::read_text(&path, FILE_BYTES_MAX)
+                .map_err(|error| Error::Usage(format!("{}: {error}", path.display())))?;
+            Target::File(text)
         }
         Ok(Typed::Snapshot(name)) => return in_snapshot(pipeline, &name, addresses),
         Ok(Typed::Position(past)) if past.group.is_none() => {

@@ -71,17 +71,16 @@ fn login(address: &Address, context: &Context) -> Result<ConnectOptions, Problem
     }
 }
 
-fn login_with_creds(file: &[u8]) -> Result<ConnectOptions, Problem> {
+fn login_with_creds(file: &str) -> Result<ConnectOptions, Problem> {
     // The library wants a line end after the last line.
-    let text = format!("{}\n", String::from_utf8_lossy(file));
+    let text = format!("{file}\n");
     ConnectOptions::new().credentials(&text).map_err(|_| {
         Problem::invalid("the file that creds names has no user JWT with a valid seed; name a .creds file")
     })
 }
 
-fn login_with_nkey(file: &[u8]) -> Result<ConnectOptions, Problem> {
-    let text = String::from_utf8_lossy(file);
-    let seed = text.lines().map(str::trim).find(|line| line.starts_with("SU")).ok_or_else(|| {
+fn login_with_nkey(file: &str) -> Result<ConnectOptions, Problem> {
+    let seed = file.lines().map(str::trim).find(|line| line.starts_with("SU")).ok_or_else(|| {
         Problem::invalid("the file that nkey names has no seed of a user; such a seed begins with SU")
     })?;
     Ok(ConnectOptions::new().nkey(seed.to_owned()))

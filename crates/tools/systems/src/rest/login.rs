@@ -93,8 +93,8 @@ impl Login {
 
 /// Returns the header for the token in the file that `token-file` names, or `None` if no file is named.
 fn header_from_token_file(address: &Address, context: &Context) -> Result<Option<String>, Problem> {
-    let Some(bytes) = context.file(address, "token-file", None)? else { return Ok(None) };
-    bearer_header(&String::from_utf8_lossy(&bytes)).map(Some)
+    let Some(token) = context.file(address, "token-file", None)? else { return Ok(None) };
+    bearer_header(&token).map(Some)
 }
 
 fn bearer_header(token: &str) -> Result<String, Problem> {
