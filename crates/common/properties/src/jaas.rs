@@ -1,6 +1,6 @@
 //! Parses login modules in the syntax of Java's JAAS: one in `sasl.jaas.config`, or several in the sections
-//! of a file. It follows Kafka's `JaasContext` step by step, so that it reads the same passwords. Where Kafka
-//! refuses a setting, a plain list of options is accepted too.
+//! of a file. It follows Kafka's `JaasContext` step by step, so that it reads the same passwords. A setting
+//! may leave out the class with its flag, and the final semicolon.
 //!
 //! No error repeats the text, except names of known options: anything else may be a part of a password.
 
@@ -8,8 +8,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::iter::Peekable;
 use std::str::Chars;
-
-use regex::Regex;
 
 /// The flag after the name of the module. Kafka's clients treat all of them alike.
 const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
@@ -21,7 +19,7 @@ const QUOTES: &str = "put each value in quotes, and write \\\" for a quote in a 
 /// A login module. Nothing loads its class.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Module {
-    /// Its class; empty for a plain list of options.
+    /// Its class; empty if the setting has only options.
     pub class: String,
     /// Its options, which contain passwords.
     pub options: BTreeMap<String, String>,
@@ -38,7 +36,24 @@ impl fmt::Debug for Module {
 /// # Errors
 /// If the options are not clear.
 pub fn module(text: &str) -> Result<Module, String> {
-    as_in_kafka(text).or_else(|why| as_list(text).ok_or(why))
+    // A quote that is not closed, or a comment, swallows the added semicolon. So a password that is cut short
+    // by a slash remains an error.
+    let text = format!("{};", text.trim_end());
+    let mut tokens = Tokens(text.chars().peekable());
+
+    let begins_with_option = tokens.clone().nth(1) == Some(Token::Sign('='));
+    let module = if begins_with_option {
+        Module { class: String::new(), options: tokens.options()? }
+    } else {
+        let class = tokens.next();
+        tokens.module(class)?
+    };
+
+    // If the setting has a semicolon of its own, the added one remains.
+    match (tokens.next(), tokens.next()) {
+        (None | Some(Token::Sign(';')), None) => Ok(module),
+        _ => Err("expected nothing after the semicolon: only one login module is supported".to_owned()),
+    }
 }
 
 /// The login modules in a JAAS file, by the names of their sections:
@@ -47,7 +62,7 @@ pub fn module(text: &str) -> Result<Module, String> {
 /// # Errors
 /// If the text is no such file.
 pub fn sections(text: &str) -> Result<BTreeMap<String, Vec<Module>>, String> {
-    let mut tokens = Tokens(text.trim_start_matches('\u{feff}').chars().peekable());
+    let mut tokens = Tokens(text.chars().peekable());
     let mut sections = BTreeMap::new();
     while let Some(first) = tokens.next() {
         let number = sections.len() + 1;
@@ -74,39 +89,6 @@ pub fn sections(text: &str) -> Result<BTreeMap<String, Vec<Module>>, String> {
     Ok(sections)
 }
 
-/// The forms that releases also read: without the module, its flag or the semicolon, with any word as a name
-/// or value, and with line breaks in quotes.
-fn as_list(text: &str) -> Option<Module> {
-    // White space is only that of ASCII, because the bytes of a letter in UTF-8 can be other white space in
-    // Latin-1.
-    const BLANK: &str = "[[:space:]]";
-    const NAME: &str = r#"[^[:space:];="']+"#;
-    const VALUE: &str = r#""(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[^[:space:];"'][^[:space:];]*"#;
-    let pattern = |pattern: &str| Regex::new(pattern).expect("the pattern is constant");
-    let option = format!("({NAME}){BLANK}*={BLANK}*({VALUE})");
-    let start = format!("(?:(?<class>{NAME}){BLANK}+(?:{NAME}{BLANK}+)?)?");
-    let whole = format!("^{start}{option}(?:{BLANK}+{option})*{BLANK}*;?$");
-    let class = pattern(&whole).captures(text.trim_ascii())?.name("class").map_or("", |class| class.as_str());
-    let unquoted = |value: &str| {
-        let mut tokens = Tokens(value.chars().peekable());
-        let quote = tokens.0.next_if(|letter| matches!(letter, '"' | '\''));
-        quote.map_or_else(|| value.to_owned(), |quote| tokens.quoted(quote, |_| false))
-    };
-    let option = pattern(&option);
-    let options = option.captures_iter(text).map(|found| (found[1].to_owned(), unquoted(&found[2])));
-    Some(Module { class: class.to_owned(), options: options.collect() })
-}
-
-fn as_in_kafka(text: &str) -> Result<Module, String> {
-    let mut tokens = Tokens(text.chars().peekable());
-    let class = tokens.next();
-    let module = tokens.module(class)?;
-    match tokens.next() {
-        None => Ok(module),
-        Some(_) => Err("expected nothing after the semicolon: only one login module is supported".to_owned()),
-    }
-}
-
 /// The tokens of Java's `StreamTokenizer`, as far as they matter. Numbers are not words.
 #[derive(Debug, PartialEq, Eq)]
 enum Token {
@@ -114,6 +96,7 @@ enum Token {
     Sign(char),
 }
 
+#[derive(Clone)]
 struct Tokens<'a>(Peekable<Chars<'a>>);
 
 impl Iterator for Tokens<'_> {
@@ -125,7 +108,7 @@ impl Iterator for Tokens<'_> {
             match letter {
                 '\0'..=' ' => {}
                 '/' => self.skip_comment(),
-                '"' | '\'' => return Some(Token::Word(self.quoted(letter, is_end_of_line))),
+                '"' | '\'' => return Some(Token::Word(self.quoted(letter))),
                 first if begins_word(first) => {
                     let mut word = letter.to_string();
                     while let Some(next) = self.0.next_if(|next| begins_word(*next) || is_in_number(*next)) {
@@ -149,13 +132,20 @@ impl Tokens<'_> {
         if !matches!(self.next(), Some(Token::Word(word)) if is_flag(&word)) {
             return Err("expected \"required\" after the login module".to_owned());
         }
+        Ok(Module { class, options: self.options()? })
+    }
+
+    /// Reads the options of a module up to its semicolon.
+    fn options(&mut self) -> Result<BTreeMap<String, String>, String> {
         let mut options = BTreeMap::new();
         loop {
             let name = match self.next() {
                 Some(Token::Word(name)) => name,
-                Some(Token::Sign(';')) => return Ok(Module { class, options }),
+                Some(Token::Sign(';')) => return Ok(options),
                 Some(Token::Sign('}')) | None => {
-                    return Err("the semicolon at the end is missing, or a quote is not closed".to_owned());
+                    return Err(format!(
+                        "the semicolon at the end is missing, or a quote is not closed; {QUOTES}"
+                    ));
                 }
                 Some(Token::Sign(_)) => {
                     return Err(format!("unexpected character between options; {QUOTES}"));
@@ -192,10 +182,10 @@ impl Tokens<'_> {
         }
     }
 
-    /// Reads a quoted text up to the closing quote, or up to a letter that ends it early.
-    fn quoted(&mut self, quote: char, ends: fn(char) -> bool) -> String {
+    /// Reads a quoted text up to the closing quote, or up to the end of the line.
+    fn quoted(&mut self, quote: char) -> String {
         let mut text = String::new();
-        while let Some(letter) = self.0.next_if(|letter| !ends(*letter)) {
+        while let Some(letter) = self.0.next_if(|letter| !is_end_of_line(*letter)) {
             if letter == quote {
                 break;
             }
@@ -287,15 +277,13 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_list_of_options_is_read_although_kafka_refuses_it() {
+    fn the_class_and_the_final_semicolon_may_be_left_out() {
         for (text, password) in [
             (r#"a.B required username="ops" password="se cret""#, "se cret"),
             (r#"username="ops" password='username=x;';"#, "username=x;"),
-            (r#"a.B username = ops password = "a\"b""#, "a\"b"),
-            ("a.B required username=ops password=12345;", "12345"),
-            ("a.B required username=ops password=-a/b@c= ;", "-a/b@c="),
+            (r#"username = ops password = "a\"b""#, "a\"b"),
+            ("username=ops password=secret\n", "secret"),
         ] {
-            assert!(as_in_kafka(text).is_err(), "{text}");
             assert_eq!(user(text), Ok(("ops".to_owned(), password.to_owned())), "{text}");
         }
     }
@@ -326,18 +314,20 @@ mod tests {
         }
         let error = user("a.B needed;").unwrap_err();
         assert_eq!(error, "expected \"required\" after the login module");
-        for text in ["", ";", "a.B", "a.B required", "a.B sometimes;"] {
+        for text in ["", ";", "a.B", "a.B username=ops;", "a.B sometimes;"] {
             assert!(module(text).is_err(), "{text:?}");
         }
     }
 
     #[test]
-    fn what_released_servers_read_keeps_its_class_and_users() {
-        let read = module("a.B required user_a@b.c=\"x\ny\" user_d=e\"f user_g = 12 ;").unwrap();
-        assert_eq!(read.class, "a.B");
-        let options: Vec<_> = read.options.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        assert_eq!(options, ["user_a@b.c=x\ny", "user_d=e\"f", "user_g=12"]);
-        assert_eq!(module("username=ops").unwrap().class, "");
+    fn a_value_that_needs_quotes_is_refused_and_never_cut_short() {
+        for options in
+            ["password=12345;", "password=ab/cd", "password=ab/cd;", "password=a@b", "password=\"ab\n"]
+        {
+            for text in [options.to_owned(), format!("a.B required {options}")] {
+                assert!(module(&text).unwrap_err().ends_with(QUOTES), "{text}");
+            }
+        }
     }
 
     #[test]
