@@ -293,7 +293,6 @@ fn serve_node(bound: Bound, node: Node, clock: SystemClock, open: OpenEngine) ->
 /// decides, or else its content.
 fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
     let Some(file) = &serve.config else { return load_with_overrides(serve, |_| Ok(())) };
-    let load_as_toml = || load_with_overrides(serve, |loader| loader.file(file));
 
     let is_properties = match file.extension().and_then(|extension| extension.to_str()) {
         Some("properties") => true,
@@ -301,19 +300,18 @@ fn load_settings(serve: &Serve) -> Result<BrokerSettings, Failure> {
         _ => looks_like_properties(file),
     };
     if !is_properties {
-        return load_as_toml();
+        return load_with_overrides(serve, |loader| loader.file(file));
     }
 
     let pairs = server_properties(file).map_err(Failure::Configuration)?;
-    let has_toml_names = pairs.keys().any(|name| starts_like_toml(name));
-    let as_properties = load_with_overrides(serve, |loader| loader.properties(file, pairs));
-
-    // A released version read every file as TOML, whatever its name, and such a file must still work. A pipe
-    // cannot be read again.
-    if (as_properties.is_err() || has_toml_names) && file.is_file() {
-        return load_as_toml().or(as_properties);
+    // An unknown name causes only a warning, so the server would start without the settings of a table.
+    if pairs.keys().any(|name| starts_like_toml(name)) {
+        return Err(Failure::Configuration(format!(
+            "{}: a line begins with a bracket or a quote, as in TOML; write NAME=VALUE, or rename the file to .toml",
+            file.display()
+        )));
     }
-    as_properties
+    load_with_overrides(serve, |loader| loader.properties(file, pairs))
 }
 
 /// Whether a file is not TOML, and has no sign that it was meant to be. A pipe counts as TOML, because it
