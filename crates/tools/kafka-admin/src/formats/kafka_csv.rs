@@ -158,6 +158,9 @@ fn row_without_headings(fields: &[&str]) -> Result<OffsetRow, String> {
 
 /// Splits the first record into its fields, and returns its length in bytes. It may have several lines,
 /// because a name in quotes may contain any character.
+///
+/// The crate `csv` would silently yield other groups: it adds the blanks that align a column to a name in
+/// quotes, and it joins two rows if the first one lacks its closing quote.
 fn split_record(text: &str, separator: char) -> Result<(Vec<Cow<'_, str>>, usize), String> {
     let mut fields = Vec::new();
     let mut rest = text;
@@ -356,6 +359,7 @@ mod tests {
             ("g,\u{200b}t,0,1\n", "line 1: invalid topic name \"\\u{200b}t\""),
             ("\"a\nb\",t,0,1\n\"a\"b,t,0,1\n", "line 3: unexpected text after a closing quote"),
             ("\"a,t,0,1\n", "line 1: missing closing quote"),
+            ("\"a,t,0,1\n\"a\",t,1,1\n", "line 1: unexpected text after a closing quote"),
             ("GROUP,TOPIC,PARTITION,COMMITTED\na,b,t,0,5\n", "line 2: found 5 fields, expected 4"),
         ] {
             assert!(read(text, ',').unwrap_err().starts_with(words), "{text:?}");
