@@ -61,6 +61,7 @@ mod scale;
 mod serve;
 mod support;
 mod test_mode;
+mod text_files;
 mod token_login;
 mod topics;
 mod trace;
