@@ -84,7 +84,7 @@ fn invalid_text_is_refused_with_the_name_of_the_file_the_line_and_the_remedy() {
         ("topic list --client-config", "client.properties", settings),
         ("group import --yes", "offsets.csv", "g,t,0,1\nhidden-ä,t,0,1\n"),
         ("group import --yes", "offsets.jsonl", &export),
-        ("user create ann --password-file", "password.txt", "\nhidden-ä\n"),
+        ("user create ann --password-file", "password.txt", "first\nhidden-ä\n"),
         ("ui --listen 0 --users", "users.txt", settings),
         ("ui --listen 0 --roles", "roles.toml", settings),
         ("ui --listen 0 --notify", "notify.toml", settings),
