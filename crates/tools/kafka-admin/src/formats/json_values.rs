@@ -1,9 +1,11 @@
 //! Splits a text into JSON values. Each may have its own line, or many lines, as after `jq .`. Between the
 //! values, a line that begins with `#` is a comment.
 
+use std::io::Read as _;
+
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::Deserializer;
+use serde_json::{Deserializer, Value};
 
 use super::{first_line, is_commented};
 
@@ -37,12 +39,21 @@ impl<'a> Values<'a> {
 
         let mut stream = Deserializer::from_str(self.rest).into_iter::<IgnoredAny>();
         let Some(value) = stream.next() else { return Ok(false) };
-        value.map_err(|error| self.explain(&error, "invalid JSON: "))?;
+        value.map_err(|error| self.explain(&self.with_cause(error, bytes_max), "invalid JSON: "))?;
         if stream.byte_offset() as u64 > bytes_max {
             return Err(format!("line {} is too long; the limit is {bytes_max} bytes", self.first_line));
         }
         self.value_bytes = stream.byte_offset();
         Ok(true)
+    }
+
+    /// Returns the best description of a syntax error. Only a parser that keeps the value names causes such
+    /// as a trailing comma.
+    fn with_cause(&self, error: serde_json::Error, bytes_max: u64) -> serde_json::Error {
+        match serde_json::from_reader::<_, Value>(self.rest.as_bytes().take(bytes_max)) {
+            Err(cause) if cause.is_syntax() => cause,
+            _ => error,
+        }
     }
 
     fn skip_blanks(&mut self) {
@@ -107,6 +118,7 @@ mod tests {
         for (text, words) in [
             ("{}\n{\n\"a\": x\n}", "line 3: invalid JSON: expected value"),
             ("{}\n{\n\"a\": 1,", "line 2: the file ends inside this JSON value"),
+            ("[{},]", "line 1: invalid JSON: trailing comma"),
             (&unclosed, "line 2: invalid JSON: expected `,` or `}`"),
             (&format!("[{}]", " ".repeat(70)), "line 1 is too long; the limit is 64 bytes"),
         ] {
