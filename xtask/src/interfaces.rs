@@ -1,5 +1,5 @@
-//! `cargo xtask interfaces`: writes the record in `tests/interfaces` again, and demands steps in the changelog
-//! for what it has lost since the last commit.
+//! `cargo xtask interfaces`: writes the record in `tests/interfaces` again, and demands steps in the
+//! changelog for what it has lost since the last commit.
 
 use std::collections::BTreeSet;
 use std::process::Command;

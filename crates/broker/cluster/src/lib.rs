@@ -1,8 +1,8 @@
 //! The servers of a cluster: who they are, which one owns the journal, and who takes it over.
 //!
-//! The store decides who owns the journal (`milepost-engine-shared`). This crate only decides when a server *tries*
-//! to take it over: when the owner's process has ended or does not answer. A wrong suspicion costs a short
-//! pause and loses nothing.
+//! The store decides who owns the journal (`milepost-engine-shared`). This crate only decides when a server
+//! *tries* to take it over: when the owner's process has ended or does not answer. A wrong suspicion costs a
+//! short pause and loses nothing.
 //!
 //! Every server that does not own the journal keeps a *link* to the owner, on which the owner says every
 //! tenth of a second that it is alive. It also opens a connection for each client that it forwards. All of

@@ -1,6 +1,7 @@
 //! The record of the known time, with which the next owner of the data judges its wall clock.
 //!
-//! It is a record of broker settings under a key that no client can name. Never rename a key here: a time that cannot be read protects nothing.
+//! It is a record of broker settings under a key that no client can name. Never rename a key here: a time
+//! that cannot be read protects nothing.
 
 use std::collections::BTreeMap;
 

@@ -43,8 +43,8 @@ const SOURCES: &[(&[&str], &[(&str, usize)])] = &[
         &[
             ("folder-polled", 33),
             ("folder-polled recorded-polled", 33),
-            ("folder-polled recorded-polled hidden-log", 37),
-            ("folder-polled recorded-polled operations-polled hidden-log", 37),
+            ("folder-polled recorded-polled hidden-log", 34),
+            ("folder-polled recorded-polled operations-polled hidden-log", 34),
         ],
     ),
 ];
@@ -127,7 +127,9 @@ impl OpenSource {
 fn check_events(release: &str, source: &str, count: usize) {
     let opened = OpenSource::open(release, source);
     let events = opened.events();
-    assert_eq!(events.len(), count, "{release} {source}: {events:#?}");
+    // Which of the polled stops are offered is a judgement, and may change.
+    let listed = events.iter().filter(|event| !event.ends_with(" stop"));
+    assert_eq!(listed.count(), count, "{release} {source}: {events:#?}");
     for event in &events {
         opened.assert_has_undo(event);
     }

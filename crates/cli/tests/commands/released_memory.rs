@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use milepost_client::{Cluster, Options};
-use milepost_history::{Looks, Remembered};
+use milepost_history::{HEADER_BYTES, Looks, Remembered};
 
 use crate::commands::quiet_partitions::offsets_of;
 use crate::commands::released_data::{open_with, unpack};
@@ -46,7 +46,9 @@ fn looks_and_kept_events_lose_nothing_and_lie_where_commands_look_for_them() {
     let stored = fs::read(only_folder(&memory.join("looks")).join("1.looks")).unwrap();
     let looks = Looks::decode(&stored, &cluster_id).unwrap();
     assert_eq!(Vec::from_iter(looks.changed_groups()), ["billing"]);
-    assert_eq!(looks.encode(&cluster_id, looks.last("billing").unwrap().time()), stored);
+    // The header has the time of the write.
+    let encoded = looks.encode(&cluster_id, looks.last("billing").unwrap().time());
+    assert_eq!(encoded[HEADER_BYTES..], stored[HEADER_BYTES..]);
 
     let stored = fs::read(only_folder(&memory.join("events")).join("1.events")).unwrap();
     let remembered = Remembered::decode(&stored, &cluster_id).unwrap();
@@ -54,10 +56,8 @@ fn looks_and_kept_events_lose_nothing_and_lie_where_commands_look_for_them() {
     assert_eq!(remembered.encode(&cluster_id), stored);
 
     // The check writes a look and an event. With other keys, it would create a second folder for each.
-    for offset in ["0", "4"] {
-        let verb = if offset == "0" { "create" } else { "reset" };
-        server.run(&["group", verb, "new", offset, "--topic", "orders", "--yes"]).ok();
-    }
+    server.run(&["group", "create", "new", "0", "--topic", "orders", "--yes"]).ok();
+    server.run(&["group", "reset", "new", "4", "--topic", "orders", "--yes"]).ok();
     server.run(&["doctor"]);
     for kind in ["looks", "events"] {
         only_folder(&memory.join(kind));

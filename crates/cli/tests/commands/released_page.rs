@@ -1,5 +1,5 @@
-//! The page of a team continues with the state of a release, and its routes and the JSON for webhooks match the
-//! record of interfaces.
+//! The page of a team continues with the state of a release, and its routes and the JSON for webhooks match
+//! the record of interfaces.
 //!
 //! The tests repeat the steps of `page` in `tests/released/make_team_data.py`.
 

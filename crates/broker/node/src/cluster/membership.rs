@@ -211,8 +211,8 @@ impl Membership {
         self.store_silence_ms(logs, now) < UNREACHABLE_MS
     }
 
-    /// The records for the beginning of an ownership. The first owner of a cluster also chooses its level, and
-    /// a later one raises a level that it cannot write.
+    /// The records for the beginning of an ownership. The first owner of a cluster also chooses its level,
+    /// and a later one raises a level that it cannot write.
     pub(crate) fn takeover_records(
         &self,
         placement: &Placement,
