@@ -12,7 +12,7 @@ pub enum KeyError {
     #[error("the content is empty, cut short, or not PEM, DER, JKS or PKCS12")]
     Format,
     /// The content has no known binary format, and is not valid text.
-    #[error("the content is cut short, or not DER, JKS or PKCS12; if it is PEM, {0}")]
+    #[error("the content is not DER, JKS or PKCS12; if it is PEM, {0}")]
     Binary(String),
     /// A store of this format is damaged.
     #[error("the {0} store is damaged; export it again")]

@@ -52,7 +52,8 @@ fn open(bytes: &[u8], password: &str) -> Result<Content, KeyError> {
         match pem::sections(bytes) {
             Ok(sections) if sections.is_empty() => Err(KeyError::Format),
             Ok(sections) => Ok(Content::Pem(sections)),
-            // A damaged store is not valid text either, and another encoding would not mend it.
+            // DER or PKCS12 that is cut short is not valid text either, and no encoding would mend it.
+            Err(PemError::Text(_)) if bytes.starts_with(&[SEQUENCE]) => Err(KeyError::Format),
             Err(PemError::Text(why)) if !pem::is_pem(bytes) => Err(KeyError::Binary(why)),
             Err(error) => Err(error.into()),
         }
