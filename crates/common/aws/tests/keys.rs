@@ -127,7 +127,9 @@ fn a_broken_file_is_named_without_its_content() {
     let broken = [(".aws/credentials", "[default]\nhidden\n")];
     assert!(found("", &[], &broken).contains("line 2"));
     assert_eq!(found("", &ENVIRONMENT, &broken), "E none none lasts");
-    assert!(found("", &[("AWS_CONFIG_FILE", "/dev/zero")], &[]).starts_with("/dev/zero has more than"));
+    assert!(
+        found("", &[("AWS_CONFIG_FILE", "/dev/zero")], &[]).starts_with("/dev/zero: the file is too large")
+    );
 }
 
 #[test]
