@@ -91,7 +91,7 @@ def test_a_rolling_upgrade_and_a_way_back_lose_no_record(pytestconfig, new_serve
 
     def versions_and_level():
         status = operator.status()
-        return len({server["version"] for server in status["servers"]}), status["format_level"]
+        return len({server["program_version"] for server in status["servers"]}), status["format_level"]
 
     flags = (*PATIENT, "--max-format-level", str(level))
     cluster = Cluster(previous_server, pytestconfig.getoption("--store-server"), str(tmp_path), flags)
