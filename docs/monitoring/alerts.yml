@@ -134,18 +134,14 @@ groups:
           runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: GroupStandsStill
         expr: >
-          label_replace(
-            milepost_partition_finding{rule="stuck"} == 1
-            or ignoring (topic, partition) milepost_finding{rule="stuck",severity!="notice"} == 1,
-            "consumergroup", "$1", "reader", "(.*)")
+          milepost_partition_finding{rule="stuck"} == 1
+          or ignoring (topic, partition) milepost_finding{rule="stuck",severity!="notice"} == 1
         annotations:
           summary: "{{ $labels.reader }} is stuck{{ if $labels.topic }} in {{ $labels.topic }}:{{ $labels.partition }}{{ end }}"
           runbook_url: "{{ $externalURL }}/user/findings.md#records-that-wait"
           runbook: "milepost doctor --explain {{ $labels.rule }}"
       - alert: GroupHasNoMembers
-        expr: >
-          label_replace(milepost_finding{rule="stopped",severity!="notice"} == 1,
-          "consumergroup", "$1", "reader", "(.*)")
+        expr: milepost_finding{rule="stopped",severity!="notice"} == 1
         annotations:
           summary: "{{ $labels.reader }} is stopped, and records wait"
           runbook_url: "{{ $externalURL }}/user/findings.md#records-that-wait"
@@ -153,11 +149,12 @@ groups:
       # The finding is about the whole group. On the last day, the alert names each topic in which records wait.
       - alert: GroupOffsetsExpireSoon
         expr: >
-          label_replace(milepost_finding{rule="near-expiry",system="kafka",severity!="notice"} == 1, "consumergroup", "$1", "reader", "(.*)")
-          * ignoring (system, reader, rule, severity, topic) group_right (system, reader, rule, severity)
-          group without () (milepost_consumergroup_expiry_timestamp_seconds - time() < 24 * 3600)
-          or ignoring (topic)
-          label_replace(milepost_finding{rule="near-expiry",severity!="notice"} == 1, "consumergroup", "$1", "reader", "(.*)")
+          (milepost_finding{rule="near-expiry",system="kafka",severity!="notice"} == 1)
+          * ignoring (system, rule, severity, topic) group_right (system, rule, severity)
+          group without (consumergroup) (
+            label_replace(milepost_consumergroup_expiry_timestamp_seconds - time() < 24 * 3600, "reader", "$1", "consumergroup", "(.*)")
+          )
+          or ignoring (topic) milepost_finding{rule="near-expiry",severity!="notice"} == 1
         annotations:
           summary: "The offsets of {{ $labels.reader }}{{ if $labels.topic }} in {{ $labels.topic }}{{ end }} expire soon"
           runbook_url: "{{ $externalURL }}/user/expiry.md"
@@ -165,13 +162,11 @@ groups:
       # It ends with the undo, with `milepost group acknowledge`, or after seven days. A skip is critical exactly if it is certain.
       - alert: GroupSkippedRecords
         expr: >
-          label_replace(
-            max without (partition) (
-              label_replace(milepost_partition_finding{rule="skipped-records",severity="critical"}, "evidence", "certain", "", "")
-              or label_replace(milepost_partition_finding{rule="skipped-records",severity="warning"}, "evidence", "possible", "", "")
-            ) == 1
-            or ignoring (topic, evidence) milepost_finding{rule="skipped-records",severity!="notice"} == 1,
-            "group", "$1", "reader", "(.*)")
+          max without (partition) (
+            label_replace(milepost_partition_finding{rule="skipped-records",severity="critical"}, "evidence", "certain", "", "")
+            or label_replace(milepost_partition_finding{rule="skipped-records",severity="warning"}, "evidence", "possible", "", "")
+          ) == 1
+          or ignoring (topic, evidence) milepost_finding{rule="skipped-records",severity!="notice"} == 1
         annotations:
           summary: "{{ $labels.reader }} has skipped records{{ if $labels.topic }} of {{ $labels.topic }}{{ end }}, or may have"
           runbook_url: "{{ $externalURL }}/user/history.md#skipped-records"
@@ -186,11 +181,9 @@ groups:
       # Each topic that is behind has a finding. A topic that recovers keeps its alert for 15 minutes, if another is still behind.
       - alert: GroupLagGrows
         expr: >
-          label_replace(
-            max without (partition) (max_over_time(milepost_partition_finding{rule=~"too-slow|far-behind|behind-limit"}[15m])) == 1
-            and ignoring (topic) milepost_finding{rule=~"too-slow|far-behind|behind-limit"} == 1
-            or ignoring (topic) milepost_finding{rule=~"too-slow|far-behind|behind-limit",system="kafka",severity!="notice"} == 1,
-            "consumergroup", "$1", "reader", "(.*)")
+          max without (partition) (max_over_time(milepost_partition_finding{rule=~"too-slow|far-behind|behind-limit"}[15m])) == 1
+          and ignoring (topic) milepost_finding{rule=~"too-slow|far-behind|behind-limit"} == 1
+          or ignoring (topic) milepost_finding{rule=~"too-slow|far-behind|behind-limit",system="kafka",severity!="notice"} == 1
         annotations:
           summary: "{{ $labels.reader }} is too slow, or further behind than its lag limit allows"
           runbook_url: "{{ $externalURL }}/user/findings.md#records-that-wait"
