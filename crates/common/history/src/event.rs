@@ -44,7 +44,7 @@ pub struct Event {
     /// When, by the clock of the coordinator. If the recorder polls, when it noticed.
     pub time: Timestamp,
     /// An earlier time at which the group had the positions [`Move::before`]. If the recorder polls, that is
-    /// its poll before; until 0.1.6 it was the group's last change.
+    /// its poll before, or in some stored events the group's last change.
     pub previous: Option<Timestamp>,
     /// The first record of the event. `None` if the recorder has not seen it in `__consumer_offsets`.
     pub record: Option<RecordId>,

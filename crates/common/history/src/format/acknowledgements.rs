@@ -1,5 +1,4 @@
-//! Acknowledgements are notes with a notation of their own. Version 0.1.2 passes over notes in the history of
-//! a Kafka cluster.
+//! Acknowledgements are notes with a notation of their own.
 
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 

@@ -1,7 +1,4 @@
 //! The bodies of events and gaps. They depend on no other entry.
-//!
-//! Format level 5 adds jumps and deliveries, in bits that version 0.1.2 ignores. That version takes a jump
-//! for a start with an earlier position, and leaves such a start out.
 
 use std::sync::Arc;
 
@@ -109,7 +106,7 @@ pub(super) fn read_topic_id(input: &mut Input<'_>) -> Result<Option<TopicId>, Fo
 /// Writes the body of an event. Its group is the name of the entry, and its moves reach to the end of the
 /// body.
 pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
-    // A jump is stored as a start with a flag, because version 0.1.2 refuses a kind that it does not know.
+    // A jump is stored as a start with a flag.
     let is_jump = event.kind == EventKind::Jump;
     let stored_kind = if is_jump { EventKind::Start } else { event.kind };
     let principal = event.actor.as_ref().and_then(|actor| actor.principal.as_ref());

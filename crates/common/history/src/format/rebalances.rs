@@ -1,5 +1,5 @@
-//! Rebalances and rosters are notes with notations of their own, which the releases up to 0.1.5 pass over.
-//! The group is the name of the entry, and the members reach to the end of the body.
+//! Rebalances and rosters are notes with notations of their own. The group is the name of the entry, and
+//! the members reach to the end of the body.
 
 use milepost_model::Timestamp;
 

@@ -61,7 +61,6 @@ pub(crate) fn encode(series: &mut Series, rate: Rate, now: Timestamp, out: &mut 
     put_signed(out, series.time.0.wrapping_sub(now.0));
     put_record(out, series.record);
     let membership = &series.membership;
-    // Version 0.1.3 ignores the last two flags.
     put_flags(
         out,
         [

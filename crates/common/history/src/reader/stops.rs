@@ -3,7 +3,7 @@
 use milepost_model::Timestamp;
 
 use super::History;
-use crate::event::{Event, EventKind, Move};
+use crate::event::{Event, EventKind};
 use crate::position::Members;
 
 /// A poll of all groups ends within this time.
@@ -17,15 +17,9 @@ impl Event {
             && self.moves.iter().any(|moved| moved.began.is_some())
     }
 
-    /// Whether a recorder until 0.1.6 has only marked the last poll before a stopped group returned.
+    /// Whether the event only marks the last poll before a stopped group returned, as some stored ones do.
     pub(super) fn is_end_of_stop(&self) -> bool {
         self.is_stop() && self.previous.is_none()
-    }
-
-    /// Whether a recorder until 0.1.6 has written this polled jump for its size. Such a jump counts like one
-    /// that drops a leader epoch, so that its finding outlasts an upgrade.
-    pub(crate) fn is_jump_by_pace(&self) -> bool {
-        self.kind == EventKind::Jump && self.is_polled() && !self.moves.iter().any(Move::drops_epoch)
     }
 }
 

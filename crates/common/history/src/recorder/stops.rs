@@ -5,7 +5,7 @@
 //! advance is a reset like any other commit from outside. In between lies the *stop*: an advance with members
 //! in one poll, or with different members in the two. If it drops a leader epoch, it is a jump.
 //!
-//! A stop is stored as a start with earlier positions, which older releases take for progress.
+//! A stop is stored as a start with earlier positions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

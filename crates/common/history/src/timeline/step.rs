@@ -189,9 +189,6 @@ impl<'a> Step<'a> {
 
     fn epoch(&self, follows_ours: bool) -> Epoch {
         let moved = self.moved;
-        if !self.is_stop && self.event.is_jump_by_pace() {
-            return Epoch::Dropped;
-        }
         // Between two looks, the offset may have expired together with its epoch.
         let has_epoch_before = moved.has_epoch_before() && !self.event.is_between_looks;
         if moved.has_epoch_after() && (has_epoch_before || follows_ours) {

@@ -20,11 +20,9 @@ pub const FORMAT: &str = "milepost-offsets";
 pub const VERSION: u32 = 1;
 /// The version of a file with readers.
 const READERS_VERSION: u32 = 2;
-/// The version of a file whose rows have start offsets of share groups. Older releases would commit them for
-/// a consumer group.
+/// The version of a file whose rows have start offsets of share groups.
 const SHARE_VERSION: u32 = 3;
-/// The version of a file with offsets that have a retention of their own. Older releases would let them
-/// expire.
+/// The version of a file with offsets that have a retention of their own.
 const RETENTION_VERSION: u32 = 4;
 /// The maximum length of a line with a reader, which has all its lanes and holes.
 const READER_BYTES_MAX: u64 = 256 << 20;

@@ -52,7 +52,7 @@ pub struct Behaviour {
     has_past: bool,
     /// The values are boxed, because a map reserves room for eleven, and most groups read one topic.
     pub(super) sources: BTreeMap<String, Box<TopicBehaviour>>,
-    /// The files of the releases up to 0.1.6 lack this.
+    /// Files of version 1 lack this.
     #[serde(default)]
     pub(super) clocks: Clocks,
     /// The team's lag limit at the last look.
@@ -130,7 +130,7 @@ impl Behaviour {
         self.clocks.note_failed_look(now_ms);
     }
 
-    /// Sets the clocks and their baselines from what a release up to 0.1.6 has saved instead of them.
+    /// Sets the clocks and their baselines from what a file of version 1 has instead of them.
     pub(crate) fn convert(&mut self, released: &ReleasedReader) {
         self.clocks = Clocks::from(released);
     }

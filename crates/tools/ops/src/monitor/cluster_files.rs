@@ -27,7 +27,7 @@ pub(super) enum Writes {
 pub(super) struct ClusterFiles {
     main: String,
     side: String,
-    /// The releases up to 0.1.6 named their file after the list of brokers.
+    /// A file of version 1 is named after the list of brokers.
     released: String,
 }
 

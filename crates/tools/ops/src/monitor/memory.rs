@@ -23,7 +23,7 @@ use crate::{Error, Session};
 const EXTENSION: &str = "behaviour";
 /// How the names of the files of addresses begin.
 const ADDRESSES_PREFIX: &str = "readers-";
-/// Version 1, of the releases up to 0.1.6, has no clocks.
+/// Version 1 has no clocks.
 const FORMAT_VERSION: u32 = 2;
 /// The most lanes that a memory holds. Each takes a few hundred bytes, and up to 1 kB more during a backlog.
 /// Further readers are judged by each observation alone.

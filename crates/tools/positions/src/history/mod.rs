@@ -80,7 +80,7 @@ pub enum Change {
 
 impl Note {
     /// Whether the note says that a reader was created again. A recreation is stored as a removal that has
-    /// the new places, because release 0.1.2 refuses a history with an unknown kind of change.
+    /// the new places.
     #[must_use]
     pub fn is_recreation(&self) -> bool {
         let What::Change { kind: Change::Removal, differences, .. } = &self.what else { return false };

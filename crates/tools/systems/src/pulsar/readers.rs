@@ -157,7 +157,7 @@ pub(super) struct ReaderFacts {
     #[serde(rename = "type")]
     pub(super) kind: Option<String>,
     pub(super) is_replicated: bool,
-    /// The properties of the subscription. `None` in the snapshots of version 0.1.2.
+    /// The properties of the subscription. `None` if a stored snapshot lacks them.
     pub(super) properties: Option<BTreeMap<String, String>>,
     /// The policies of the topic, if they could be read.
     pub(super) policies: Option<Policies>,

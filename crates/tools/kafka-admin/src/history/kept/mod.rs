@@ -150,8 +150,7 @@ pub trait Writer: Send {
 }
 
 /// Returns the folder for the acknowledgements of a history. They need their own logs, because only the
-/// recorder may write the main ones. These lie among the histories of other systems, because version 0.1.2
-/// refuses unknown files anywhere else in the folder.
+/// recorder may write the main ones. These lie among the histories of other systems.
 #[must_use]
 pub fn acknowledgements_folder(folder: &Path) -> PathBuf {
     folder.join(SYSTEMS_FOLDER).join("acknowledgements")
