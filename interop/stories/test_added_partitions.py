@@ -151,14 +151,14 @@ def test_groups_miss_records_after_kafkas_tool(topic, tools):
 def kill_at(topic, stage, command):
     new = topic.count()
     folder = pathlib.Path(topic.cli.folder.name) / "milepost/snapshots"
-    logged = set(folder.glob("*.growth"))
+    logged = set(folder.glob("init-offsets-*.operation"))
 
     def is_paused():
         _, members = wire.describe_group(topic.connection, f"{topic.name}-{CLASSIC[-1]}")
         return any(client.startswith("milepost") for _, _, client in members)
 
     is_reached = {
-        "logged": lambda: set(folder.glob("*.growth")) != logged,
+        "logged": lambda: set(folder.glob("init-offsets-*.operation")) != logged,
         "paused": is_paused,
         "added": lambda: topic.count() > new,
         "committed": lambda: topic.offset(CLASSIC[0], new) == 0,

@@ -21,7 +21,7 @@ STREAMS_METADATA = "Af//////////"
 
 
 def edit_operation(cli, pattern, replacement):
-    [path] = pathlib.Path(cli.folder.name).glob("milepost/snapshots/*.growth")
+    [path] = pathlib.Path(cli.folder.name).glob("milepost/snapshots/init-offsets-*.operation")
     text, count = re.subn(pattern, replacement, path.read_text())
     assert count
     path.write_text(text)

@@ -1,5 +1,4 @@
-//! Up to version 0.1.2, a change left only its snapshot. This reads an operation from the name and the
-//! content of one.
+//! Reads an operation from the name and the content of a snapshot, if the log has no readable file for it.
 
 use milepost_kafka_admin::snapshot::{Row, Snapshot, Store, StoreError, automatic_time};
 use milepost_positions::{Position, Saved};

@@ -24,12 +24,11 @@ pub(crate) use commits::OwnCommits;
 pub use operation::{GrownTopic, Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
-/// The extension for the kind `init-offsets`. Releases up to 0.1.5 may share the folder, and report an error
-/// for each `.operation` file of a kind that they do not know.
+/// The extension of some stored operations of the kind `init-offsets`.
 const GROWTH_EXTENSION: &str = "growth";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
-/// The newest version of the files. Version 2 adds the deadlines and the known results of lanes.
+/// The version of the files. Version 1 lacks the deadlines and the known results of lanes.
 const FORMAT_VERSION: u32 = 2;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;
@@ -150,8 +149,12 @@ pub(crate) fn targets_name(id: &str) -> String {
 }
 
 fn path(store: &Store, id: &str) -> Result<PathBuf, StoreError> {
-    let extension = if id.starts_with(Kind::InitOffsets.name()) { GROWTH_EXTENSION } else { EXTENSION };
-    Ok(store.path(id)?.with_extension(extension))
+    let snapshot = store.path(id)?;
+    let growth = snapshot.with_extension(GROWTH_EXTENSION);
+    if id.starts_with(Kind::InitOffsets.name()) && growth.exists() {
+        return Ok(growth);
+    }
+    Ok(snapshot.with_extension(EXTENSION))
 }
 
 /// Whether an operation has this id.
@@ -172,9 +175,7 @@ pub(crate) fn update(store: &Store, operation: &Operation) -> Result<(), StoreEr
 /// Writes the file of an operation durably. Unless `replaces` is set, it fails if the file exists.
 fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), StoreError> {
     let path = path(store, &operation.id)?;
-    let mut lanes = operation.subjects.iter().flat_map(|subject| &subject.lanes);
-    let needs_newest = lanes.any(|lane| lane.expires_ms.is_some() || lane.has_known_result);
-    let file = File { version: if needs_newest { FORMAT_VERSION } else { 1 }, operation };
+    let file = File { version: FORMAT_VERSION, operation };
     let written = store.write(&path, replaces, |out| {
         serde_json::to_writer(&mut *out, &file)?;
         out.write_all(b"\n")
