@@ -27,7 +27,7 @@ const GROUP: Headings = &[
 /// milepost server.
 const MORE_OF_GROUP: &str = "  \
 members, state, forecast, operations, create, pause, replay, remove-members,
-  acknowledge, snapshot, config, protect*, retention";
+  acknowledge, undelete, snapshot, config, protect*, retention";
 
 /// The name and the description of the command `help`, which clap adds only later.
 const HELP: (&str, &str) = ("help", "Print the help of a command, or a help topic");
@@ -35,11 +35,8 @@ const HELP: (&str, &str) = ("help", "Print the help of a command, or a help topi
 /// Makes the help of the program and of `group` list their commands under headings.
 pub(crate) fn apply(program: Command) -> Command {
     // `mut_subcommand` would move the command to the end.
-    let program = program.mut_subcommands(|command| match command.get_name() {
-        // `group undo` and `group history` do the jobs of these two, so only the reference lists them.
-        "group" => with_help_of_group(hide(command, "undelete")),
-        "offsets" => hide(command, "history"),
-        _ => command,
+    let program = program.mut_subcommands(|command| {
+        if command.get_name() == "group" { with_help_of_group(command) } else { command }
     });
 
     let mut text = list(&program, PROGRAM);
@@ -47,10 +44,6 @@ pub(crate) fn apply(program: Command) -> Command {
         TOPICS.iter().map(|topic| Row { name: topic.name, about: topic.summary.to_owned() }).collect();
     text.push_str(&section(&program, "Help topics, for `milepost help NAME`", &topics, name_width(PROGRAM)));
     program.help_template(template(&text))
-}
-
-fn hide(parent: Command, name: &str) -> Command {
-    parent.mut_subcommand(name, |command| command.hide(true))
 }
 
 fn with_help_of_group(group: Command) -> Command {

@@ -57,16 +57,6 @@ pub(crate) enum IfEmpty<'a> {
 /// The heading of these flags in the help.
 pub(crate) const OUTPUT_HEADING: &str = "Output options";
 
-/// The names that a released version had for columns, and their present names. `--columns` accepts both.
-const RENAMED_COLUMNS: [(&str, &str); 6] = [
-    ("END", "LOG-END"),
-    ("EPOCH", "LEADER-EPOCH"),
-    ("METADATA-SAYS", "METADATA-DECODED"),
-    ("NEVER", "NEVER-COMMITTED"),
-    ("STANDING", "STATUS"),
-    ("START", "LOG-START"),
-];
-
 /// The options of a report.
 #[derive(Debug, Args)]
 pub(crate) struct ReportFlags {
@@ -182,20 +172,12 @@ impl ReportFlags {
         }
     }
 
-    /// The columns that `--columns` names, in its order. A former name is also the heading, because a script
-    /// may look for it.
+    /// The columns that `--columns` names, in its order.
     fn named<Row>(&self, columns: &[Column<Row>]) -> Result<Vec<Column<Row>>, Failure> {
         let by_name =
             |name: &str| columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)).copied();
-        let by_former_name = |name: &str| {
-            let (former, today) =
-                RENAMED_COLUMNS.iter().find(|(former, _)| former.eq_ignore_ascii_case(name))?;
-            let mut column = by_name(today)?;
-            column.name = former;
-            Some(column)
-        };
         let find = |name: &String| {
-            by_name(name.trim()).or_else(|| by_former_name(name.trim())).ok_or_else(|| {
+            by_name(name.trim()).ok_or_else(|| {
                 let known: Vec<&str> = columns.iter().map(|column| column.name).collect();
                 Failure::Usage(format!("unknown column {name:?}; available: {}", known.join(", ")))
             })

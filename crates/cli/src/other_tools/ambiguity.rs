@@ -10,9 +10,6 @@ pub(super) const OFFSETS_OR_GROUP: &str = "\"offsets\" could be the name of a gr
 pub(super) const TIMEOUT_UNIT: &str = "--timeout counts milliseconds in Kafka's tools, and seconds in milepost; \
                                        leave it out, or give a unit, as in --timeout 5s";
 
-/// A smaller `--timeout` counts seconds, on which scripts for earlier releases rely.
-const TIMEOUT_MS_MIN: u64 = 1000;
-
 /// The flags that choose the action of `kafka-consumer-groups`.
 const KAFKAS_ACTIONS: &[&str] = &["--list", "--describe", "--delete", "--delete-offsets", "--reset-offsets"];
 
@@ -33,7 +30,7 @@ pub(super) fn hint(line: &[Word], path: &str, arguments: &[Word]) -> Option<&'st
         !is_kafkas_tool_for_groups(line) && line.iter().any(|word| word.is_flag(KAFKAS_ACTIONS));
     if is_about_groups
         && has_only_kafkas_flags
-        && arguments.iter().any(|word| likely_timeout_ms(word).is_some())
+        && arguments.iter().any(|word| timeout_without_unit(word).is_some())
     {
         return Some(TIMEOUT_UNIT);
     }
@@ -47,18 +44,16 @@ pub(super) fn is_kafkas_tool_for_groups(line: &[Word]) -> bool {
 /// Converts a `--timeout` that counts milliseconds.
 pub(super) fn convert_timeout_to_seconds(arguments: &mut [Word]) {
     for word in arguments {
-        if let Some(timeout_ms) = likely_timeout_ms(word) {
+        if let Some(timeout_ms) = timeout_without_unit(word) {
             let seconds = timeout_ms as f64 / 1000.0;
             *word = Word::Flag { name: "--timeout".to_owned(), value: Some(seconds.to_string()) };
         }
     }
 }
 
-fn likely_timeout_ms(word: &Word) -> Option<u64> {
+fn timeout_without_unit(word: &Word) -> Option<u64> {
     match word {
-        Word::Flag { name, value: Some(value) } if name == "--timeout" => {
-            value.parse().ok().filter(|number: &u64| *number >= TIMEOUT_MS_MIN)
-        }
+        Word::Flag { name, value: Some(value) } if name == "--timeout" => value.parse().ok(),
         _ => None,
     }
 }

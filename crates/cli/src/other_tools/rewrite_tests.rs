@@ -384,7 +384,7 @@ fn only_the_timeout_of_kafkas_tool_counts_milliseconds() {
     for (typed, ours) in [
         ("kafka-consumer-groups --list --timeout 5000", "group list --timeout 5"),
         ("kafka-consumer-groups.sh --list --timeout=2500", "group list --timeout 2.5"),
-        ("kafka-consumer-groups --list --timeout 30", "group list --timeout 30"),
+        ("kafka-consumer-groups --list --timeout 30", "group list --timeout 0.03"),
         ("--describe --group g --timeout 5s", "group describe g --timeout 5s"),
         ("groups ls --timeout 5", "group list --timeout 5"),
     ] {

@@ -80,7 +80,7 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
-/// Whether the brokers are milepost's, of version 0.1.2 or later.
+/// Whether the brokers are milepost's.
 ///
 /// # Errors
 /// If the cluster does not answer.
@@ -89,7 +89,7 @@ pub fn is_milepost(cluster: &mut Cluster) -> Result<bool, ClientError> {
     cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::ReadHistory)))
 }
 
-/// Reads a page. `None`: the cluster keeps no history, because it is Kafka or an older milepost.
+/// Reads a page. `None`: the cluster keeps no history, because it is not a milepost server.
 ///
 /// # Errors
 /// If the cluster refuses or does not answer, or its history is damaged.
@@ -153,10 +153,6 @@ pub fn acknowledge(
     let request = AcknowledgeSkipsRequest { group_id, until_timestamp: until.0, user, reason, ranges };
     let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
-        if !connection.has(ApiKey::AcknowledgeSkips) {
-            let advice = "update the server to 0.1.3 or later";
-            return Err(ClientError::refused(WHAT, ErrorCode::UnsupportedVersion, Some(advice)));
-        }
         let version = connection.version(ApiKey::AcknowledgeSkips)?;
         let answer = connection.call(&request, version, deadline)?;
         let answer: AcknowledgeSkipsResponse<'_> = answer.decode()?;

@@ -41,9 +41,6 @@ const FACTS_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Connects to the session's cluster, and checks it.
 pub(super) fn connect_and_examine(scope: &Scope<'_>) -> Result<Examined, Error> {
-    if !scope.groups.is_empty() && scope.query.selection.has_filters() {
-        scope.session.note("warning: the filters do not apply to the groups that you have named");
-    }
     match scope.session.try_to_connect(Options::default().timeout)? {
         Ok(mut cluster) => {
             cluster.reuse_metadata();

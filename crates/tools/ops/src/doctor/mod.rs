@@ -224,8 +224,7 @@ pub struct Examination {
 /// Checks the groups or addresses that the query selects, and leaves out the findings that it ignores.
 pub fn examine(session: &Session, query: &Query) -> Result<Examination, Error> {
     let pipeline = query.selection.pipeline(session)?;
-    // Released scripts may have the other filters beside names, so those get only a warning.
-    if pipeline.is_none() && query.selection.filter.exclusion.is_some() {
+    if pipeline.is_none() {
         query.selection.check()?;
     }
     let mut parts = match &pipeline {

@@ -1,7 +1,6 @@
 //! The metrics of readers with addresses. Each unit has a metric of its own, and an unknown value has no
 //! series.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use milepost_metrics::{Label, Metric, Page, Value};
@@ -17,11 +16,6 @@ const UP: Metric =
     Metric::gauge("milepost_address_up", &["address"], "1 if all readers below the address could be read.");
 const OMITTED: Metric =
     Metric::gauge("milepost_readers_omitted", &[], "Readers without series, because of --series-max.");
-const FINDINGS: Metric = Metric::gauge(
-    "milepost_reader_findings",
-    &["system", "reader", "rule", "severity"],
-    "Findings of doctor's rules in the last look.",
-);
 const LANES: Metric =
     Metric::gauge("milepost_reader_lanes", READER, "Partitions, shards or streams of a reader.");
 const ACTIVE: Metric = Metric::gauge("milepost_reader_active", READER, "1 if a program reads.");
@@ -119,8 +113,7 @@ pub(super) fn write(page: &mut Page<'_>, poll: &Poll, series_max: usize) -> fmt:
     write_addresses(page, poll)?;
     page.write_one(&OMITTED, omitted_readers)?;
     write_readers(page, &readers)?;
-    write_lanes(page, &readers)?;
-    write_findings(page, poll, series_max)
+    write_lanes(page, &readers)
 }
 
 fn write_addresses(page: &mut Page<'_>, poll: &Poll) -> fmt::Result {
@@ -187,18 +180,4 @@ fn write_lane_metric(
     value_in: impl Fn(&Lane) -> Option<Value>,
 ) -> fmt::Result {
     page.write(metric, lanes.iter().filter_map(|exported| Some((exported.labels, value_in(exported.lane)?))))
-}
-
-/// Counts the `series_max` most severe findings of the rules, by reader, rule and severity.
-fn write_findings(page: &mut Page<'_>, poll: &Poll, series_max: usize) -> fmt::Result {
-    let mut found = poll.findings(None);
-    found.sort_by_key(|(_, _, finding)| std::cmp::Reverse(finding.severity));
-
-    let mut counts: BTreeMap<[&str; 4], usize> = BTreeMap::new();
-    for (listing, rule, finding) in found.iter().take(series_max) {
-        let reader = finding.subject.group.as_deref().unwrap_or_default();
-        let labels = [listing.system, reader, rule.info.id, finding.severity.word()];
-        *counts.entry(labels).or_default() += 1;
-    }
-    page.write(&FINDINGS, counts.into_iter().map(|(labels, count)| (labels.map(Label::from), count.into())))
 }
