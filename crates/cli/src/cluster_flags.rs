@@ -9,16 +9,17 @@ use milepost_client::{Cluster, Stop};
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::snapshot::Store;
 use milepost_kafka_admin::time::parse_span_ms;
+use milepost_ops::addresses::is_other_system;
 use milepost_ops::assess::LagLimit;
 use milepost_ops::environment::{
     BOOTSTRAP_VARIABLE, PROFILE_VARIABLE, RECORDED_VARIABLE, SNAPSHOTS_VARIABLE,
 };
-use milepost_ops::pipeline::resolve_groups;
+use milepost_ops::pipeline::{group_at_brokers, kafka_groups};
 use milepost_ops::{Session, parse_history};
 
 use crate::failure::Failure;
 use crate::paths::folder;
-use crate::{interrupt, terminal};
+use crate::{host, interrupt, terminal};
 
 /// The address for faults and the verdict, which `milepost test` sets.
 pub(crate) const CONTROL_VARIABLE: &str = "MILEPOST_CONTROL";
@@ -134,10 +135,38 @@ impl ClusterFlags {
         Session { bootstrap, profile, client_config, timeout, stop, ..terminal::session() }
     }
 
-    /// Turns `kafka://HOST/GROUP` into the name of the group, and these flags into those of its cluster.
+    /// Turns each `kafka://HOST/GROUP` into the name of its group, and these flags into those of its cluster.
+    /// Addresses of several clusters or systems stay as they are.
+    pub(crate) fn resolve_groups(&mut self, names: &mut [String]) -> Result<(), Failure> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        self.resolve_at_brokers(names)?;
+        if let Some(groups) = kafka_groups(&self.session_until(Stop::default()), names)? {
+            names.clone_from_slice(&groups.names);
+            self.bootstrap = groups.session.bootstrap;
+            self.profile = groups.session.profile;
+        }
+        Ok(())
+    }
+
+    /// As [`ClusterFlags::resolve_groups`], for one name.
     pub(crate) fn resolve_group(&mut self, name: &mut String) -> Result<(), Failure> {
-        self.bootstrap =
-            resolve_groups(&self.session_until(Stop::default()), std::slice::from_mut(name))?.bootstrap;
+        self.resolve_groups(std::slice::from_mut(name))
+    }
+
+    /// If `--bootstrap` names brokers, turns each address of a group there into its name.
+    pub(crate) fn resolve_at_brokers(&self, names: &mut [String]) -> Result<(), Failure> {
+        let Some(brokers) = self.bootstrap.as_deref().filter(|text| !is_other_system(text)) else {
+            return Ok(());
+        };
+        // A group may have a name that looks like an address. Printed commands put such a name after `--`.
+        if host::arguments().iter().any(|word| word == "--") {
+            return Ok(());
+        }
+        for name in names {
+            *name = group_at_brokers(brokers, name)?;
+        }
         Ok(())
     }
 

@@ -108,15 +108,6 @@ fn the_help_of_group_is_short() {
 }
 
 #[test]
-fn a_command_that_is_always_live_does_not_offer_the_flag() {
-    for command in ["skip", "replay"] {
-        let help = printed_help(&format!("milepost group {command} -h"));
-        assert!(!help.contains("--live"), "{help}");
-    }
-    assert!(printed_help("milepost group reset -h").contains("--live"));
-}
-
-#[test]
 fn every_option_is_described_by_its_command_or_by_a_topic_that_the_command_names() {
     let topic_helps: BTreeMap<&str, String> = (help_topics::TOPICS.iter())
         .map(|topic| (topic.name, printed_help(&format!("milepost help {}", topic.name))))

@@ -4,11 +4,13 @@
 //! `--dry-run` is enough to detect an invalid value.
 
 use clap::Args;
+use milepost_client::Stop;
 use milepost_client::groups::{HOLD_BYTES, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::removal::{Removal, removals};
 use milepost_kafka_admin::plan::settings::{Change, plan};
+use milepost_ops::pipeline::check_groups;
 use milepost_ops::quote;
 
 use crate::alteration::{Alteration, AlterationFlags};
@@ -69,11 +71,17 @@ pub(super) fn run_for_topic(command: &TopicConfig) -> Result<(), Failure> {
     command.flags.run(Kind::Topic, &command.topic)
 }
 
+impl GroupConfig {
+    pub(super) fn resolve_group(&mut self) -> Result<(), Failure> {
+        self.flags.alteration.cluster.resolve_group(&mut self.group)
+    }
+}
+
 /// Runs `group config`. It refuses the settings that can lose offsets or records, because those have safer
 /// commands of their own.
-pub(super) fn run_for_group(command: &mut GroupConfig) -> Result<(), Failure> {
-    let flags = &mut command.flags;
-    flags.alteration.cluster.resolve_group(&mut command.group)?;
+pub(super) fn run_for_group(command: &GroupConfig) -> Result<(), Failure> {
+    let flags = &command.flags;
+    check_groups(&flags.alteration.cluster.session_until(Stop::default()), &[&command.group])?;
 
     let changed_names: Vec<&str> =
         flags.set.iter().map(|(name, _)| name).chain(&flags.unset).map(String::as_str).collect();

@@ -104,7 +104,8 @@ impl FailOn {
     }
 }
 
-pub(crate) fn run(doctor: &Doctor) -> Result<(), Failure> {
+pub(crate) fn run(doctor: &mut Doctor) -> Result<(), Failure> {
+    doctor.cluster.resolve_groups(&mut doctor.groups)?;
     if let Some(text) = doctor.explain.as_deref().and_then(rules::explain) {
         return output::print(&text);
     }

@@ -92,7 +92,8 @@ impl Trace {
     }
 }
 
-pub(crate) fn run(flags: &Trace) -> Result<(), Failure> {
+pub(crate) fn run(flags: &mut Trace) -> Result<(), Failure> {
+    flags.cluster.resolve_groups(&mut flags.groups)?;
     flags.report.check_columns(Row::COLUMNS)?;
     let session = flags.registry.apply(flags.cluster.session_with(&flags.recorded, &flags.store)?);
     let query = Query {

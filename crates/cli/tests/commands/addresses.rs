@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use serde_json::json;
+use regex::Regex;
 
 use crate::commands::exporter::series;
 use crate::commands::support::{Server, eventually};
@@ -21,7 +21,7 @@ fn with_group() -> (Server, String) {
 }
 
 fn positions(server: &Server, address: &str) -> Vec<String> {
-    server.run(&["group", "describe", address, "--columns", "position", "--no-headers"]).lines()
+    server.run(&["group", "describe", address, "--columns", "committed", "--no-headers"]).lines()
 }
 
 /// A port on which nothing listens.
@@ -54,26 +54,121 @@ fn beside_kafkas_bootstrap_a_name_with_a_scheme_is_a_group() {
 }
 
 #[test]
-fn some_lanes_are_moved_and_only_those_are_restored() {
+fn the_address_of_a_group_gets_the_answer_of_its_name() {
     let (server, address) = with_group();
-    assert_eq!(server.run(&["group", "reset", &address, "2", "--lane", "t:7", "--yes"]).code, 2);
-    assert_eq!(server.run(&["group", "reset", &address, "2"]).code, 2, "there is no terminal to confirm on");
-    let moved =
-        server.run(&["group", "reset", &address, "2", "--lane", "t:0", "--yes", "--format", "json"]).json();
-    assert_eq!(
-        moved["readers"][0]["steps"][0]["amount"],
-        json!({"amount": 1, "unit": "offsets", "quality": "exact"})
-    );
-    server.run(&["group", "reset", &address, "latest", "--topic", "t:1", "--yes"]).ok();
-    assert_eq!(positions(&server, &address), ["2", "3"]);
-    server.run(&["group", "snapshot", "restore", moved["snapshot"].as_str().unwrap(), "--yes"]).ok();
-    assert_eq!(positions(&server, &address), ["1", "3"]);
+    server.run(&["group", "snapshot", "create", "g", "--name", "s"]).ok();
+    server.run(&["group", "reset", "g", "2", "--all-topics", "--yes"]).ok();
+    // These commands run beside another cluster, so only the address can lead them to the first one.
+    let other = Server::start();
+    let snapshots = server.folder.path().join("snapshots").display().to_string();
+    for (command, code) in [
+        ("group describe GROUP --format csv --columns group,topic,partition,committed,lag", 0),
+        ("group members GROUP", 0),
+        ("group state GROUP", 0),
+        ("group export GROUP --as csv", 0),
+        ("group peek GROUP", 0),
+        ("group config GROUP", 0),
+        ("group retention GROUP", 0),
+        ("group history GROUP --columns event", 0),
+        ("trace t:0 --offset 0 --group GROUP", 0),
+        ("doctor GROUP --format csv", 0),
+        ("group reset GROUP earliest --dry-run", 2),
+        ("group reset GROUP earliest --all-topics --dry-run", 0),
+        ("group reset GROUP 99 --topic t --dry-run", 0),
+        ("group reset GROUP 99 --topic t --strict --dry-run", 1),
+        ("group reset GROUP 0 --lane t:0 --dry-run", 2),
+        ("group create GROUP 0 --topic t --dry-run", 1),
+        ("group skip GROUP --topic t:0 --dry-run", 0),
+        ("group undo GROUP --dry-run --snapshots SNAPSHOTS", 0),
+        ("group delete GROUP --dry-run", 0),
+        ("group delete-offsets GROUP --topic t --dry-run", 0),
+        ("group protect GROUP --dry-run", 0),
+        ("group snapshot restore s GROUP --dry-run --snapshots SNAPSHOTS", 0),
+    ] {
+        let run = |group: &str, more: &[&str]| {
+            let line = command.replace("GROUP", group).replace("SNAPSHOTS", &snapshots);
+            let ran = other.run(&[&line.split(' ').collect::<Vec<_>>(), more].concat());
+            assert_eq!(ran.code, code, "{line}: {ran:?}");
+            Regex::new(r"\d+m?s\b").unwrap().replace_all(&ran.stdout, "TIME").into_owned()
+        };
+        let by_name = run("g", &["--bootstrap", &server.bootstrap]);
+        assert_eq!(run(&address, &[]), by_name, "{command}");
+        assert_eq!(run(&address, &["--bootstrap", &server.bootstrap]), by_name, "{command}");
+    }
+}
+
+#[test]
+fn an_address_of_other_brokers_than_the_flag_changes_nothing() {
+    let (server, address) = with_group();
+    let (other, _) = with_group();
+    for command in [
+        &["group", "reset", &address, "0", "--topic", "t"][..],
+        &["group", "copy", "g", &address],
+        &["group", "copy", &address, "h"],
+        &["group", "delete", &address],
+    ] {
+        let ran = server.run(&[command, &["--yes", "--bootstrap", &other.bootstrap]].concat());
+        assert!(ran.code == 2 && ran.stderr.contains("other brokers than --bootstrap"), "{ran:?}");
+    }
+    assert_eq!(other.run(&["group", "list", "--columns", "group", "--no-headers"]).lines(), ["g"]);
+    assert_eq!(positions(&other, "g"), ["1", "1"]);
+    assert_eq!(positions(&server, "g"), ["1", "1"]);
+}
+
+#[test]
+fn a_printed_command_keeps_a_name_that_looks_like_an_address() {
+    let (server, address) = with_group();
+    let brokers = ["--bootstrap", &server.bootstrap];
+    let create = [&["group", "create", "--topic", "t", "--yes"][..], &brokers, &["--", &address, "0"]];
+    server.run(&create.concat()).ok();
+    let delete = [&["group", "delete", "--yes"][..], &brokers, &["--", &address]];
+    server.run(&delete.concat()).ok();
+    assert_eq!(positions(&server, "g"), ["1", "1"]);
+
+    let flags = format!(" --yes --bootstrap {}", server.bootstrap);
+    let undo = milepost_ops::quote::command("group undo", [address.as_str()], &flags);
+    server.run(&undo.split(' ').skip(1).collect::<Vec<_>>()).ok();
+    let encoded = format!("kafka://{}/{}", server.bootstrap, address.replace(':', "%3A").replace('/', "%2F"));
+    assert_eq!(positions(&server, &encoded), ["0", "0"]);
+    assert_eq!(positions(&server, "g"), ["1", "1"]);
+}
+
+#[test]
+fn a_change_covers_one_cluster() {
+    let (server, address) = with_group();
+    let (other, other_address) = with_group();
+    let slot = format!("postgres://app@{}/db/slot", closed());
+    for names in [[&*address, &*other_address], ["g", &other_address], [&address, &slot]] {
+        let ran = server.run(&[&["group", "reset"], &names[..], &["0", "--all-topics", "--yes"]].concat());
+        assert_eq!(ran.code, 2, "{ran:?}");
+    }
+    assert_eq!(positions(&server, "g"), ["1", "1"]);
+    assert_eq!(positions(&other, "g"), ["1", "1"]);
+}
+
+#[test]
+fn a_snapshot_of_two_clusters_is_restored_by_the_commands_that_its_refusal_prints() {
+    let (server, address) = with_group();
+    let (other, other_address) = with_group();
+    server.run(&["group", "snapshot", "create", &address, &other_address, "--name", "s"]).ok();
+    for cluster in [&server, &other] {
+        cluster.run(&["group", "reset", "g", "latest", "--all-topics", "--yes"]).ok();
+    }
+
+    let refused = server.run(&["group", "snapshot", "restore", "s", "--yes"]);
+    assert_eq!(refused.code, 2, "{refused:?}");
+    for command in refused.stderr.lines().filter_map(|line| line.strip_prefix("  milepost ")) {
+        server.run(&command.split(' ').chain(["--yes"]).collect::<Vec<_>>()).ok();
+    }
+    assert_eq!(positions(&server, "g"), ["1", "1"]);
+    assert_eq!(positions(&other, "g"), ["1", "1"]);
 }
 
 #[test]
 fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
     let (server, address) = with_group();
-    let path = server.run(&["group", "snapshot", "create", &address, "--name", "s"]).ok();
+    let cluster = format!("kafka://{}", server.bootstrap);
+    let path = server.run(&["group", "snapshot", "create", &cluster, "--name", "s"]).ok();
     let path = path.trim().rsplit(' ').next().unwrap();
     assert!(server.run(&["group", "import", path, "--yes"]).stderr.contains("snapshot of addresses"));
     let by_name = ["group", "reset", "g", "snapshot:s", "--all-topics", "--yes"];
@@ -84,12 +179,6 @@ fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
             .run(&[&by_name[..], &["--bootstrap", &other.bootstrap]].concat())
             .stderr
             .contains("another system or cluster")
-    );
-    assert!(
-        server
-            .run(&["group", "reset", &address, "1", "--topic", "t:0,7", "--dry-run"])
-            .ok()
-            .contains("leaves out t:7")
     );
     let elsewhere = ["group", "snapshot", "restore", "s", "g", "--yes", "--bootstrap", &other.bootstrap];
     assert!(server.run(&elsewhere).stderr.contains("another system or cluster"));
@@ -103,7 +192,7 @@ fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
     server.run(&["topic", "delete", "t", "--yes"]).ok();
     server.run(&["topic", "create", "t", "--partitions", "2"]).ok();
     let refused = server.run(&["group", "snapshot", "restore", "s", "--yes"]);
-    assert!(refused.code == 1 && refused.stderr.contains("was replaced"), "{}", refused.stderr);
+    assert!(refused.code == 1 && refused.stderr.contains("topics were recreated"), "{}", refused.stderr);
 }
 
 #[test]
@@ -220,35 +309,11 @@ fn beside_an_address_a_mistyped_scheme_is_no_group() {
 }
 
 #[test]
-fn a_move_without_a_snapshot_needs_its_own_consent() {
-    let (server, address) = with_group();
-    let ran = server.run(&["group", "reset", &address, "2", "--no-snapshot", "--yes"]);
-    assert!(ran.code == 1 && ran.stdout.contains("the undo is impossible"), "{}", ran.stdout);
-    assert_eq!(positions(&server, &address), ["1", "1"]);
-}
-
-#[test]
-fn a_reset_to_a_snapshot_of_names_deletes_no_later_offset() {
+fn an_address_finds_the_operations_on_its_group_under_any_host() {
     let (server, address) = with_group();
     server.run(&["group", "delete-offsets", "g", "--topic", "t:1", "--yes"]).ok();
-    server.run(&["group", "snapshot", "create", "g", "--name", "s"]).ok();
-    server.run(&["group", "reset", "g", "0", "--topic", "t", "--yes"]).ok();
-    server.run(&["group", "reset", &address, "snapshot:s", "--yes"]).ok();
-    assert_eq!(positions(&server, &address), ["1", "0"]);
-}
-
-#[test]
-fn a_partition_without_an_offset_moves_if_it_is_chosen() {
-    let (server, address) = with_group();
-    server.run(&["group", "delete-offsets", "g", "--topic", "t:1", "--yes"]).ok();
-    assert!(
-        server
-            .run(&["group", "reset", &address, "earliest", "--yes"])
-            .ok()
-            .contains("leaves out 1 partition")
-    );
     server.run(&["group", "reset", &address, "earliest", "--topic", "t", "--yes"]).ok();
     assert_eq!(positions(&server, &address), ["0", "0"]);
     let elsewhere = ["group", "operations", "kafka://another-name/g", "--columns", "what", "--no-headers"];
-    assert!(server.run(&elsewhere).ok().ends_with("delete-offsets\nreset\nreset\n"));
+    assert!(server.run(&elsewhere).ok().ends_with("delete-offsets\nreset\n"));
 }

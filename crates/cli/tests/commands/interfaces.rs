@@ -50,14 +50,9 @@ const REPORTS: &[&str] = &[
     "user list",
 ];
 
-/// The same for addresses. `ADDRESS` stands for that of a group.
-const REPORTS_OF_ADDRESSES: &[&str] = &[
-    "doctor ADDRESS",
-    "group describe ADDRESS",
-    "group list ADDRESS",
-    "group peek ADDRESS",
-    "group reset ADDRESS 1 --dry-run",
-];
+/// The same for readers with addresses. `ADDRESS` stands for that of a whole cluster. The transcripts in
+/// `interop/transcripts` have the moves of readers, which need the server of another system.
+const REPORTS_OF_ADDRESSES: &[&str] = &["doctor ADDRESS", "group describe ADDRESS", "group list ADDRESS"];
 
 /// Commands with values in columns that the other reports leave empty.
 const REPORTS_WITH_MORE_VALUES: &[&str] = &[
@@ -87,7 +82,6 @@ const FORMS: &[(&str, &str)] = &[
 const PLANS_WITH_REMARKS: &[&str] = &[
     "group create other 0 --topic orders",
     "group reset --match bill* 0 --topic orders",
-    "group reset ADDRESS 99",
     "group reset billing 99 --topic orders",
     "group reset billing 99 --topic orders --strict",
 ];
@@ -165,7 +159,7 @@ fn prepare_reports(server: &Server) {
 /// Replaces `BACKUP` and `ADDRESS` in a command.
 fn filled(server: &Server, command: &str) -> String {
     let backup = server.folder.path().join("backup").display().to_string();
-    command.replace("BACKUP", &backup).replace("ADDRESS", &format!("kafka://{}/billing", server.bootstrap))
+    command.replace("BACKUP", &backup).replace("ADDRESS", &format!("kafka://{}", server.bootstrap))
 }
 
 #[test]

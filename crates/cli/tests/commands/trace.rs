@@ -61,7 +61,7 @@ fn peek_calls_no_record_read_for_its_place_alone() {
         run(&server, "group reset g latest --topic t --yes").ok();
         assert_eq!(places(&server), ["skipped", "skipped"]);
         let shown = &run(&server, "group peek g --format json").json()["partitions"][0]["records"][0];
-        assert_eq!((&shown["place"], &shown["answer"]), (&json!("read"), &json!("skipped")));
+        assert_eq!((&shown["place"], &shown["answer"]), (&json!("before"), &json!("skipped")));
     }
 
     let server = server_with_hidden_log();

@@ -55,7 +55,8 @@ pub fn flag(name: &str, value: &str) -> String {
 }
 
 /// Returns a command line of this program. `flags` must begin with a space.
-/// They follow the operands, unless an operand begins with a dash: then the operands come last, after `--`.
+/// They follow the operands, unless the name in an operand would be taken for a flag or for the address of a
+/// Kafka group: then the operands come last, after `--`.
 pub fn command<'a>(
     name: &str,
     operands: impl IntoIterator<Item = &'a str, IntoIter: Clone>,
@@ -63,7 +64,10 @@ pub fn command<'a>(
 ) -> String {
     let operands = operands.into_iter();
     let words: String = operands.clone().map(|operand| format!(" {}", quoted(operand))).collect();
-    if operands.into_iter().any(|operand| operand.starts_with('-')) {
+    let names_brokers = flags.contains(" --bootstrap ");
+    let is_misread =
+        |operand: &str| operand.starts_with('-') || (names_brokers && operand.starts_with("kafka://"));
+    if operands.into_iter().any(is_misread) {
         format!("milepost {name}{flags} --{words}")
     } else {
         format!("milepost {name}{words}{flags}")

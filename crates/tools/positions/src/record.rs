@@ -24,10 +24,12 @@ pub struct Record {
 /// What a reader has done with a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// The record is before the position, or known to be acknowledged.
-    Read,
+    /// The record is before the position. The reader may have read or skipped it.
+    Before,
     /// The record is the first that is not read.
     Next,
+    /// The record comes later, and is acknowledged already.
+    Acknowledged,
     /// The record was delivered, and the system does not tell whether it is acknowledged.
     Delivered,
     /// The record comes later.
@@ -39,8 +41,9 @@ impl Progress {
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Read => "read",
+            Self::Before => "before",
             Self::Next => "next",
+            Self::Acknowledged => "acknowledged",
             Self::Delivered => "delivered",
             Self::Ahead => "ahead",
         }

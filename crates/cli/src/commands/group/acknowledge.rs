@@ -26,7 +26,7 @@ share that history.";
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct Acknowledge {
     /// Group whose skips you accept
-    group: String,
+    pub(super) group: String,
     /// Why; `milepost group history` shows it
     #[arg(long, value_name = "TEXT", value_parser = parse_reason)]
     reason: String,
@@ -42,7 +42,7 @@ pub(crate) struct Acknowledge {
     #[arg(long, conflicts_with = "event")]
     deleted: bool,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
     #[command(flatten)]

@@ -22,20 +22,20 @@ pub(crate) struct Copy {
     ///
     /// You can also copy offsets from a Flink savepoint or from a group in ZooKeeper, by giving its address
     /// as FROM. In that case, write the destination as `kafka://HOST/GROUP`.
-    from: String,
+    pub(super) from: String,
     /// Group to copy to; created if it does not exist
     ///
     /// To copy between two clusters, write both groups as kafka://HOST/GROUP, or use --from-profile.
     ///
     /// To copy offsets between two Kafka Connect source connectors, give their addresses as FROM and TO. The
     /// destination connector must be stopped.
-    to: String,
+    pub(super) to: String,
     /// Profile of the cluster to copy from
     ///
     /// With --from-profile, the other connection options, such as --bootstrap, apply only to the destination
     /// cluster.
     #[arg(long, value_name = "PROFILE", hide_short_help = true)]
-    from_profile: Option<String>,
+    pub(super) from_profile: Option<String>,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -47,7 +47,7 @@ pub(crate) struct Copy {
     #[command(flatten)]
     places: PlaceFlags,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: LiveFlags,
     #[command(flatten)]
     moves: MoveFlags,
 }
@@ -125,5 +125,5 @@ pub(super) fn run(copy: &Copy) -> Result<(), Failure> {
         mapping: copy.places.mapping(),
     };
     let options = ops::Options { if_at: copy.if_at.clone(), ..copy.moves.options(&copy.topics.concat()) };
-    copy.change.run_with(&copy.change.change.session()?, request, options)
+    copy.change.run_with(&copy.change.session()?, request, options)
 }

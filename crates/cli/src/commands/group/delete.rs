@@ -25,9 +25,9 @@ then discard that data.";
 #[command(after_long_help = HELP)]
 pub(crate) struct Delete {
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
 }
 
 pub(super) fn run(delete: &Delete) -> Result<(), Failure> {

@@ -21,7 +21,7 @@ pub(crate) struct DeleteOffsets {
     /// In place of a group, you can give the address of a stopped Kafka Connect source connector. The command
     /// then deletes the connector's offsets, so that it starts over. Use --lane to delete the offsets of only
     /// some source partitions.
-    group: String,
+    pub(super) group: String,
     /// Delete offsets of this topic, or its partitions: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -43,7 +43,7 @@ pub(crate) struct DeleteOffsets {
     #[arg(long)]
     rebuild: bool,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
     #[command(flatten)]
     moves: MoveFlags,
 }

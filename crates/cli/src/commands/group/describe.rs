@@ -57,7 +57,7 @@ METADATA-DECODED shows metadata that a parallel consumer or Kafka Streams commit
 #[command(after_long_help = format!("{HELP}\n\n{ADDRESS_POINTER}"))]
 pub(crate) struct Describe {
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -93,7 +93,7 @@ pub(crate) struct Describe {
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
 }

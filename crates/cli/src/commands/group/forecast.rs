@@ -35,7 +35,7 @@ already gone. The most urgent partitions come first, and `-` means unknown.";
 #[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
 pub(crate) struct GroupForecast {
     /// Group; it may have expired, or not exist yet
-    group: String,
+    pub(super) group: String,
     /// Start at this target of `milepost group reset`
     #[arg(allow_negative_numbers = true)]
     target: Option<String>,
@@ -50,7 +50,7 @@ pub(crate) struct GroupForecast {
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
 }

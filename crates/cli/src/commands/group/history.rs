@@ -48,7 +48,7 @@ what __consumer_offsets still has.";
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct History {
     /// Group or address [default: recent events of all groups, except first commits]
-    group: Option<String>,
+    pub(super) group: Option<String>,
     /// Begin at this time, such as -2h or 2026-01-31T12:00Z
     ///
     /// Without --since, the command shows the last seven days. If you name a group, it also shows that
@@ -64,7 +64,7 @@ pub(crate) struct History {
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
     #[command(flatten)]
     recorded: RecordedFlags,
     #[command(flatten)]
@@ -78,9 +78,8 @@ pub(super) fn run(flags: &History) -> Result<(), Failure> {
             return readers::history::run(&pipeline, flags.since, flags.limit, &flags.report);
         }
         Some(pipeline) => {
-            // A kafka:// address names a cluster and, in its path, a group.
-            let address = &pipeline.addresses[0];
-            (pipeline.kafka_session(address), address.path.first().cloned())
+            // The address names a whole Kafka cluster.
+            (pipeline.kafka_session(&pipeline.addresses[0]), None)
         }
         None => (session, flags.group.clone()),
     };

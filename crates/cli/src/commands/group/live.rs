@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use clap::{Arg, Args, ValueEnum};
+use clap::{Args, ValueEnum};
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::Session;
 use milepost_ops::change::{Begin, Live, MissingMembers, Options, Request};
 
 use super::change::ChangeFlags;
 use super::readers::MoveFlags;
-use crate::cluster_flags::SAFETY_HEADING;
-use crate::cluster_flags::parse_wait;
+use crate::cluster_flags::{ClusterFlags, SAFETY_HEADING, parse_wait};
 use crate::failure::Failure;
 
 /// How long a command at a terminal waits for members: Kafka's default for `max.poll.interval.ms`.
@@ -70,37 +69,65 @@ pub(super) struct LiveFlags {
     /// the flag.
     #[arg(long, help_heading = SAFETY_HEADING)]
     live: bool,
+    #[command(flatten)]
+    change: AlwaysLiveFlags,
+}
+
+/// The flags of a live move, without `--live`.
+#[derive(Debug, Args)]
+pub(super) struct AlwaysLiveFlags {
     /// The longest wait for a commit after a live move [default: 70s]
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = SAFETY_HEADING, hide_short_help = true)]
     watch: Option<Duration>,
     #[command(flatten)]
     interruption: InterruptionFlags,
     #[command(flatten)]
-    pub(super) change: ChangeFlags,
+    pub(super) flags: ChangeFlags,
 }
 
 impl LiveFlags {
+    pub(super) fn cluster(&mut self) -> &mut ClusterFlags {
+        &mut self.change.flags.cluster
+    }
+
+    pub(super) fn session(&self) -> Result<Session, Failure> {
+        self.change.flags.session()
+    }
+
     pub(super) fn run(
         &self,
         request: Request,
         topics: &[TopicFilter],
         moves: &MoveFlags,
     ) -> Result<(), Failure> {
-        self.run_with(&self.change.session()?, request, moves.options(topics))
+        self.run_with(&self.session()?, request, moves.options(topics))
     }
 
     pub(super) fn run_with(
         &self,
         session: &Session,
         request: Request,
-        mut options: Options,
+        options: Options,
     ) -> Result<(), Failure> {
-        if self.live || request.is_always_live() {
-            options.live = Some(Live { watch: self.watch, ..self.interruption.live(&self.change) });
-        } else if let Some(flag) = self.flag_of_live_moves() {
+        if self.live {
+            return self.change.run_with(session, request, options);
+        }
+        if let Some(flag) = self.change.flag_of_live_moves() {
             return Err(Failure::Usage(format!("{flag} applies to a live move; add --live")));
         }
-        self.change.run_with(session, request, options)
+        self.change.flags.run_with(session, request, options)
+    }
+}
+
+impl AlwaysLiveFlags {
+    pub(super) fn run_with(
+        &self,
+        session: &Session,
+        request: Request,
+        mut options: Options,
+    ) -> Result<(), Failure> {
+        options.live = Some(Live { watch: self.watch, ..self.interruption.live(&self.flags) });
+        self.flags.run_with(session, request, options)
     }
 
     /// Returns the first flag that the user has given and that means nothing without `--live`.
@@ -113,11 +140,6 @@ impl LiveFlags {
         ];
         flags.into_iter().find(|(_, is_given)| *is_given).map(|(flag, _)| flag)
     }
-}
-
-/// Hides `--live` from the help of a command that is always live. The command still accepts the flag.
-pub(super) fn always_live(live: Arg) -> Arg {
-    live.hide(true)
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {

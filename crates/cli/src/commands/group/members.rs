@@ -13,11 +13,11 @@ use crate::table::{Cell, Column};
 #[derive(Debug, Args)]
 pub(crate) struct Members {
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
 }
 
 /// A member, with the group that it belongs to.

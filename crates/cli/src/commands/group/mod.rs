@@ -13,6 +13,7 @@ mod list;
 mod live;
 mod members;
 mod metadata_view;
+mod operands;
 mod operations;
 mod partition_row;
 mod partitions_view;
@@ -114,6 +115,7 @@ pub(crate) enum Group {
 
 /// Runs the command.
 pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
+    operands::resolve(group)?;
     match group {
         Group::List(list) => list::run(list),
         Group::Describe(describe) => describe::run(describe),

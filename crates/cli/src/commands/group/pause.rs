@@ -20,14 +20,14 @@ have polled. Ctrl-C ends the pause. If the command is killed, the consumers resu
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct Pause {
     /// Name of the group
-    group: String,
+    pub(super) group: String,
     /// How long to pause, at most 24h
     #[arg(long = "for", value_name = "DURATION", value_parser = super::live::duration)]
     duration: Duration,
     #[command(flatten)]
     interruption: InterruptionFlags,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
 }
 
 pub(super) fn run(flags: &Pause) -> Result<(), Failure> {

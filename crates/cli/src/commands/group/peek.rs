@@ -5,7 +5,7 @@ use milepost_ops::documents::content::Content;
 use milepost_ops::inspect::peek::{self, Query};
 use milepost_ops::inspect::peek_reader;
 use milepost_ops::select::Lanes;
-use milepost_positions::{Progress, Window};
+use milepost_positions::Window;
 
 use super::topics::{self, TopicList};
 use super::words;
@@ -28,7 +28,7 @@ PLACE:
   ahead  the group reads the record later
 
 An earlier record gets the answer of `milepost trace`, such as `committed` or `skipped`, or `before the committed \
-offset` if the history cannot tell. In CSV and JSON its place is always `read`, and the answer has a field of its own.
+offset` if the history cannot tell. In CSV and JSON its place is always `before`, and the answer has a field of its own.
 
 TRANSACTION, if consumers with isolation.level=read_committed do not get a record:
   aborted  its transaction was aborted; these consumers skip the record
@@ -55,7 +55,7 @@ marks such a message as `delivered`.";
 #[command(after_long_help = HELP)]
 pub(crate) struct Peek {
     /// Group, or an address in NATS, Pulsar or PostgreSQL
-    group: String,
+    pub(super) group: String,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -70,7 +70,7 @@ pub(crate) struct Peek {
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
     #[command(flatten)]
     registry: RegistryFlags,
     #[command(flatten)]
@@ -119,11 +119,7 @@ pub(super) fn run(peek: &Peek) -> Result<(), Failure> {
 pub(super) const MESSAGES: &[Column<records::Record>] = &[
     Column::new("LANE", |row| row.lane.as_str().into()),
     Column::new("OFFSET", |row| row.offset.as_str().into()),
-    Column::new("PLACE", |row| {
-        // A reset passes records too.
-        let is_passed = row.place == Progress::Read.name();
-        Cell::from(row.place).for_people(if is_passed { "passed" } else { row.place }.into())
-    }),
+    Column::new("PLACE", |row| row.place.into()),
     Column::new("TIME", |row| words::time(row.timestamp)),
     Column::new("KEY", |row| short(row.key.as_ref().map(|key| Content::new(key.as_bytes())))),
     Column::new("VALUE", |row| short(Content::from_fields(&row.value, &row.value_base64))),

@@ -334,9 +334,7 @@ fn moves_result(moves: &Moves) -> String {
     }
 
     let lanes = counted(moves.steps().filter(|step| step.result.is_some()).count(), "lane");
-    let may_be_overwritten = moves.readers.iter().any(|reader| reader.may_be_overwritten);
-    let caveat = if may_be_overwritten { ", but a consumer may overwrite that" } else { "" };
-    format!("moved {lanes}{caveat}\n")
+    format!("moved {lanes}\n")
 }
 
 /// The result for each partition, one per line.

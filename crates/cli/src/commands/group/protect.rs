@@ -28,7 +28,7 @@ group reads now, so run it again when the group subscribes to another topic.";
 #[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
 pub(crate) struct Protect {
     /// Group; omit it to list the protected groups
-    group: Option<String>,
+    pub(super) group: Option<String>,
     /// Topic to add or remove [default: all of the group]
     ///
     /// To select several topics, repeat --topic or use commas.
@@ -44,7 +44,7 @@ pub(crate) struct Protect {
     #[arg(long, requires = "group", conflicts_with = "max_bytes")]
     off: bool,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
 }
 
 /// Parses a size such as `500MB` or `2GiB` into bytes. The case of the unit does not matter.

@@ -18,7 +18,7 @@ A static member keeps its partitions until its session times out, even after it 
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
 pub(crate) struct RemoveMembers {
     /// Name of the group
-    group: String,
+    pub(super) group: String,
     /// Instance ids or member ids
     #[arg(value_name = "MEMBER", required_unless_present = "all")]
     members: Vec<String>,
@@ -26,7 +26,7 @@ pub(crate) struct RemoveMembers {
     #[arg(long, conflicts_with = "members")]
     all: bool,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
 }
 
 pub(super) fn run(flags: &RemoveMembers) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use clap::Args;
 use milepost_history::EventId;
 use milepost_ops::change::Request;
 
-use super::live::{LiveFlags, always_live};
+use super::live::AlwaysLiveFlags;
 use super::readers::MoveFlags;
 use super::topics::{self, TopicList};
 use crate::failure::Failure;
@@ -26,10 +26,9 @@ To reprocess records that the group has read, use `milepost group reset`.";
 /// The flags of `group replay`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
-#[command(mut_arg("live", always_live))]
 pub(crate) struct Replay {
     /// Name of the group
-    group: String,
+    pub(super) group: String,
     /// Event that has skipped the records
     #[arg(long, short, value_name = "ID")]
     event: Option<EventId>,
@@ -42,7 +41,7 @@ pub(crate) struct Replay {
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]", value_parser = topics::parse)]
     topics: Vec<TopicList>,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: AlwaysLiveFlags,
 }
 
 pub(super) fn run(flags: &Replay) -> Result<(), Failure> {
@@ -51,5 +50,6 @@ pub(super) fn run(flags: &Replay) -> Result<(), Failure> {
         event: flags.event,
         without_bad_record: flags.without_bad_record,
     };
-    flags.change.run(request, &flags.topics.concat(), &MoveFlags::default())
+    let options = MoveFlags::default().options(&flags.topics.concat());
+    flags.change.run_with(&flags.change.flags.session()?, request, options)
 }

@@ -67,7 +67,7 @@ pub(crate) struct Reset {
     /// Instead of naming groups, you can select them with --match, --state, --type, --idle, --unused-for or
     /// --all-groups.
     #[arg(value_name = GROUPS_AND_TARGET, required = true, allow_negative_numbers = true)]
-    words: Vec<String>,
+    pub(super) words: Vec<String>,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -76,7 +76,7 @@ pub(crate) struct Reset {
     /// Move all topics with committed offsets
     ///
     /// --all-topics resets every partition in which the group has a committed offset, except in the
-    /// repartition topics of Kafka Streams. --all is an older name for this flag.
+    /// repartition topics of Kafka Streams. --all is short for this flag.
     ///
     /// When you reset a group to saved offsets, --all-topics resets every partition for which an offset was
     /// saved. This applies to offsets from a file, a snapshot, another group or the offset history.
@@ -116,7 +116,7 @@ pub(crate) struct Reset {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: LiveFlags,
 }
 
 /// The flags of `group create`.
@@ -124,7 +124,7 @@ pub(crate) struct Reset {
 #[command(after_help = short_help(CREATE_EXAMPLE), after_long_help = help(CREATE_EXAMPLE, plan_view::HELP))]
 pub(crate) struct Create {
     /// Group to create; it must not exist
-    group: String,
+    pub(super) group: String,
     /// Where the group starts (see below)
     #[arg(allow_negative_numbers = true)]
     target: String,
@@ -135,7 +135,7 @@ pub(crate) struct Create {
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]", value_parser = topics::parse)]
     topics: Vec<TopicList>,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
 }
 
 pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
@@ -163,7 +163,7 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
         if_at: reset.if_at.clone(),
         ..reset.moves.options(&reset.topics.concat())
     };
-    reset.change.run_with(&reset.change.change.session()?, request, options)
+    reset.change.run_with(&reset.change.session()?, request, options)
 }
 
 pub(super) fn run_create(create: &Create) -> Result<(), Failure> {

@@ -28,12 +28,12 @@ snapshot.";
 #[command(after_help = EXAMPLE, after_long_help = format!("{HELP}\n\n{EXAMPLE}"))]
 pub(crate) struct GroupRetention {
     /// Group; on a milepost server it need not exist
-    group: String,
+    pub(super) group: String,
     /// A time such as 30d, `never`, or `default`; omit it to show
     #[arg(value_parser = parse)]
     retention: Option<Own>,
     #[command(flatten)]
-    change: ChangeFlags,
+    pub(super) change: ChangeFlags,
 }
 
 /// The retention to set; `None` for the cluster's.

@@ -110,7 +110,7 @@ impl Chosen {
 pub(crate) struct SelectionFlags {
     /// Names of groups, or addresses
     #[arg(value_name = "GROUP")]
-    names: Vec<String>,
+    pub(super) names: Vec<String>,
     /// All groups
     #[arg(long, alias = "all-groups")]
     all: bool,

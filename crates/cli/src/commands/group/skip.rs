@@ -4,7 +4,7 @@ use clap::Args;
 use milepost_kafka_admin::TopicFilter;
 use milepost_ops::change::{Options, Request};
 
-use super::live::{LiveFlags, always_live};
+use super::live::AlwaysLiveFlags;
 use super::readers::MoveFlags;
 use crate::cluster_flags::RegistryFlags;
 use crate::failure::Failure;
@@ -25,10 +25,9 @@ milepost then prints a command to produce them again.";
 /// The flags of `group skip`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}"))]
-#[command(mut_arg("live", always_live))]
 pub(crate) struct Skip {
     /// Group or address
-    group: String,
+    pub(super) group: String,
     /// Partition of the record: orders:3; required with --yes [default: the one that stands still]
     #[arg(long, short, value_name = "TOPIC:P")]
     topic: Option<TopicFilter>,
@@ -46,14 +45,14 @@ pub(crate) struct Skip {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: AlwaysLiveFlags,
     #[command(flatten)]
     registry: RegistryFlags,
 }
 
 pub(super) fn run(flags: &Skip) -> Result<(), Failure> {
     let request = Request::Skip { name: flags.group.clone(), offset: flags.offset.clone() };
-    let session = flags.registry.apply(flags.change.change.session()?);
+    let session = flags.registry.apply(flags.change.flags.session()?);
     let options = Options { no_keeper: flags.no_keeper, ..flags.moves.options(flags.topic.as_slice()) };
     flags.change.run_with(&session, request, options)
 }

@@ -56,11 +56,11 @@ pub(crate) struct Create {
     #[arg(long)]
     label: Option<String>,
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     #[command(flatten)]
     store: StoreFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
 }
 
 /// The flags of `group snapshot list`.
@@ -108,7 +108,7 @@ pub(crate) struct Restore {
     name: String,
     /// Groups or addresses to restore [default: all]
     #[arg(value_name = "GROUP")]
-    groups: Vec<String>,
+    pub(super) groups: Vec<String>,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -117,7 +117,7 @@ pub(crate) struct Restore {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: LiveFlags,
 }
 
 /// The flags of `group snapshot delete`.

@@ -15,11 +15,11 @@ use crate::table::{Cell, Column};
 #[derive(Debug, Args)]
 pub(crate) struct State {
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     #[command(flatten)]
     report: ReportFlags,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
 }
 
 const COLUMNS: &[Column<Group>] = &[

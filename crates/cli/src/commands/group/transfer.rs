@@ -41,7 +41,7 @@ enum FileFormat {
 #[derive(Debug, Args)]
 pub(crate) struct Export {
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     /// Format of the file
     #[arg(long = "as", value_enum, default_value_t = FileFormat::Jsonl)]
     form: FileFormat,
@@ -53,7 +53,7 @@ pub(crate) struct Export {
     #[arg(long)]
     fingerprints: bool,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
 }
 
 /// The flags of `group import`.
@@ -79,7 +79,7 @@ pub(crate) struct Import {
     /// Two file formats contain no group name, and so need --group: the text for `rpk group seek`, and the
     /// CSV that `kafka-consumer-groups` exports for a single group.
     #[arg(long, short)]
-    group: Option<String>,
+    pub(super) group: Option<String>,
     /// Write the offsets of group OLD for NEW; repeatable
     ///
     /// An asterisk in both names stands for any text: '*=new-*' adds the prefix "new-" to every group.
@@ -93,7 +93,7 @@ pub(crate) struct Import {
     #[command(flatten)]
     places: PlaceFlags,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: LiveFlags,
 }
 
 pub(super) fn run_export(export: &Export) -> Result<(), Failure> {

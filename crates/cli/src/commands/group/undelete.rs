@@ -30,14 +30,14 @@ fn help() -> String {
 #[command(after_long_help = help())]
 pub(crate) struct Undelete {
     /// Group to restore
-    group: String,
+    pub(super) group: String,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]", value_parser = topics::parse)]
     topics: Vec<TopicList>,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: LiveFlags,
 }
 
 pub(super) fn run(undelete: &Undelete) -> Result<(), Failure> {

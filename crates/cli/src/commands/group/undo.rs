@@ -36,7 +36,7 @@ The command restores no old offsets in topics that were deleted and recreated.";
 #[command(after_help = EXAMPLE, after_long_help = format!("{EXAMPLE}\n\n{HELP}\n\n{}", plan_view::HELP))]
 pub(crate) struct Undo {
     /// Group or address to move back
-    group: String,
+    pub(super) group: String,
     /// Event to undo [default: the last reset, rewind, jump, deletion or expiry]
     #[arg(long, short, value_name = "ID")]
     event: Option<EventId>,
@@ -48,7 +48,7 @@ pub(crate) struct Undo {
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
-    change: LiveFlags,
+    pub(super) change: LiveFlags,
 }
 
 pub(super) fn run(undo: &Undo) -> Result<(), Failure> {

@@ -17,9 +17,8 @@ pub(super) fn expects_new_group(kind: Kind) -> bool {
     matches!(kind, Kind::Create | Kind::Import | Kind::Restore | Kind::Undo | Kind::Undelete)
 }
 
-/// Reports the warnings that only a group chosen by name gets. The plan of a `kafka://` address has notes of
-/// its own instead.
-pub(super) fn report_for_name(session: &Session, plan: &OffsetPlan, kind: Kind) {
+/// Warns of a group that is new, unknown or only a copy, and of targets outside the log.
+pub(super) fn report(session: &Session, plan: &OffsetPlan, kind: Kind) {
     let group = shown_name(&plan.group);
     match &plan.presence {
         Presence::Absent if !plan.moves.is_empty() && kind == Kind::Copy && session.is_brief => {
@@ -61,9 +60,8 @@ pub(super) fn report_for_name(session: &Session, plan: &OffsetPlan, kind: Kind) 
     }
 }
 
-/// Returns the warnings about lost or repeated records that every group gets, whether a name or an address
-/// has chosen it.
-pub(super) fn for_any(plan: &OffsetPlan) -> Vec<Remark> {
+/// Returns the warnings about lost or repeated records.
+pub(super) fn about_records(plan: &OffsetPlan) -> Vec<Remark> {
     let mut warnings = uncertain_copies(plan);
     warnings.extend(plan.moves.iter().filter_map(outside_log));
     warnings.extend(repeated_finished(plan));

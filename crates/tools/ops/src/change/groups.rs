@@ -1,4 +1,4 @@
-//! The steps of a change to the offsets of Kafka's groups, whether names or addresses have chosen them.
+//! The steps of a change to the offsets of Kafka's groups.
 //!
 //! A *live* move changes a group while its consumers run. The `forgets` of a plan are the offsets that it
 //! deletes.
@@ -42,7 +42,7 @@ pub(super) struct GroupChange {
     /// The result of each written partition, by group; `None` until the write begins.
     outcomes: Option<BTreeMap<String, Vec<Outcome>>>,
     /// The error or stop that has ended the write or the watch early.
-    pub(super) interruption: Option<Error>,
+    interruption: Option<Error>,
     live: Option<LiveMoves>,
     /// By group: the changes of others that a renewal has overwritten.
     overwritten: BTreeMap<String, BTreeMap<TopicPartition, Replaced>>,
@@ -78,7 +78,7 @@ impl GroupChange {
         })
     }
 
-    /// Makes the change of groups that were chosen by name.
+    /// Makes the change that applies these plans.
     pub(super) fn new(session: &Session, cluster: Cluster, plans: Vec<OffsetPlan>) -> Result<Self, Error> {
         let mut change = Self::empty(session, cluster)?;
         for plan in plans {
@@ -107,9 +107,9 @@ impl GroupChange {
     }
 
     /// Gathers the facts for the check of each plan, and reports its result.
-    pub(super) fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+    fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
         let mut groups = outlook::gather::groups(&self.session, &mut self.cluster, &self.plans)?;
-        let takes_all_topics = intent.takes_all_topics && is_for_all_topics(intent.kind);
+        let takes_all_topics = intent.topics.is_empty() && is_for_all_topics(intent.kind);
         let readings = match &self.source_reading {
             Some(reading) => vec![reading.clone(); groups.len()],
             None => reading::find(&self.session, &mut self.cluster, &groups, takes_all_topics)?,
@@ -227,7 +227,7 @@ impl GroupChange {
     }
 
     /// Writes one plan, and reads it back.
-    pub(super) fn write_plan(&mut self, index: usize) -> Result<&[Outcome], ClientError> {
+    fn write_plan(&mut self, index: usize) -> Result<&[Outcome], ClientError> {
         let committer = self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index));
         let plan = &mut self.plans[index];
         // A commit that keeps offsets from expiring is also checked in `__consumer_offsets`, which alone
@@ -254,7 +254,7 @@ impl GroupChange {
     }
 
     /// Ends the pauses of running groups.
-    pub(super) fn resume(&mut self) {
+    fn resume(&mut self) {
         if let Some(live) = &mut self.live {
             live.resume(&mut self.cluster, &self.plans, self.outcomes.get_or_insert_default());
         }
@@ -284,7 +284,7 @@ impl GroupChange {
     }
 
     /// Describes a plan and its state for the log of operations.
-    pub(super) fn subject(&self, plan: &OffsetPlan) -> Subject {
+    fn subject(&self, plan: &OffsetPlan) -> Subject {
         let state = if self.outcomes.is_some() {
             State::combine(self.outcomes(plan).iter().map(partition_state))
         } else {
@@ -377,7 +377,7 @@ impl Steps for GroupChange {
         self.kind = intent.kind;
         if self.retention.is_none() {
             for plan in &self.plans {
-                group_warnings::report_for_name(&self.session, plan, intent.kind);
+                group_warnings::report(&self.session, plan, intent.kind);
             }
         }
         if let (Kind::Undo, Some(id)) = (intent.kind, intent.undoes) {

@@ -22,7 +22,7 @@ use crate::documents::member_change::MemberChange;
 use crate::documents::plan::ClusterName;
 use crate::error::Error;
 use crate::log::{Operation, State, Subject};
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::session::Session;
 
 /// The time between two checks that a pause still holds.
@@ -50,23 +50,29 @@ impl MembersChange {
     /// Reads the group, and refuses one that does not exist or whose members cannot be removed. `pause` is
     /// `None` for a removal.
     fn new(session: &Session, name: &str, pause: Option<Duration>) -> Result<Self, Error> {
-        let (session, name) = resolve_group(session, name)?;
+        check_groups(session, &[name])?;
         let mut cluster = session.connect()?;
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        let description = describe_one(&mut cluster, &name)?;
+        let description = describe_one(&mut cluster, name)?;
         if !description.exists() {
-            return Err(Reason::no_such_group(&name).into());
+            return Err(Reason::no_such_group(name).into());
         }
         if !matches!(description.kind, GroupKind::Classic | GroupKind::Consumer) {
-            let name = shown_name(&name);
+            let name = shown_name(name);
             let kind = description.kind;
             return Err(Error::Failed(format!(
                 "{name}: milepost cannot remove the members of a {kind} group; stop them"
             )));
         }
-        let subject = Subject { name, address: None, cluster_id, state: State::Started, lanes: Vec::new() };
+        let subject = Subject {
+            name: name.to_owned(),
+            address: None,
+            cluster_id,
+            state: State::Started,
+            lanes: Vec::new(),
+        };
         Ok(Self {
-            session,
+            session: session.clone(),
             cluster,
             subject,
             members: description.members,

@@ -12,7 +12,6 @@ mod expiry;
 mod group_warnings;
 mod groups;
 mod init_offsets;
-mod kafka_view;
 mod keepers;
 mod kept;
 mod live;

@@ -112,7 +112,6 @@ impl Prepared {
         self.steps.review(&Intent {
             kind: self.kind,
             topics: &self.options.topics,
-            takes_all_topics: self.options.lanes().is_all(),
             undoes: self.undoes.as_deref(),
         })
     }
@@ -355,8 +354,7 @@ impl Prepared {
 
         operation.snapshot = Some(operation.id.clone());
         operation.subjects = self.subjects();
-        // The log comes first. A snapshot without an operation would look like a change by version 0.1.2,
-        // which had no log.
+        // The log comes first. A snapshot without an operation would count as a change with an unknown end.
         self.log_started(operation, true)?;
         self.save_snapshot(capture, report)
     }

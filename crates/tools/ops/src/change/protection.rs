@@ -20,7 +20,7 @@ use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_protect::{GroupProtect, Protection};
 use crate::documents::plan::ClusterName;
 use crate::log::{self, State, Subject};
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::{Code, Error, Remark, Session};
 
 pub(super) struct ProtectionChange {
@@ -42,7 +42,8 @@ pub(super) struct ProtectionChange {
 impl ProtectionChange {
     /// Plans to add topics to the protection of a group, or to remove some.
     pub(super) fn plan(session: &Session, request: &Protect) -> Result<Self, Error> {
-        let (session, name) = resolve_group(session, &request.group)?;
+        check_groups(session, &[&request.group])?;
+        let name = request.group.clone();
         let mut cluster = session.connect()?;
         let old = read(&mut cluster, &name)?;
         let group = gather::group(&mut cluster, &name)?;
@@ -50,7 +51,7 @@ impl ProtectionChange {
         let subject = Subject { name, address: None, cluster_id, state: State::Started, lanes: Vec::new() };
         let new = Hold { max_bytes: request.max_bytes.unwrap_or(old.max_bytes), ..old.clone() };
         let mut change = Self {
-            session,
+            session: session.clone(),
             cluster,
             subject,
             old,

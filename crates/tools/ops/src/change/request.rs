@@ -19,7 +19,7 @@ use super::condition::IfAt;
 use crate::Error;
 use crate::select::{Lanes, Selection};
 
-/// A change. Wherever it has the name of a group, `kafka://HOST/GROUP` works too.
+/// A change.
 pub enum Request {
     /// Move groups or readers.
     Reset(Reset),
@@ -138,7 +138,7 @@ pub enum Request {
 
 impl Request {
     /// Whether the request interrupts a running group even without [`Options::live`].
-    pub fn is_always_live(&self) -> bool {
+    pub(super) fn is_always_live(&self) -> bool {
         matches!(self, Self::Skip { .. } | Self::Replay { .. } | Self::Pause { .. })
     }
 }
@@ -171,7 +171,7 @@ pub struct Reset {
     pub selection: Selection,
     /// The target as a person writes it: `earliest`, `@-1h`, or a place in the notation of the system.
     pub target: String,
-    /// Whether all topics of a group move. The reset of a group by name needs either this or
+    /// Whether all topics of a group move. The reset of a Kafka group needs either this or
     /// [`Options::topics`].
     pub all_topics: bool,
     /// What becomes of the metadata of offsets.
@@ -278,6 +278,6 @@ impl Options {
         if self.lanes.is_empty() {
             return Ok(());
         }
-        Err(Error::Usage("--lane applies to addresses; for a group, use --topic".to_owned()))
+        Err(Error::Usage("--lane applies to other systems; for a Kafka group, use --topic".to_owned()))
     }
 }

@@ -124,8 +124,6 @@ pub(super) struct Intent<'a> {
     pub(super) kind: Kind,
     /// The topics that the user has named.
     pub(super) topics: &'a [TopicFilter],
-    /// Whether the user has named no topics, also beside an address.
-    pub(super) takes_all_topics: bool,
     /// The id of the operation or event that the change takes back.
     pub(super) undoes: Option<&'a str>,
 }

@@ -89,8 +89,8 @@ pub struct Record {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub enum Place {
     /// Before the committed offset. That alone does not prove that the group has read it.
-    #[serde(rename = "read")]
-    Read,
+    #[serde(rename = "before")]
+    Before,
     /// The next record that the group reads.
     #[serde(rename = "next")]
     Next,
@@ -157,7 +157,7 @@ impl Place {
     /// Returns the word for this value in JSON and CSV.
     pub const fn name(self) -> &'static str {
         match self {
-            Self::Read => "read",
+            Self::Before => "before",
             Self::Next => "next",
             Self::Ahead => "ahead",
         }
@@ -167,8 +167,8 @@ impl Place {
     /// passed.
     pub const fn label(self, outcome: Option<Outcome>) -> &'static str {
         match (self, outcome) {
-            (Self::Read, None | Some(Outcome::Unknown | Outcome::Waiting)) => "before the committed offset",
-            (Self::Read, Some(outcome)) => outcome.label(),
+            (Self::Before, None | Some(Outcome::Unknown | Outcome::Waiting)) => "before the committed offset",
+            (Self::Before, Some(outcome)) => outcome.label(),
             _ => self.name(),
         }
     }

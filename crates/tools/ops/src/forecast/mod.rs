@@ -21,7 +21,7 @@ use crate::assess::LimitSource;
 use crate::documents::group_forecast::GroupForecast as Document;
 use crate::documents::group_protect::Protection;
 use crate::monitor::{Monitor, ReaderStatus};
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::recorded::{self, OffsetsLog, Wanted};
 use crate::targets::offsets::Source;
 use crate::{Error, Session, similar, targets};
@@ -47,7 +47,7 @@ pub fn for_group(
     target: Option<&str>,
     topics: &[TopicFilter],
 ) -> Result<GroupForecast, Error> {
-    let (session, name) = &resolve_group(session, name)?;
+    check_groups(session, &[name])?;
     let target = target.map(|text| Target::parse(text, session.clock.now())).transpose()?;
     let mut cluster = session.connect()?;
     let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;

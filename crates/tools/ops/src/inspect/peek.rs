@@ -17,7 +17,7 @@ use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
 use crate::documents::record::Header;
 use crate::documents::trace::Outcome;
 use crate::documents::{Optional, text_or_base64};
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::recorded::tracks;
 use crate::{Error, Session, quote};
 
@@ -78,9 +78,10 @@ struct FetchedRecord {
 
 /// Reads the records around a group's committed offsets. Also returns why some partitions could not be read.
 pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reason>), Error> {
-    let (session, name) = resolve_group(session, query.group)?;
+    let name = query.group;
+    check_groups(session, &[name])?;
     let mut cluster = session.connect()?;
-    let group = gather::group(&mut cluster, &name)?;
+    let group = gather::group(&mut cluster, name)?;
     let read_at = session.clock.now();
     if let Some(reason) = &group.unknown {
         return Err(reason.clone().into());
@@ -91,10 +92,7 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
 
     let (mut excerpts, errors) = empty_excerpts(query, &group);
     if excerpts.is_empty() && errors.is_empty() {
-        return Err(Error::Failed(format!(
-            "{}: the group has no committed offsets there",
-            shown_name(&name)
-        )));
+        return Err(Error::Failed(format!("{}: the group has no committed offsets there", shown_name(name))));
     }
 
     let windows = excerpts.iter().map(|(partition, excerpt)| (partition.clone(), excerpt.window)).collect();
@@ -105,13 +103,13 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
     })?;
     mark_hidden_records(&mut cluster, &mut excerpts)?;
     if query.reads_history && !group.is_share() {
-        add_outcomes(&session, &mut cluster, (&group, read_at), &mut excerpts)?;
+        add_outcomes(session, &mut cluster, (&group, read_at), &mut excerpts)?;
     }
 
-    let shapes = read_shapes(&session, &mut cluster, &excerpts)?;
+    let shapes = read_shapes(session, &mut cluster, &excerpts)?;
 
-    let mut decoder = Decoder::with_budget(&session, DECODED_BYTES_MAX);
-    let mut document = GroupPeek::new(&name, Vec::new(), &errors);
+    let mut decoder = Decoder::with_budget(session, DECODED_BYTES_MAX);
+    let mut document = GroupPeek::new(name, Vec::new(), &errors);
     for (partition, mut excerpt) in excerpts {
         let unusual = shapes.get(&partition).and_then(|values| first_unusual(values, excerpt.position));
         if query.is_for_people {
@@ -124,7 +122,7 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
                 let flags = format!("{topic} --offset {offset}{}", session.cluster_flags());
                 session.note(&format!(
                     "{partition}: offset {offset} is unusual: {difference}; if the consumer fails on it: {}",
-                    quote::command("group skip", [name.as_str()], &flags)
+                    quote::command("group skip", [name], &flags)
                 ));
             }
         }
@@ -322,7 +320,7 @@ impl Excerpt {
         let mut records = Vec::new();
         for record in self.records {
             let place = if record.offset < self.position {
-                Place::Read
+                Place::Before
             } else if Some(record.offset) == next_offset {
                 Place::Next
             } else {
@@ -333,7 +331,9 @@ impl Excerpt {
             records.push(Record {
                 offset: record.offset.0,
                 place,
-                answer: Optional((place == Place::Read).then(|| record.outcome.unwrap_or(Outcome::Unknown))),
+                answer: Optional(
+                    (place == Place::Before).then(|| record.outcome.unwrap_or(Outcome::Unknown)),
+                ),
                 timestamp: record.timestamp.map(|time| time.0),
                 key,
                 key_base64,

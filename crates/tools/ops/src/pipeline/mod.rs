@@ -3,6 +3,7 @@
 //! A name with a known scheme is an address, unless `--bootstrap` names Kafka brokers. An address can also
 //! stand in `--bootstrap`, in its variable, or in a profile; a plain name is then the rest of its path.
 
+mod groups;
 mod poll;
 mod recorder;
 
@@ -14,10 +15,11 @@ use milepost_client::Options;
 use milepost_positions::{Adapter, Address, Problem};
 use milepost_systems::{Context, SYSTEMS, System, kafka};
 
-use crate::addresses::{from_brokers, is_address, is_kafka, is_other_system, only_kafka, parse};
+use crate::addresses::{from_brokers, is_address, is_kafka, is_other_system, parse};
 use crate::settings::{self, ADDRESSES, Properties};
 use crate::{Error, Session};
 
+pub use groups::{KafkaGroups, check_groups, group_at_brokers, kafka_groups};
 pub(crate) use poll::run_until_stopped;
 pub use poll::{Poll, Poller};
 pub use recorder::{Recorder, RecorderOptions};
@@ -46,6 +48,14 @@ impl Pipeline {
     ///
     /// Returns `None` if the names are only groups of one Kafka cluster, which need no addresses.
     pub fn resolve(session: &Session, names: &[String]) -> Result<Option<Self>, Error> {
+        let Some(mut pipeline) = Self::resolve_each(session, names)? else { return Ok(None) };
+        let mut seen = BTreeSet::new();
+        pipeline.addresses.retain(|address| seen.insert(address.clone()));
+        Ok(Some(pipeline))
+    }
+
+    /// As [`Pipeline::resolve`], with one address for each name, also if two are the same.
+    fn resolve_each(session: &Session, names: &[String]) -> Result<Option<Self>, Error> {
         // If `--bootstrap` names Kafka brokers, every name is a group, even one that looks like an address.
         let bootstrap = session.bootstrap.as_deref();
         if bootstrap.is_some_and(|bootstrap| !is_other_system(bootstrap)) {
@@ -83,9 +93,6 @@ impl Pipeline {
                 pipeline.addresses.push(address);
             }
         }
-
-        let mut seen = BTreeSet::new();
-        pipeline.addresses.retain(|address| seen.insert(address.clone()));
         Ok(Some(pipeline))
     }
 
@@ -267,40 +274,4 @@ fn split_setting(name: &str) -> Option<(&'static System, &str)> {
     let (prefix, rest) = name.split_once('.')?;
     let system = SYSTEMS.iter().find(|system| system.name == prefix && system.name != kafka::SYSTEM.name)?;
     Some((*system, rest))
-}
-
-/// For an operation that knows only Kafka: turns names of the form `kafka://HOST/GROUP` into groups, and
-/// returns the session of their cluster. Refuses other addresses.
-pub fn resolve_groups(session: &Session, names: &mut [String]) -> Result<Session, Error> {
-    if !names.iter().any(|name| is_address(name)) {
-        return Ok(session.clone());
-    }
-
-    let mut cluster_session: Option<Session> = None;
-    for name in names {
-        let Some(pipeline) = Pipeline::resolve(session, std::slice::from_ref(name))? else { continue };
-        let address = &pipeline.addresses[0];
-        if !is_kafka(address) {
-            return Err(only_kafka(name));
-        }
-
-        let own_session = pipeline.kafka_session(address);
-        let is_other_cluster =
-            cluster_session.as_ref().is_some_and(|earlier| earlier.bootstrap != own_session.bootstrap);
-        if address.path.is_empty() || is_other_cluster {
-            return Err(Error::Usage(format!(
-                "{address}: expected kafka://HOST/GROUP, with the same cluster for all groups"
-            )));
-        }
-        address.name().clone_into(name);
-        cluster_session = Some(own_session);
-    }
-    Ok(cluster_session.unwrap_or_else(|| session.clone()))
-}
-
-/// As [`resolve_groups`], for one name.
-pub fn resolve_group(session: &Session, name: &str) -> Result<(Session, String), Error> {
-    let mut name = name.to_owned();
-    let session = resolve_groups(session, std::slice::from_mut(&mut name))?;
-    Ok((session, name))
 }

@@ -23,7 +23,7 @@ use milepost_model::{Offset, Timestamp};
 use super::{Found, HistoryOrigin, Wanted, is_server_recording, overwritten, past, removed};
 use crate::log::Operation;
 use crate::monitor::Memory;
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::{Error, Session};
 
 /// A skip, a lost offset or an overwritten move, whose finding an acknowledgement ends.
@@ -124,12 +124,12 @@ impl Accepts {
 pub fn acknowledge(
     accepts: Accepts,
     session: &Session,
-    name: &str,
+    group: &str,
     topics: &[TopicFilter],
     user: &str,
     reason: &str,
 ) -> Result<Vec<String>, Error> {
-    let (session, group) = &resolve_group(session, name)?;
+    check_groups(session, &[group])?;
     let mut cluster = session.connect()?;
     let facts = gather::group(&mut cluster, group)?;
     let absence = facts.absence();
@@ -184,7 +184,7 @@ pub fn acknowledge(
     let mut seen = BTreeSet::new();
     accepted.retain(|Accepted { range, .. }| seen.insert((range.place.clone(), range.from, range.to)));
     let whole = Acknowledgement {
-        group: group.as_str().into(),
+        group: group.into(),
         time: now,
         until: Some(until),
         user: user.to_owned(),

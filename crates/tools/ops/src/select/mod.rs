@@ -17,7 +17,7 @@ use milepost_records::connect_protocol::PROTOCOL_TYPE;
 use regex::Regex;
 
 use crate::addresses::is_kafka;
-use crate::pipeline::{Pipeline, resolve_groups};
+use crate::pipeline::{Pipeline, check_groups};
 use crate::{Code, Error, Remark, Session, quote};
 
 pub use lanes::Lanes;
@@ -175,10 +175,9 @@ impl Selection {
         Ok(pipeline)
     }
 
-    /// For an operation that knows only Kafka: returns the session of the cluster, and the selection with its
-    /// addresses turned into names.
+    /// For an operation that knows only Kafka: returns the session of the cluster, and the selection
+    /// within it.
     pub fn resolve_groups(&self, session: &Session) -> Result<(Session, Self), Error> {
-        let mut resolved = self.clone();
         // Beside filters, a single `kafka://HOST` without a group names the cluster in which they select.
         if self.has_filters()
             && self.is_one_name()
@@ -187,12 +186,11 @@ impl Selection {
             && is_kafka(address)
             && address.path.is_empty()
         {
-            resolved.names.clear();
-            return Ok((pipeline.kafka_session(address), resolved));
+            return Ok((pipeline.kafka_session(address), Self { names: Vec::new(), ..self.clone() }));
         }
-        let session = resolve_groups(session, &mut resolved.names)?;
-        resolved.check()?;
-        Ok((session, resolved))
+        check_groups(session, &self.names)?;
+        self.check()?;
+        Ok((session.clone(), self.clone()))
     }
 
     /// Lists the groups that the filters select.

@@ -1,20 +1,19 @@
-//! Converts between the two forms of a snapshot: groups of one cluster, or readers with addresses. Kafka's
-//! groups can have either form.
+//! Reads the Kafka groups of a snapshot. It has either groups of one cluster, or readers with addresses, and
+//! Kafka's groups can have either form.
 //!
 //! Each lane of a saved Kafka reader is a partition. The `source` of a lane is the id of its topic, or else
 //! that of its cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_client::Cluster;
 use milepost_kafka_admin::snapshot::{Captured, Header, Place, Row, Snapshot};
-use milepost_positions::{Address, Position, Saved, SavedLane};
+use milepost_positions::{Position, SavedLane};
 use milepost_systems::kafka::{self, logs};
 
 use crate::Error;
 use crate::addresses::is_kafka;
-use crate::pipeline::Pipeline;
 
 /// Returns the groups of this cluster that a snapshot has, in the form of groups. It refuses a snapshot of
 /// another cluster, where the same offsets mean other records.
@@ -108,47 +107,4 @@ fn place(lane: &SavedLane, cluster_id: Option<&String>) -> Option<Place> {
         previous_record_time: None,
         marks: None,
     })
-}
-
-/// Returns the readers of a snapshot, by the keys of their addresses.
-///
-/// One of `addresses` may name a Kafka cluster that the snapshot has in the form of groups, or under another
-/// host. The groups of that cluster are then added, with addresses at the named host.
-pub(crate) fn as_readers(
-    pipeline: &Pipeline,
-    snapshot: &Snapshot,
-    addresses: &[Address],
-) -> Result<BTreeMap<String, Saved>, Error> {
-    let mut all: BTreeMap<String, Saved> =
-        snapshot.readers.iter().map(|saved| (saved.address.key(), saved.clone())).collect();
-    let mut known_servers: BTreeSet<String> =
-        snapshot.readers.iter().map(|saved| saved.address.server()).collect();
-
-    for cluster_address in addresses.iter().filter(|address| is_kafka(address)) {
-        let is_new_server = known_servers.insert(cluster_address.server());
-        if !is_new_server {
-            continue;
-        }
-
-        let groups = as_groups(&mut pipeline.kafka_session(cluster_address).connect()?, snapshot)?;
-        for row in groups.rows {
-            // By address, the restore of a deleted share group would create a consumer group.
-            if row.is_share() {
-                continue;
-            }
-            let address = cluster_address.with_path([&row.group]);
-            let saved = all.entry(address.key()).or_insert_with(|| Saved::from_lanes(&address, Vec::new()));
-            if row.captured == Captured::Partitions {
-                saved.is_partial = true;
-            }
-            if let Some(place) = row.place {
-                saved.lanes.push(kafka::saved_lane(
-                    &place.partition,
-                    place.committed.as_ref(),
-                    place.topic_id,
-                ));
-            }
-        }
-    }
-    Ok(all)
 }

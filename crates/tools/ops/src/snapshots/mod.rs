@@ -20,7 +20,7 @@ use crate::{Error, Session};
 pub(crate) use deadlines::{add_deadlines, read_commits};
 pub use diff::{Diff, diff};
 pub use fingerprints::add_fingerprints;
-pub(crate) use forms::{as_groups, as_readers};
+pub(crate) use forms::as_groups;
 
 /// Captures the committed offsets of the selected groups: all of them or none, because an incomplete backup
 /// is noticed too late.

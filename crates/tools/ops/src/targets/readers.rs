@@ -1,15 +1,17 @@
 //! The targets of `group reset`, for readers with addresses.
 
+use std::collections::BTreeMap;
+
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{Target as Typed, TargetError};
 use milepost_model::Timestamp;
 use milepost_positions::history::What;
-use milepost_positions::{Address, Position, Problem, Saved, Target};
+use milepost_positions::{Address, Problem, Saved, Target};
 
 use crate::addresses::check_one;
 use crate::pipeline::Pipeline;
 use crate::recorded::readers as history;
-use crate::{Error, Session, snapshots};
+use crate::{Error, Session};
 
 /// The largest file with positions.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -43,7 +45,7 @@ pub(crate) fn resolve(
                 .map_err(|error| Error::Usage(format!("{}: {error}", path.display())))?;
             Target::File(text)
         }
-        Ok(Typed::Snapshot(name)) => return in_snapshot(pipeline, &name, addresses),
+        Ok(Typed::Snapshot(name)) => return in_snapshot(&pipeline.session, &name, addresses),
         Ok(Typed::Position(past)) if past.group.is_none() => {
             return addresses
                 .iter()
@@ -61,20 +63,13 @@ pub(crate) fn resolve(
 
 /// Returns the positions that the snapshot `name` has for each of these readers.
 fn in_snapshot(
-    pipeline: &Pipeline,
+    session: &Session,
     name: &str,
     addresses: &[Address],
 ) -> Result<Vec<Result<Target, Problem>>, Error> {
-    let snapshot = pipeline.session.store()?.load(name)?;
-    let mut readers = snapshots::as_readers(pipeline, &snapshot, addresses)?;
-    // As the target of a reset, a snapshot of groups with names deletes no offset.
-    if snapshot.readers.is_empty() {
-        for saved in readers.values_mut() {
-            saved.lanes.retain(|lane| lane.position != Position::Never);
-            saved.is_partial = true;
-        }
-    }
-
+    let snapshot = session.store()?.load(name)?;
+    let mut readers: BTreeMap<String, Saved> =
+        snapshot.readers.into_iter().map(|saved| (saved.address.key(), saved)).collect();
     let target = |address: &Address| match readers.remove(&address.key()) {
         Some(saved) => Ok(Target::Saved(Saved { address: address.clone(), ..saved })),
         None => Err(Problem::not_found(format!("the snapshot {name} has no reader {address}"))),

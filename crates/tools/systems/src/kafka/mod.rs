@@ -1,12 +1,5 @@
-//! Kafka's groups in the model. The adapter only reads: `ops` moves a group in the same way by name and by
-//! address.
-//!
-//! A Kafka consumer group can be named by an address, as `kafka://HOST/GROUP`. Commands then behave as they
-//! do for NATS and the other systems:
-//!
-//! - The JSON output has the same format as for those systems.
-//! - A reset applies to all of the group's topics, without `--all-topics`.
-//! - A reset beyond the log end fails, instead of going to the log end.
+//! Kafka's groups in the model, for commands that show them beside the readers of other systems. The adapter
+//! only reads: a command that changes `kafka://HOST/GROUP` turns it into a name and brokers.
 
 pub mod commits;
 pub mod logs;
@@ -127,10 +120,7 @@ impl Adapter for Kafka {
 }
 
 /// Reads the groups at or below an address.
-///
-/// # Errors
-/// As [`Adapter::read`].
-pub fn read(cluster: &mut Cluster, address: &Address) -> Result<Listing, Problem> {
+fn read(cluster: &mut Cluster, address: &Address) -> Result<Listing, Problem> {
     let mut listing = Listing::new(SYSTEM.name, address, Vec::new());
     let is_whole_cluster = address.path.is_empty();
     let mut names = address.path.clone();
@@ -165,7 +155,7 @@ pub fn read(cluster: &mut Cluster, address: &Address) -> Result<Listing, Problem
 
 /// Returns what identifies the data of a partition: the id of its topic, or on old brokers the id of the
 /// cluster.
-pub fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) -> Option<String> {
+fn source(partition: &TopicPartition, metadata: &milepost_client::Metadata) -> Option<String> {
     let topic_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
     topic_id.map(|id| id.to_string()).or_else(|| metadata.cluster_id.clone())
 }
@@ -207,23 +197,8 @@ fn build_lane(facts: &PartitionFacts, metadata: &milepost_client::Metadata) -> L
 }
 
 /// Converts an offset to a position. Without an offset, that is [`Position::Never`].
-pub fn offset_to_position(offset: Option<Offset>) -> Position {
+fn offset_to_position(offset: Option<Offset>) -> Position {
     offset.map_or(Position::Never, |offset| Position::At(logs::place(offset)))
-}
-
-/// Converts a commit, or the lack of one, to a saved lane. `source` is the id of the partition's topic.
-pub fn saved_lane(
-    partition: &TopicPartition,
-    commit: Option<&Committed>,
-    source: Option<String>,
-) -> SavedLane {
-    SavedLane {
-        name: logs::partition_lane_name(partition),
-        source,
-        position: offset_to_position(commit.map(|commit| commit.offset)),
-        done: Vec::new(),
-        native: commit_fields(commit).json(),
-    }
 }
 
 /// Returns the leader epoch and the metadata of a commit as a lane's own fields. Without a commit, there are

@@ -37,7 +37,7 @@ pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Exc
     for _ in 0..window.before.saturating_add(window.after) {
         let Some(message) = api.message(stream, from, &filters)? else { break };
 
-        let mut progress = Progress::Read;
+        let mut progress = Progress::Before;
         if message.seq >= next {
             if shown_after == window.after {
                 break;
@@ -50,11 +50,11 @@ pub(super) fn peek(api: &mut Api, reader: &Reader, window: Window) -> Result<Exc
         from = message.seq.saturating_add(1);
     }
 
-    let has_read = excerpt.records.iter().any(|record| record.progress == Progress::Read);
-    if has_read && facts.given_up_max() > 0 {
+    let is_passed = |progress| matches!(progress, Progress::Before | Progress::Acknowledged);
+    if excerpt.records.iter().any(|record| is_passed(record.progress)) && facts.given_up_max() > 0 {
         let given_up = Measure::at_most(facts.given_up_max(), Unit::Messages);
         excerpt.notes.push(format!(
-            "the consumer has given up on {given_up} after max_deliver attempts; the server does not tell which, so they appear as read"
+            "the consumer has given up on {given_up} after max_deliver attempts; the server does not tell which, so they look like the acknowledged ones"
         ));
     }
     if facts.config.leaves_out_superseded() {
@@ -69,7 +69,7 @@ fn progress_after_next(facts: &Facts, seq: u64) -> Progress {
         Progress::Ahead
     } else if facts.num_ack_pending == 1 {
         // The only open message is the first unfinished one, so all later ones that were delivered are done.
-        Progress::Read
+        Progress::Acknowledged
     } else {
         // The server does not tell which of the delivered messages are still open.
         Progress::Delivered

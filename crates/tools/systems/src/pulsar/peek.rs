@@ -43,9 +43,11 @@ impl<'a> Backlog<'a> {
         if index == self.first_open {
             return Progress::Next;
         }
-        let is_acknowledged =
-            index < self.first_open || self.ledgers.first_open(self.acknowledged, index) > index;
-        if is_acknowledged { Progress::Read } else { Progress::Ahead }
+        if index < self.first_open {
+            return Progress::Before;
+        }
+        let is_acknowledged = self.ledgers.first_open(self.acknowledged, index) > index;
+        if is_acknowledged { Progress::Acknowledged } else { Progress::Ahead }
     }
 }
 

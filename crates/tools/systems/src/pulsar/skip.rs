@@ -110,7 +110,7 @@ fn backlog_starting_at<'a>(backlogs: Vec<Backlog<'a>>, text: &str) -> Result<Bac
 
     match backlog.progress(backlog.ledgers.index(wanted)) {
         Progress::Next => Ok(backlog),
-        Progress::Read => Err(Problem::other(format!(
+        Progress::Before | Progress::Acknowledged => Err(Problem::other(format!(
             "the entry {text} is acknowledged already; `milepost group peek` shows the open ones"
         ))),
         Progress::Ahead | Progress::Delivered => Err(Problem::other(format!(

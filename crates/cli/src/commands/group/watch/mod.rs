@@ -85,7 +85,7 @@ const STEP: Duration = Duration::from_secs(5);
 #[command(after_long_help = HELP)]
 pub(crate) struct Watch {
     #[command(flatten)]
-    selection: SelectionFlags,
+    pub(super) selection: SelectionFlags,
     /// Only this topic, or partitions of it: orders:0,1
     ///
     /// To select several topics, repeat --topic or use commas: orders:0,1,refunds.
@@ -107,7 +107,7 @@ pub(crate) struct Watch {
     #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
     #[command(flatten)]
-    cluster: ClusterFlags,
+    pub(super) cluster: ClusterFlags,
 }
 
 pub(super) fn run(watch: &Watch) -> Result<(), Failure> {

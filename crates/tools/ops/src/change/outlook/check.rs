@@ -94,7 +94,7 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
     if let Some(plan) = facts.plan {
         outlook.warnings.extend(late_first_offsets(facts));
         outlook.warnings.extend(returns_from_beyond_end(facts));
-        outlook.warnings.extend(group_warnings::for_any(plan));
+        outlook.warnings.extend(group_warnings::about_records(plan));
         if let Some(hold) = facts.hold {
             outlook.warnings.extend(group_warnings::for_protected(plan, hold));
         }

@@ -20,7 +20,7 @@ use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::{Mapping, Options, Prepared, condition, kept};
 use crate::log::Kind;
-use crate::pipeline::{Pipeline, Poller, resolve_groups};
+use crate::pipeline::{Pipeline, Poller, check_groups, kafka_groups};
 use crate::recorded::reading;
 use crate::{Error, Session, select};
 
@@ -140,7 +140,7 @@ fn sessions(
     let are_both_addresses = matches!(&*names, [from, to] if is_address(from) && is_address(to));
     if from_profile.is_none() && !are_both_addresses {
         // Both groups are in one cluster.
-        return Ok((None, resolve_groups(session, names)?));
+        return Ok((None, resolve_address(session, names)?));
     }
 
     let shares_profile = from_profile.is_none() && session.profile.is_some();
@@ -151,8 +151,8 @@ fn sessions(
         session.clone()
     };
     let (from, to) = names.split_at_mut(names.len() - 1);
-    let source = resolve_groups(&source, from)?;
-    let target = resolve_groups(session, to)?;
+    let source = resolve_address(&source, from)?;
+    let target = resolve_address(session, to)?;
     if shares_profile && source.bootstrap != target.bootstrap {
         return Err(Error::Usage(
             "the credentials of --profile would go to both clusters; name those of the source with --from-profile"
@@ -165,6 +165,18 @@ fn sessions(
         return Ok((None, target));
     }
     Ok((Some(source), target))
+}
+
+/// Replaces the only address among the names by the name of its group, and returns the session of its cluster.
+fn resolve_address(session: &Session, names: &mut [String]) -> Result<Session, Error> {
+    if let Some(name) = names.iter_mut().find(|name| is_address(name))
+        && let Some(mut groups) = kafka_groups(session, std::slice::from_ref(name))?
+    {
+        *name = groups.names.remove(0);
+        return Ok(groups.session);
+    }
+    check_groups(session, names)?;
+    Ok(session.clone())
 }
 
 /// Finds out whether two connections lead to one cluster. They must have the same id and share a broker: the

@@ -9,22 +9,20 @@ use milepost_kafka_admin::plan::delete_offsets::{self, Choice};
 use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 
 use super::filtered::{self, Wants};
-use crate::addresses::{has_stored_offsets, is_kafka};
+use crate::addresses::has_stored_offsets;
 use crate::change::deletion::GroupDeletion;
 use crate::change::groups::GroupChange;
 use crate::change::keepers::KeeperRelease;
 use crate::change::readers::ReaderChange;
 use crate::change::{Options, Prepared};
 use crate::log::Kind;
-use crate::pipeline::{Pipeline, resolve_group};
+use crate::pipeline::{Pipeline, check_groups};
 use crate::select::{self, Lanes, Selection};
 use crate::{Error, Session};
 
 /// Plans `group delete`. In Kafka it deletes groups, and in other systems it releases only keepers.
 pub(super) fn plan(session: &Session, selection: &Selection, options: &Options) -> Result<Prepared, Error> {
-    if let Some(mut pipeline) = filtered::pipeline(session, selection)?
-        && !pipeline.addresses.iter().all(is_kafka)
-    {
+    if let Some(mut pipeline) = filtered::pipeline(session, selection)? {
         if selection.has_filters() {
             pipeline.addresses = filtered::readers(&pipeline, selection, Lanes::default(), Wants::Keepers)?;
         }
@@ -62,7 +60,7 @@ pub(super) fn plan_offsets(
     }
 
     options.check_for_groups()?;
-    let (session, name) = &resolve_group(session, name)?;
+    check_groups(session, &[name])?;
     if choice.named.is_empty() && choice.unsubscribed.is_none() && choice.gone.is_none() {
         return Err(Error::Usage(
             "specify which offsets to delete: --topic, --unsubscribed or --gone".to_owned(),

@@ -11,7 +11,7 @@ use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Lanes, Selection};
 use crate::{Error, Session};
 
-/// The most readers outside Kafka that filters may choose. A change holds a connection for each.
+/// The most readers that filters may choose. A change holds a connection for each.
 const READERS_MAX: usize = 200;
 
 /// Which kind of readers the filters choose from.
@@ -23,7 +23,7 @@ pub(super) enum Wants {
     Keepers,
 }
 
-/// Returns the addresses of a change, or `None` if the change is about Kafka groups with plain names.
+/// Returns the addresses of a change, or `None` if the change is about Kafka groups.
 ///
 /// Filters reach another system only below an address that the request itself has: a script that was written
 /// for Kafka must not move a slot because somebody has added that slot to a profile.
@@ -48,10 +48,9 @@ pub(super) fn pipeline(session: &Session, selection: &Selection) -> Result<Optio
         }
     }
 
-    let pipeline = Pipeline::resolve(session, &selection.names)?;
+    let Some(pipeline) = Pipeline::resolve(session, &selection.names)? else { return Ok(None) };
     // A plain name that has led to addresses has got them from the profile.
-    if pipeline.is_some()
-        && selection.has_filters()
+    if selection.has_filters()
         && !has_base_address
         && let Some(name) = selection.names.iter().find(|name| !is_address(name))
     {
@@ -59,7 +58,16 @@ pub(super) fn pipeline(session: &Session, selection: &Selection) -> Result<Optio
             "{name:?} is not an address, and filters change readers only below one; write the whole address"
         )));
     }
-    Ok(pipeline)
+
+    if pipeline.addresses.iter().all(is_kafka) {
+        return Ok(None);
+    }
+    if let Some(address) = pipeline.addresses.iter().find(|address| is_kafka(address)) {
+        return Err(Error::Usage(format!(
+            "{address} is in Kafka, and other addresses are not; change it with a command of its own"
+        )));
+    }
+    Ok(Some(pipeline))
 }
 
 /// Returns the readers below the pipeline's addresses that match the filters, and that have some of the
@@ -96,7 +104,7 @@ pub(super) fn readers(
     lanes.check_used(&Vec::from_iter(names))?;
     chosen.retain(|reader| lanes.is_all() || reader.lanes.iter().any(|lane| lanes.takes(&lane.name)));
 
-    let count = chosen.iter().filter(|reader| !is_kafka(&reader.address)).count();
+    let count = chosen.len();
     if count > READERS_MAX {
         return Err(Error::Usage(format!(
             "the filters select {count} readers; change at most {READERS_MAX} at a time, with --match"

@@ -10,7 +10,6 @@
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::{GroupFacts, shown_name};
 
 use crate::{Code, Error, Remark, Session, ledger};
@@ -50,16 +49,6 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
         session.warn(Remark::manual(Code::PositionElsewhere, message, remedy));
     }
     Ok(())
-}
-
-/// Reads these groups, and warns about those that may be copies of the positions of Flink jobs.
-pub(super) fn check(session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<(), Error> {
-    let mut possible = Vec::new();
-    for chunk in names.chunks(collect::GROUPS_AT_ONCE) {
-        let groups = collect::groups(cluster, chunk, Detail::Members)?;
-        possible.extend(groups.into_iter().filter(is_possible).map(|group| group.group));
-    }
-    warn(session, cluster, &possible)
 }
 
 /// Returns the groups that a tool has just created: they have only a few commits in each partition, and a

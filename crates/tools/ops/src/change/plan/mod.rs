@@ -9,6 +9,7 @@ mod flink_copy;
 mod import;
 mod reset;
 mod restore;
+mod restore_choice;
 mod retention;
 mod skip;
 mod skip_message;

@@ -13,20 +13,19 @@ use milepost_model::Timestamp;
 
 use super::filtered::{self, Wants};
 use super::{check_new_name, flink_copy};
-use crate::addresses::{is_address, is_kafka};
+use crate::addresses::is_address;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::unread::only_back_note;
 use crate::change::{IfAt, Options, Prepared, Reset, condition};
 use crate::log::Kind;
-use crate::pipeline::{Pipeline, resolve_group};
+use crate::pipeline::{Pipeline, check_groups};
 use crate::select::{self, Selection};
 use crate::targets::groups::{Wanted, had_no_offsets, too_late};
 use crate::targets::offsets::Source;
 use crate::{Error, Session, recorded, targets};
 
-/// Plans `group reset`: as a move of readers if addresses have chosen them, and otherwise as a change of
-/// Kafka groups.
+/// Plans `group reset`: as a move of readers in other systems, or as a change of Kafka groups.
 pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
     // The target is the last argument. If that is an address, the user has forgotten the target.
     let operands = [&reset.selection.names[..], std::slice::from_ref(&reset.target)].concat();
@@ -36,20 +35,13 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
         ));
     }
 
-    let target = Target::parse(&reset.target, session.clock.now());
-    let is_kafka_only = matches!(target, Ok(Target::Position(_) | Target::Group(_) | Target::File(_)));
     if let Some(pipeline) = filtered::pipeline(session, &reset.selection)? {
-        // With a target that only Kafka has, `kafka://` addresses are planned and shown like names of groups.
-        let needs_kafka = is_kafka_only || !options.if_at.is_empty() || options.once_since.is_some();
-        let is_like_names = needs_kafka && pipeline.addresses.iter().all(is_kafka);
-        if !is_like_names {
-            let change = plan_for_readers(&pipeline, reset, options)?;
-            return Ok(Prepared::new(session, options, Kind::Reset, change));
-        }
+        let change = plan_for_readers(&pipeline, reset, options)?;
+        return Ok(Prepared::new(session, options, Kind::Reset, change));
     }
 
     options.check_for_groups()?;
-    let target = target?;
+    let target = Target::parse(&reset.target, session.clock.now())?;
     let (session, selection) = reset.selection.resolve_groups(session)?;
     let mut change = plan_for_groups(&session, &selection, &target, reset, options)?;
     let read_count = count_read_before(&mut change)?;
@@ -90,7 +82,7 @@ fn count_read_before(change: &mut GroupChange) -> Result<u64, Error> {
     Ok(read_count)
 }
 
-/// Plans the reset of readers that were chosen by address.
+/// Plans the reset of readers in other systems than Kafka.
 fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Result<ReaderChange, Error> {
     select::refuse(&[
         ("--if-at", !options.if_at.is_empty()),
@@ -120,19 +112,7 @@ fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Re
         return Err(Error::Failed("no reader to move".to_owned()));
     }
 
-    let is_saved = wanted.iter().any(|(_, target)| matches!(target, milepost_positions::Target::Saved(_)));
-    let takes_all_topics = options.lanes().is_all() && !is_saved;
-    let mut change = ReaderChange::plan_amended(pipeline, options, wanted, choice, &mut |groups, plan| {
-        if takes_all_topics {
-            spare_repartition_topics(&groups.session, plan);
-        }
-        Ok(())
-    })?;
-    for groups in change.clusters.values_mut() {
-        let names: Vec<&str> = groups.plans.iter().map(|plan| plan.group.as_str()).collect();
-        flink_copy::check(&groups.session, &mut groups.cluster, &names)?;
-    }
-    Ok(change)
+    ReaderChange::plan(pipeline, options, wanted, choice)
 }
 
 /// Plans the reset of Kafka groups that were chosen by name or by filters.
@@ -310,7 +290,7 @@ pub(super) fn plan_create(
     target: &str,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    let (session, name) = &resolve_group(session, name)?;
+    check_groups(session, &[name])?;
     check_new_name(name)?;
     let target = Target::parse(target, session.clock.now())?;
     let names_partitions =
@@ -321,7 +301,7 @@ pub(super) fn plan_create(
 
     let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group(&mut cluster, name)?;
-    let source = Source::for_target(session, &mut cluster, &target, std::slice::from_ref(name))?;
+    let source = Source::for_target(session, &mut cluster, &target, &[name.to_owned()])?;
     let wanted = Wanted { session, target: &target, source: source.as_ref(), topics: &options.topics };
     let (facts, destination) = wanted.named().facts(&mut cluster, &group)??;
     if let Some(late) = too_late(&group.group, &destination) {

@@ -10,17 +10,17 @@ use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::plan::{OffsetPlan, restore};
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
-use milepost_positions::{Address, Saved, Target};
+use milepost_positions::{Address, Target};
 use milepost_systems::kafka::logs::partition_lane_name;
 
+use super::restore_choice::{Chosen, choose};
 use super::way_back;
-use crate::addresses::{self, is_address, is_kafka, is_other_system};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::{Options, Prepared};
 use crate::log::{self, Kind, LaneChange, Log, Operation, State, events};
-use crate::pipeline::Pipeline;
+use crate::pipeline::{KafkaGroups, Pipeline};
 use crate::{Error, Session, snapshots};
 
 /// Plans the restore of the snapshot `name`: for the groups and readers in `names`, or for all that it has.
@@ -31,76 +31,19 @@ pub(super) fn plan(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let snapshot = session.store()?.load(name)?;
-    let has_addresses =
-        names.iter().any(|name| is_address(name)) && Pipeline::resolve(session, names)?.is_some();
-    if snapshot.readers.is_empty() && !has_addresses {
-        let (change, skips_nothing) = plan_for_groups(session, &snapshot, names, options)?;
-        return into_prepared(session, name, options, change, skips_nothing);
-    }
-
-    let names = &with_named_brokers(session, &snapshot, names)?;
-    let addresses = names.iter().filter(|name| is_address(name)).map(|name| addresses::parse(name));
-    let named = Pipeline::with(session, addresses.collect::<Result<_, _>>()?)?;
-
-    // A `kafka://` address may mean a group that was saved by name, or under another host. A reader saved at
-    // that very address wins.
-    let mut converted = snapshots::as_readers(&named, &snapshot, &named.addresses)?;
-    let deadlines = snapshot.kept_until();
-    let mut saved = snapshot.readers;
-    for reader in &saved {
-        converted.remove(&reader.address.key());
-    }
-    saved.extend(converted.into_values());
-
-    let wanted = chosen_readers(saved, names)?;
-    let pipeline = Pipeline::with(session, wanted.iter().map(|(address, _)| address.clone()).collect())?;
-    let log = log_since(session, &snapshot.header)?;
-    let operation = operation_of(log.as_ref(), name);
-    let mut skips_nothing = operation.is_some() && wanted.iter().all(|(address, _)| is_kafka(address));
-    let mut restored_by_cluster = BTreeMap::new();
-    let mut change =
-        ReaderChange::plan_amended(&pipeline, options, wanted, Choice::InSnapshot, &mut |groups, plan| {
-            let restored = restored_by_cluster
-                .entry(groups.cluster_id.clone())
-                .or_insert_with(|| restored_lanes(log.as_ref(), name, groups.cluster_id.as_deref()));
-            if let Some(lanes) = restored.get(&plan.group) {
-                keep_progress(session, plan, lanes, name);
-            }
-            plan.kept_until = deadlines.get(&plan.group).copied();
-            if let Some(operation) = operation {
-                take_back(&groups.session, &mut groups.cluster, std::slice::from_mut(plan), operation)?;
-            }
-            Ok(())
-        })?;
-    if let Some(operation) = operation {
-        for GroupChange { session, cluster, plans, .. } in change.clusters.values_mut() {
-            skips_nothing = skips_nothing && way_back::skips_nothing(session, cluster, plans, operation)?;
+    let change = match choose(session, &snapshot, names)? {
+        Chosen::Groups(KafkaGroups { session, names }) => {
+            let (change, skips_nothing) = plan_for_groups(&session, &snapshot, &names, options)?;
+            return into_prepared(&session, name, options, change, skips_nothing);
         }
-    }
-    into_prepared(session, name, options, change, skips_nothing)
-}
-
-/// Turns the names of saved Kafka groups into addresses at the brokers that the request names, if it names
-/// any. Such a name means the group at those brokers, and not the one at the saved address.
-fn with_named_brokers(
-    session: &Session,
-    snapshot: &Snapshot,
-    names: &[String],
-) -> Result<Vec<String>, Error> {
-    let Some(brokers) = session.bootstrap.as_deref().filter(|text| !is_other_system(text)) else {
-        return Ok(names.to_vec());
+        Chosen::Readers(readers) => {
+            let addresses: Vec<Address> = readers.iter().map(|saved| saved.address.clone()).collect();
+            let pipeline = Pipeline::with(session, addresses.clone())?;
+            let wanted = addresses.into_iter().zip(readers.into_iter().map(Target::Saved)).collect();
+            ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?
+        }
     };
-    let cluster = addresses::from_brokers(brokers)?;
-    let groups: BTreeSet<&str> = snapshot
-        .readers
-        .iter()
-        .filter(|saved| is_kafka(&saved.address))
-        .map(|saved| saved.address.name())
-        .collect();
-    let qualified = |name: &String| {
-        if groups.contains(name.as_str()) { cluster.with_path([name]).to_string() } else { name.clone() }
-    };
-    Ok(names.iter().map(qualified).collect())
+    into_prepared(session, name, options, change, false)
 }
 
 /// Plans the restore of one group in the session's cluster from the snapshot `name`.
@@ -323,8 +266,7 @@ fn obstacle(now: &GroupFacts, is_share: bool, has_partitions: bool) -> Option<Re
     }
     let reason = |why: &str| Some(Reason::other(format!("{}: {why}", shown_name(&now.group))));
 
-    // Earlier releases saved no start offsets, and restoring such a snapshot must not delete those that the
-    // group has.
+    // A snapshot of version 1 has no start offsets, and its restore must not delete those that the group has.
     if !has_partitions {
         return reason("the snapshot has no start offsets of this share group to restore");
     }
@@ -357,26 +299,4 @@ fn chosen_offsets<'a>(
         partitions.retain(|partition, _| options.takes(partition));
     }
     Ok(groups)
-}
-
-/// Returns the saved readers that the names select, or all without names, each with its target. A name is an
-/// address, or its last part.
-fn chosen_readers(readers: Vec<Saved>, names: &[String]) -> Result<Vec<(Address, Target)>, Error> {
-    let mut indexes = BTreeSet::new();
-    for name in names {
-        let address = if is_address(name) { Some(addresses::parse(name)?) } else { None };
-        let is_meant = |saved: &Saved| match &address {
-            Some(address) => saved.address.is_within(address),
-            None => saved.address.name() == name,
-        };
-        let found: Vec<usize> = (0..readers.len()).filter(|index| is_meant(&readers[*index])).collect();
-        if found.is_empty() {
-            return Err(Error::Failed(format!("the snapshot has no reader {name}")));
-        }
-        indexes.extend(found);
-    }
-
-    let chosen =
-        readers.into_iter().enumerate().filter(|(index, _)| names.is_empty() || indexes.contains(index));
-    Ok(chosen.map(|(_, saved)| (saved.address.clone(), Target::Saved(saved))).collect())
 }

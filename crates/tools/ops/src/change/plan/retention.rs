@@ -15,7 +15,7 @@ use crate::change::kept::{FOREVER_MS, to_ms};
 use crate::change::retention::RetentionChange;
 use crate::change::{Options, Prepared, expiry};
 use crate::log::Kind;
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::{Code, Error, Remark, Session, ledger};
 
 const MINUTE_MS: i64 = 60_000;
@@ -27,7 +27,8 @@ pub(super) fn plan(
     own: Option<Option<Retention>>,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    let (session, group) = resolve_group(session, name)?;
+    check_groups(session, &[name])?;
+    let group = name.to_owned();
     if group.is_empty() {
         return Err(Error::Usage(
             "the name of the group is empty; only a group with a name can have settings".to_owned(),
@@ -35,8 +36,8 @@ pub(super) fn plan(
     }
     let mut cluster = session.connect()?;
     if history::is_milepost(&mut cluster)? {
-        let change = RetentionChange::plan(&session, cluster, group, own)?;
-        return Ok(Prepared::new(&session, options, Kind::Retention, change));
+        let change = RetentionChange::plan(session, cluster, group, own)?;
+        return Ok(Prepared::new(session, options, Kind::Retention, change));
     }
 
     let clusters_retention = offsets_log::retentions(&mut cluster, &[&group]).remove(&group);
@@ -48,7 +49,7 @@ pub(super) fn plan(
                 format_ms(KAFKAS_DEFAULT_MS)
             ));
         }
-        return show(&session, cluster, group, default, options);
+        return show(session, cluster, group, default, options);
     };
     if let Some(own) = own
         && own < default
@@ -74,8 +75,8 @@ pub(super) fn plan(
     }
 
     let retention = GroupRetention { own, default, is_protected: false };
-    let change = GroupChange::for_retention(&session, cluster, plan, retention)?;
-    Ok(Prepared::new(&session, options, Kind::Retention, change))
+    let change = GroupChange::for_retention(session, cluster, plan, retention)?;
+    Ok(Prepared::new(session, options, Kind::Retention, change))
 }
 
 /// Plans a renewal whose caller has read `__consumer_offsets` already.

@@ -27,7 +27,7 @@ use crate::documents::content::Content;
 use crate::documents::record::Header;
 use crate::error::Error;
 use crate::log::Kind;
-use crate::pipeline::{Pipeline, resolve_group};
+use crate::pipeline::{Pipeline, check_groups};
 use crate::session::Session;
 use crate::{Code, Remark};
 
@@ -52,7 +52,6 @@ pub(super) fn plan(
         ));
     }
 
-    // A `kafka://` address is treated like the name of a group.
     let pipeline =
         Pipeline::resolve(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
     let is_nats =
@@ -76,7 +75,7 @@ fn plan_for_group(
 ) -> Result<Prepared, Error> {
     options.check_for_groups()?;
     let named = offset.map(parse_offset).transpose()?;
-    let (session, name) = &resolve_group(session, name)?;
+    check_groups(session, &[name])?;
     let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group_to_write(&mut cluster, name)??;
     if let Some(absence) = group.absence() {

@@ -41,7 +41,7 @@ use crate::change::readers::{Choice, ReaderChange};
 use crate::change::{Options, Prepared, passed};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
-use crate::pipeline::{Pipeline, resolve_group};
+use crate::pipeline::{Pipeline, check_groups};
 use crate::recorded::{Found, looks, past, readers};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
 
@@ -64,8 +64,8 @@ pub(super) fn plan(
         return plan_for_reader(&pipeline, id, options);
     }
     options.check_for_groups()?;
-    let (session, name) = resolve_group(session, name)?;
-    plan_for_group(&session, &name, id, options)
+    check_groups(session, &[name])?;
+    plan_for_group(session, name, id, options)
 }
 
 /// Plans the undo of a reader in another system than Kafka.
@@ -419,7 +419,7 @@ pub(super) fn plan_undelete(
     unchanged: Unchanged,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    let (session, name) = &resolve_group(session, name)?;
+    check_groups(session, &[name])?;
     let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group_to_write(&mut cluster, name)??;
     looks::look_again(session, &mut cluster, &group)?;

@@ -1,4 +1,4 @@
-//! The steps of a move of readers with addresses.
+//! The steps of a move of readers in other systems than Kafka.
 //!
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data
 //! for an undo.
@@ -9,29 +9,20 @@
 //! A move of several readers needs their address on the command line. Listing the address in a profile is not
 //! enough, so a script that resets Kafka groups cannot move replication slots by accident.
 
-mod live;
 mod planning;
 mod reader_move;
 
-use std::collections::BTreeMap;
-
-use milepost_kafka_admin::outside::Outside;
-use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::{Cause, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper};
 
-use super::request::Live;
-use crate::change::groups::GroupChange;
-use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
+use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::change::{Options, keepers};
 use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::Moves;
-use crate::forecast::PlanForecast;
-use crate::log::{LaneChange, Operation, State, Subject};
+use crate::log::{LaneChange, State, Subject};
 use crate::pipeline::Pipeline;
 use crate::{Code, Error, Remark, Remedy};
-use milepost_kafka_admin::plan::watch::Verdict;
-use reader_move::{Move, Writer};
+use reader_move::Move;
 
 pub(super) use planning::Choice;
 
@@ -39,8 +30,6 @@ pub(super) struct ReaderChange {
     pipeline: Pipeline,
     options: Options,
     moves: Vec<Move>,
-    /// The plans of the moves in Kafka, by server. A move of a group has only a view of its plan.
-    pub(super) clusters: BTreeMap<String, GroupChange>,
     /// What went wrong during the write; `None` until it begins.
     problems: Option<Vec<Problem>>,
 }
@@ -61,23 +50,11 @@ impl ReaderChange {
         self.moves.iter().any(|planned| matches!(planned.plan.undo, Undo::Impossible(_)))
     }
 
-    /// For the move of a Kafka group: returns the [`GroupChange`] for the groups of its cluster, and the
-    /// group's plan in it.
-    fn group_plan(&self, planned: &Move) -> Option<(&GroupChange, &OffsetPlan)> {
-        let Writer::Group(index) = planned.writer else { return None };
-        let cluster = &self.clusters[&planned.reader.address.server()];
-        Some((cluster, &cluster.plans[index]))
-    }
-
     /// Describes a move and its state for the log of operations.
     fn subject(&self, planned: &Move) -> Subject {
         let is_written = self.problems.is_some();
         let state = if is_written { planned.state() } else { State::Started };
         let address = planned.reader.address.to_string();
-        if let Some((cluster, plan)) = self.group_plan(planned) {
-            return Subject { address: Some(address), state, ..cluster.subject(plan) };
-        }
-
         let steps = planned.plan.changes();
         let lanes = steps.map(|step| LaneChange::from_positions(&step.lane, &step.from, &step.to)).collect();
         Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
@@ -126,7 +103,6 @@ impl ReaderChange {
 
         report.errors.extend(missing.into_iter().map(Error::from));
         report.errors.extend(self.shortfalls());
-        report.errors.extend(self.clusters.values().filter_map(|cluster| cluster.interruption.clone()));
     }
 
     /// Reports a change that has moved nothing or only a part, with the commands that finish or undo it.
@@ -153,26 +129,11 @@ impl ReaderChange {
             ));
         }
     }
-
-    /// Gives the move of each Kafka group the positions and the plan that its live move has now.
-    fn refresh_groups(&mut self) -> Result<(), Error> {
-        for planned in &mut self.moves {
-            live::refresh(planned, &mut self.clusters)?;
-        }
-        Ok(())
-    }
 }
 
 impl Steps for ReaderChange {
     fn document(&self, report: &Report) -> Document {
-        let mut moves = Vec::new();
-        for planned in &self.moves {
-            let mut shown = planned.document(&self.pipeline);
-            shown.may_be_overwritten = self
-                .group_plan(planned)
-                .is_some_and(|(_, plan)| may_be_overwritten(&self.pipeline.session, plan));
-            moves.push(shown);
-        }
+        let moves = self.moves.iter().map(|planned| planned.document(&self.pipeline)).collect();
         let commands = [report.snapshot.clone(), report.undo.clone(), report.finish.clone()];
         Document::Moves(Moves::new(moves, commands, report.records.as_deref()))
     }
@@ -186,10 +147,7 @@ impl Steps for ReaderChange {
     }
 
     fn clusters(&self) -> Vec<ClusterName> {
-        let others = self.moves.iter().filter(|planned| matches!(planned.writer, Writer::Adapter(_)));
-        let mut clusters = ClusterName::for_addresses(others.map(|planned| &planned.reader.address));
-        clusters.extend(self.clusters.values().flat_map(Steps::clusters));
-        clusters
+        ClusterName::for_addresses(self.moves.iter().map(|planned| &planned.reader.address))
     }
 
     fn refusals(&self) -> Vec<Remark> {
@@ -212,62 +170,16 @@ impl Steps for ReaderChange {
                 errors.push(problem.about(&planned.reader.address).into());
             }
         }
-        errors.extend(self.clusters.values().flat_map(Steps::shortfalls));
         errors
     }
 
-    fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
-        let mut all = Vec::new();
-        for cluster in self.clusters.values_mut() {
-            all.extend(cluster.forecasts()?);
-        }
-        Ok(all)
-    }
-
-    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
-        // The plan of an address has its own notes about the topics that the user has named.
-        let intent = Intent { topics: &[], ..*intent };
-        for cluster in self.clusters.values_mut() {
-            cluster.check(&intent)?;
-        }
-        Ok(())
-    }
-
-    fn allow_live(&mut self, live: Live) -> Result<(), Error> {
-        for cluster in self.clusters.values_mut() {
-            cluster.allow_live(live)?;
-        }
-        self.refresh_groups()
-    }
-
-    fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
+    fn recheck(&mut self, _: bool) -> Result<(), Error> {
         for planned in changed(&mut self.moves) {
-            // The offsets of a running group keep changing. The live move of its cluster checks them below.
-            if self.options.live.is_some() && matches!(planned.writer, Writer::Group(_)) {
-                continue;
-            }
-            if let Err(problem) = planned.recheck(&mut self.clusters, &self.options) {
+            if let Err(problem) = planned.recheck(&self.options) {
                 return Err(problem.about(format!("nothing was changed: {}", planned.reader.address)).into());
             }
         }
-        for cluster in self.clusters.values_mut() {
-            cluster.recheck(is_unattended)?;
-        }
         Ok(())
-    }
-
-    fn interrupts(&self) -> bool {
-        self.clusters.values().any(Steps::interrupts)
-    }
-
-    fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
-        if self.options.live.is_none() {
-            return Ok(());
-        }
-        for cluster in self.clusters.values_mut() {
-            cluster.pause(operation)?;
-        }
-        self.refresh_groups()
     }
 
     /// Collects the positions and the targets of the readers that change.
@@ -324,34 +236,9 @@ impl Steps for ReaderChange {
             if !problems.is_empty() || self.pipeline.session.stop.is_set() {
                 break;
             }
-            let found = planned.write(&self.pipeline, &mut self.clusters, notify);
+            let found = planned.write(&self.pipeline, notify);
             problems.extend(found.into_iter().map(|problem| problem.about(&planned.reader.address)));
         }
-
-        for cluster in self.clusters.values_mut() {
-            cluster.resume();
-        }
-    }
-
-    /// Watches the commits after a live move, and fails the lanes in which a consumer has overwritten it.
-    fn follow(&mut self, operation: &Operation) {
-        for cluster in self.clusters.values_mut() {
-            cluster.follow(operation);
-        }
-        if self.options.live.is_none() {
-            return;
-        }
-        for planned in &mut self.moves {
-            let found = live::fail_overwritten(planned, &self.clusters);
-            self.problems.get_or_insert_default().extend(found);
-        }
-    }
-
-    fn share(&mut self, operation: &Operation) -> Result<(), Error> {
-        for cluster in self.clusters.values_mut() {
-            cluster.share(operation)?;
-        }
-        Ok(())
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {
@@ -363,32 +250,12 @@ impl Steps for ReaderChange {
     }
 }
 
-/// Whether a consumer may still overwrite the move of a Kafka group.
-fn may_be_overwritten(session: &crate::Session, plan: &OffsetPlan) -> bool {
-    // Documents also tell if a consumer without membership could not be ruled out.
-    let is_unchecked = matches!(plan.outside, Outside::Unknown | Outside::Withheld) && !session.is_brief;
-    if is_unchecked || matches!(plan.outside, Outside::Committing(_)) {
-        return true;
-    }
-
-    // Only a live move has verdicts. It is safe once each partition has a commit beyond the target, or
-    // nothing to read.
-    let Some(verdicts) = &plan.verdicts else { return false };
-    let is_settled = |partition| {
-        matches!(verdicts.get(partition), Some(Verdict::Held(_) | Verdict::Passed(_) | Verdict::AtEnd))
-    };
-    !plan.touched().iter().all(is_settled)
-}
-
 /// Turns an obstacle to a move into a refusal with its remedy.
 fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
     let message = Problem::other(obstacle.message).about(&planned.reader.address).message;
     match obstacle.kind {
         ObstacleKind::Unknown => Remark::manual(Code::Unknown, message, "remove that cause, and try again"),
         ObstacleKind::BeyondEnd => Remark::manual(Code::BeyondEnd, message, "check the target"),
-        ObstacleKind::Active if matches!(planned.writer, Writer::Group(_)) => {
-            Remark::new(Code::Running, message, Remedy::Live)
-        }
         ObstacleKind::Active => Remark::manual(Code::Running, message, "stop it first"),
         ObstacleKind::Recreates => Remark::new(Code::Recreates, message, Remedy::Recreate),
         ObstacleKind::Irreversible => Remark::new(Code::Irreversible, message, Remedy::Irreversible),

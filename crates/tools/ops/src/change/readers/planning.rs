@@ -3,23 +3,18 @@
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data
 //! for an undo. A *pipeline* is the addresses that a command names, with the settings that reach them.
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use milepost_kafka_admin::plan::OffsetPlan;
-use milepost_kafka_admin::{TopicFilter, counted};
 use milepost_positions::{
     Activity, Adapter, Address, Cause, Effect, Effort, Plan, Problem, Reader, Target, Undo, keeper,
 };
-use milepost_systems::kafka;
 
 use super::ReaderChange;
-use super::reader_move::{Move, Writer, only_reader};
+use super::reader_move::{Move, only_reader};
 use crate::Error;
-use crate::addresses::{check_one, is_kafka};
-use crate::change::groups::GroupChange;
+use crate::addresses::check_one;
+use crate::change::Options;
 use crate::change::unread::only_back_note;
-use crate::change::{Options, kafka_view};
 use crate::pipeline::{Pipeline, run_until_stopped};
 use crate::select::Lanes;
 
@@ -33,23 +28,9 @@ pub(in crate::change) enum Choice {
     Filtered,
 }
 
-/// Takes partitions out of the plan of a Kafka group, or completes it, as for a group that was chosen by
-/// name.
-type Amend<'a> = &'a mut dyn FnMut(&mut GroupChange, &mut OffsetPlan) -> Result<(), Error>;
-
 impl ReaderChange {
     fn without_moves(pipeline: &Pipeline, options: &Options) -> Self {
-        // Each adapter gets a copy of the pipeline, and none needs the thousands of Kafka groups that it may
-        // have.
-        let mut pipeline = pipeline.clone();
-        pipeline.keep(|address| !is_kafka(address));
-        Self {
-            pipeline,
-            options: options.clone(),
-            moves: Vec::new(),
-            clusters: BTreeMap::new(),
-            problems: None,
-        }
+        Self { pipeline: pipeline.clone(), options: options.clone(), moves: Vec::new(), problems: None }
     }
 
     /// Plans the move of each reader to its target.
@@ -59,30 +40,15 @@ impl ReaderChange {
         wanted: Vec<(Address, Target)>,
         choice: Choice,
     ) -> Result<Self, Error> {
-        Self::plan_amended(pipeline, options, wanted, choice, &mut |_, _| Ok(()))
-    }
-
-    /// Plans like [`Self::plan`], and lets `amend` change the plan of each Kafka group.
-    pub(in crate::change) fn plan_amended(
-        pipeline: &Pipeline,
-        options: &Options,
-        wanted: Vec<(Address, Target)>,
-        choice: Choice,
-        amend: Amend<'_>,
-    ) -> Result<Self, Error> {
         let session = &pipeline.session;
         let mut change = Self::without_moves(pipeline, options);
 
         let mut problems = Vec::new();
         for (address, target) in wanted {
             check_movable(&address)?;
-            let planned = if is_kafka(&address) {
-                change.plan_group(&address, target, choice, amend)?
-            } else {
-                change.plan_reader(&address, target, choice, |adapter, reader, target| {
-                    adapter.plan(reader, target)
-                })?
-            };
+            let planned = change.plan_reader(&address, target, choice, |adapter, reader, target| {
+                adapter.plan(reader, target)
+            })?;
             if session.stop.is_set() {
                 return Err(Error::Stopped);
             }
@@ -170,7 +136,7 @@ impl ReaderChange {
         Ok(change)
     }
 
-    /// Reads a reader outside Kafka, and plans its move with `plan_lanes`. The outer error ends the whole
+    /// Reads a reader, and plans its move with `plan_lanes`. The outer error ends the whole
     /// change, and the inner problem concerns only this reader.
     fn plan_reader(
         &self,
@@ -203,116 +169,9 @@ impl ReaderChange {
                 };
                 plan.notes.push(note);
             }
-            Ok(Move {
-                writer: Writer::Adapter(adapter),
-                reader,
-                is_partial,
-                target,
-                plan,
-                keeper: None,
-                results: BTreeMap::new(),
-            })
+            Ok(Move { adapter, reader, is_partial, target, plan, keeper: None, results: BTreeMap::new() })
         })
     }
-
-    /// Plans the move of a `kafka://` address, and adds it to the `GroupChange` for its cluster, whose groups
-    /// share one connection. The errors are as in [`Self::plan_reader`].
-    fn plan_group(
-        &mut self,
-        address: &Address,
-        mut target: Target,
-        choice: Choice,
-        amend: Amend<'_>,
-    ) -> Result<Result<Move, Problem>, Error> {
-        let groups = match self.clusters.entry(address.server()) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(new) => {
-                // The adapter is opened only because it refuses an invalid address.
-                self.pipeline.open(address).map_err(|problem| problem.about(address))?;
-                let session = self.pipeline.kafka_session(address);
-                match session.connect().and_then(|cluster| GroupChange::empty(&session, cluster)) {
-                    Ok(groups) => new.insert(groups),
-                    Err(error) => return Ok(Err(error.into_problem())),
-                }
-            }
-        };
-
-        let mut reader = match only_reader(kafka::read(&mut groups.cluster, address), address) {
-            Ok(reader) => reader,
-            Err(problem) => return Ok(Err(problem)),
-        };
-        let mut is_partial = keep_chosen_lanes(&mut reader, &mut target, self.options.lanes(), choice)?;
-        if let Err(problem) = target.check(&reader) {
-            return Ok(Err(problem));
-        }
-        let mut offsets = match kafka_view::plan(&mut groups.cluster, &reader, &target, self.options.lanes())
-        {
-            Ok(offsets) => offsets,
-            Err(problem) => return Ok(Err(problem)),
-        };
-
-        // Only a group that the user has named is expected to have each partition of `--topic`.
-        let expected_topics = if choice == Choice::Named { &self.options.topics[..] } else { &[] };
-        let mut notes = left_out_notes(&reader, &target, &offsets, expected_topics);
-        let planned_count = offsets.all_partitions().len();
-        amend(groups, &mut offsets)?;
-        let ahead_count = if self.options.only_back { offsets.keep_only_moves_back() } else { 0 };
-        if ahead_count > 0 {
-            notes.push(only_back_note(ahead_count, "partition"));
-        }
-
-        let partitions = offsets.all_partitions();
-        if partitions.len() < planned_count {
-            is_partial = true;
-            let names: BTreeSet<String> = partitions.iter().map(kafka::logs::partition_lane_name).collect();
-            reader.lanes.retain(|lane| names.contains(&lane.name));
-        }
-
-        let index = match groups.add(offsets) {
-            Ok(index) => index,
-            Err(error) => return Ok(Err(kafka::problem(error))),
-        };
-        let mut plan = kafka_view::view(&groups.plans[index], matches!(target, Target::Place(_)));
-        plan.notes.append(&mut notes);
-        Ok(Ok(Move {
-            writer: Writer::Group(index),
-            reader,
-            is_partial,
-            target,
-            plan,
-            keeper: None,
-            results: BTreeMap::new(),
-        }))
-    }
-}
-
-/// Returns notes about the partitions that the plan of a group does not move: those without an offset, and
-/// those of `topics` that the group lacks. A restore needs no such notes.
-fn left_out_notes(
-    reader: &Reader,
-    target: &Target,
-    plan: &OffsetPlan,
-    topics: &[TopicFilter],
-) -> Vec<String> {
-    let mut notes = Vec::new();
-    if matches!(target, Target::Saved(_)) {
-        return notes;
-    }
-    let uncommitted = reader.lanes.len().saturating_sub(plan.moves.len() + plan.forgets.len());
-    if uncommitted > 0 {
-        notes.push(format!(
-            "the plan leaves out {} without a committed offset; to set one, choose the partition with --topic and give a fixed target",
-            counted(uncommitted, "partition")
-        ));
-    }
-    for filter in topics {
-        for name in filter.partitions.iter().map(|index| format!("{}:{index}", filter.topic)) {
-            if reader.lane(&name).is_none() {
-                notes.push(format!("the plan leaves out {name}, because the group has no such partition"));
-            }
-        }
-    }
-    notes
 }
 
 /// Removes the lanes from a reader in which its plan may skip records. Returns a note if there were any.

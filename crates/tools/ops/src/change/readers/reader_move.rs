@@ -9,25 +9,16 @@ use milepost_client::Stop;
 use milepost_positions::{
     Adapter, Address, Cause, Effort, Listing, Plan, Position, Problem, Reader, Step, Target,
 };
-use milepost_systems::kafka;
 
-use crate::change::groups::GroupChange;
 use crate::change::steps::Notice;
-use crate::change::{Options, kafka_view, keepers};
+use crate::change::{Options, keepers};
 use crate::documents::positions::changes::{self as documents, ReadBack};
 use crate::log::State;
 use crate::pipeline::Pipeline;
 
-/// What writes a move.
-pub(super) enum Writer {
-    Adapter(Box<dyn Adapter>),
-    /// The change of a Kafka cluster, in which the group's plan has this index.
-    Group(usize),
-}
-
 /// The planned move of one reader, and its results.
 pub(super) struct Move {
-    pub(super) writer: Writer,
+    pub(super) adapter: Box<dyn Adapter>,
     /// The reader before the move, with only the chosen lanes.
     pub(super) reader: Reader,
     /// Whether the move is of some lanes only.
@@ -62,14 +53,6 @@ pub(super) fn only_reader(listing: Result<Listing, Problem>, address: &Address) 
     Ok(listing.readers.pop().unwrap_or_else(|| Reader::absent(address)))
 }
 
-/// Returns the change for the Kafka cluster of an address, which the planning of that address has made.
-pub(super) fn cluster_of<'a>(
-    clusters: &'a mut BTreeMap<String, GroupChange>,
-    address: &Address,
-) -> &'a mut GroupChange {
-    clusters.get_mut(&address.server()).expect("the plan of the group is there")
-}
-
 impl Move {
     /// For a restore: returns the address of the keeper that was made with the saved positions.
     pub(super) fn saved_keeper(&self) -> Option<Address> {
@@ -84,13 +67,6 @@ impl Move {
             ReadBack::Unmoved => State::Unchanged,
             ReadBack::Elsewhere | ReadBack::Unknown => State::Incomplete,
         }))
-    }
-
-    /// Removes the lanes that this move leaves alone from a fresh read of its reader.
-    pub(super) fn keep_own_lanes(&self, now: &mut Reader) {
-        if self.is_partial {
-            now.lanes.retain(|lane| self.reader.lane(&lane.name).is_some());
-        }
     }
 
     /// Describes the move for the output, with its results so far and the commands that release its keepers.
@@ -121,23 +97,14 @@ impl Move {
     /// Reads the reader again before the write, and refuses the plan if it is outdated. A person may take
     /// long to confirm a plan, so its checks are repeated too. An unattended move follows its plan at once,
     /// so only its positions are compared.
-    pub(super) fn recheck(
-        &mut self,
-        clusters: &mut BTreeMap<String, GroupChange>,
-        options: &Options,
-    ) -> Result<(), Problem> {
-        let address = &self.reader.address;
-        let listing = match &mut self.writer {
-            // `Effort::BeforeMove` also looks for programs that read, which takes seconds in some systems.
-            // The plan has just done so.
-            Writer::Adapter(adapter) if options.is_unattended => adapter.read(Effort::Routine),
-            Writer::Adapter(adapter) => adapter.read(Effort::BeforeMove),
-            // The caller goes on to `GroupChange::recheck`, which compares the offsets of Kafka's groups.
-            Writer::Group(_) if options.is_unattended => return Ok(()),
-            Writer::Group(_) => kafka::read(&mut cluster_of(clusters, address).cluster, address),
-        };
-        let mut now = only_reader(listing, address)?;
-        self.keep_own_lanes(&mut now);
+    pub(super) fn recheck(&mut self, options: &Options) -> Result<(), Problem> {
+        // `Effort::BeforeMove` also looks for programs that read, which takes seconds in some systems. The
+        // plan of an unattended move has just done so.
+        let effort = if options.is_unattended { Effort::Routine } else { Effort::BeforeMove };
+        let mut now = only_reader(self.adapter.read(effort), &self.reader.address)?;
+        if self.is_partial {
+            now.lanes.retain(|lane| self.reader.lane(&lane.name).is_some());
+        }
         if let Some(step) = self.plan.outdated_by(&now) {
             return Err(Problem::other(format!(
                 "{} has moved since the plan; run the command again",
@@ -153,15 +120,7 @@ impl Move {
 
         // The data that a restore needs may have gone meanwhile. A new plan then has other targets.
         if let Target::Saved(_) = self.target {
-            let new_plan = match &mut self.writer {
-                Writer::Adapter(adapter) => adapter.plan(&now, &self.target)?,
-                Writer::Group(_) => {
-                    let cluster = &mut cluster_of(clusters, address).cluster;
-                    let offsets = kafka_view::plan(cluster, &now, &self.target, options.lanes())?;
-                    let is_typed_offset = false;
-                    kafka_view::view(&offsets, is_typed_offset)
-                }
-            };
+            let new_plan = self.adapter.plan(&now, &self.target)?;
             if !has_same_targets(&self.plan, &new_plan) {
                 return Err(Problem::other("its data has changed since the plan; run the command again"));
             }
@@ -172,22 +131,16 @@ impl Move {
 
     /// Makes the keeper, moves the reader, and reads its positions back. Returns the problems of these steps
     /// in their order.
-    pub(super) fn write(
-        &mut self,
-        pipeline: &Pipeline,
-        clusters: &mut BTreeMap<String, GroupChange>,
-        notify: &mut dyn FnMut(Notice),
-    ) -> Vec<Problem> {
+    pub(super) fn write(&mut self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) -> Vec<Problem> {
         // Without its keeper the move could not be undone, so it is not tried.
         if let Err(problem) = self.make_keeper(pipeline, notify) {
             let mut problems = vec![problem];
-            // No write was tried, so none has failed.
-            problems.extend(self.read_back(pipeline, false).err());
+            problems.extend(self.read_back(pipeline).err());
             return problems;
         }
 
-        let write_problem = self.apply(clusters).err();
-        let read_problem = self.read_back(pipeline, write_problem.is_some()).err();
+        let write_problem = self.adapter.apply(&self.reader, &self.target, &self.plan).err();
+        let read_problem = self.read_back(pipeline).err();
 
         let mut release_problem = None;
         if let Some(name) = &self.keeper
@@ -208,9 +161,8 @@ impl Move {
     /// program is killed.
     fn make_keeper(&mut self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) -> Result<(), Problem> {
         let Some(name) = &self.keeper else { return Ok(()) };
-        let Writer::Adapter(adapter) = &mut self.writer else { return Ok(()) };
         notify(Notice::Keeper(keepers::command(&self.reader.address.sibling(name), pipeline)));
-        adapter.keep(&self.reader, &self.plan, name).map_err(|problem| Problem {
+        self.adapter.keep(&self.reader, &self.plan, name).map_err(|problem| Problem {
             message: format!(
                 "cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one"
             ),
@@ -218,25 +170,9 @@ impl Move {
         })
     }
 
-    /// Writes the new positions: through the reader's adapter, or for a Kafka group through the change of its
-    /// cluster.
-    fn apply(&mut self, clusters: &mut BTreeMap<String, GroupChange>) -> Result<(), Problem> {
-        match &mut self.writer {
-            Writer::Adapter(adapter) => adapter.apply(&self.reader, &self.target, &self.plan),
-            Writer::Group(index) => {
-                let outcomes =
-                    cluster_of(clusters, &self.reader.address).write_plan(*index).map_err(kafka::problem)?;
-                for outcome in outcomes {
-                    outcome.result.clone().map_err(kafka::problem)?;
-                }
-                Ok(())
-            }
-        }
-    }
-
     /// Reads the positions over a new connection, and stores the result of each lane. Only this decides what
     /// a move has done.
-    fn read_back(&mut self, pipeline: &Pipeline, has_write_failed: bool) -> Result<(), Problem> {
+    fn read_back(&mut self, pipeline: &Pipeline) -> Result<(), Problem> {
         // The user must learn the result after a signal too, so this read has a stop of its own.
         let mut pipeline = pipeline.clone();
         pipeline.session.stop = Stop::default();
@@ -247,7 +183,7 @@ impl Move {
 
         for step in self.plan.changes() {
             let result = match &now {
-                Ok(now) => self.judge_lane(step, now, has_write_failed),
+                Ok(now) => self.judge_lane(step, now),
                 Err(_) => LaneResult { read_back: ReadBack::Unknown, found: None },
             };
             self.results.insert(step.lane.clone(), result);
@@ -256,13 +192,9 @@ impl Move {
     }
 
     /// Compares the position that a lane has `now` with its planned step.
-    fn judge_lane(&self, step: &Step, now: &Reader, has_write_failed: bool) -> LaneResult {
+    fn judge_lane(&self, step: &Step, now: &Reader) -> LaneResult {
         let (position, is_at_target) = self.plan.read_back(step, now);
-        // A step that leaves a Kafka offset in place writes its leader epoch or metadata. A position does not
-        // show whether that has worked.
-        let is_invisible = matches!(self.writer, Writer::Group(_)) && step.from.is_same(&step.to);
-
-        let read_back = if matches!(position, Position::Unknown(_)) || (has_write_failed && is_invisible) {
+        let read_back = if matches!(position, Position::Unknown(_)) {
             ReadBack::Unknown
         } else if is_at_target {
             ReadBack::Ok

@@ -27,7 +27,7 @@ use super::request::{Live, Options};
 use super::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::documents::plan::ClusterName;
 use crate::log::{Operation, State, Subject};
-use crate::pipeline::resolve_group;
+use crate::pipeline::check_groups;
 use crate::recorded::skipped::{self, Query, Skipped};
 use crate::session::Session;
 use crate::{Code, Error, Remark};
@@ -53,12 +53,12 @@ impl Replay {
     /// partition.
     pub(super) fn plan(
         session: &Session,
-        name: &str,
+        group: &str,
         event: Option<EventId>,
         without_bad_record: bool,
         options: &Options,
     ) -> Result<Self, Error> {
-        let (session, group) = &resolve_group(session, name)?;
+        check_groups(session, &[group])?;
         let mut cluster = session.connect()?;
         let skipped = skipped::find(
             session,

@@ -47,9 +47,6 @@ pub struct Move {
     recreates: Option<String>,
     /// What else to know.
     notes: Vec<String>,
-    /// True if a consumer without membership commits for this Kafka group, or if that cannot be checked. Its
-    /// next commit overwrites the change, even if `result` is `ok`.
-    pub may_be_overwritten: bool,
     /// A step for each lane.
     pub steps: Vec<Step>,
     /// The messages that `group skip` passes over; otherwise empty.
@@ -221,7 +218,6 @@ impl Move {
             is_restore: matches!(target, Target::Saved(_)),
             recreates: plan.recreates.clone(),
             notes: plan.notes.clone(),
-            may_be_overwritten: false,
             records: plan.skip.iter().flat_map(|skip| &skip.records).map(Record::from).collect(),
             steps: plan.steps.iter().map(|step| Step::new(address, step)).collect(),
         }
