@@ -68,12 +68,9 @@ class Way(abc.ABC):
 
 
 class ByName(Way):
-    def scope(self, lane: str | None) -> list[str]:
-        return ["--topic", lane] if lane else ["--all-topics"]
-
     def attempt(self, request: Request, meanwhile: Callable[[], object] | None = None) -> Outcome:
         if request.to:
-            words = ["reset", self.operand, request.to, *self.scope(request.lane)]
+            words = ["reset", self.operand, request.to, *(["--topic", request.lane] if request.lane else ["--all-topics"])]
         elif request.snapshot:
             words = ["snapshot", "restore", request.snapshot, self.operand]
         else:
@@ -95,9 +92,6 @@ class ByAddress(ByName):
     @property
     def operand(self) -> str:
         return self.address
-
-    def scope(self, lane: str | None) -> list[str]:
-        return ["--lane", lane] if lane else []
 
 
 class ByPage(Way):

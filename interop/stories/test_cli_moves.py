@@ -230,7 +230,7 @@ def test_a_closed_output_stops_no_change_and_hides_no_exit_code(cli, server, nam
     check.processed(read(server, name, name, 9))
     unread(cli, "group", "reset", name, "50", "--topic", name, "--yes").ok()
     assert committed(server, name, name) == 50
-    unread(cli, "group", "reset", f"kafka://{server.bootstrap}/{name}", "30", "--yes").ok()
+    unread(cli, "group", "reset", f"kafka://{server.bootstrap}/{name}", "30", "--all-topics", "--yes").ok()
     unread(cli, "group", "copy", name, copy, "--yes").ok()
     assert committed(server, copy, name) == 30
     with server.connect() as connection:
@@ -264,7 +264,7 @@ def test_a_move_under_a_committing_consumer_is_not_verified(cli, server, name):
     assert warning in planned.err, planned
     assert planned.json()["groups"][0]["outside_commit_ms"] > BEGIN_MS
     commit()
-    assert warning in cli.run("group", "reset", f"kafka://{server.bootstrap}/{name}", "earliest", "--dry-run").err
+    assert warning in cli.run("group", "reset", f"kafka://{server.bootstrap}/{name}", "earliest", "--all-topics", "--dry-run").err
     commit()
     ran = cli.run(*reset, "--yes")
     assert warning in ran.err, ran

@@ -125,4 +125,4 @@ def test_a_peek_shows_the_records_around_the_position(cli, shell, name, tmp_path
     document = cli.run("group", "peek", name, "--format", "json").json()
     [partition] = document["partitions"]
     seen = [(one["offset"], one["place"], one["value"]) for one in partition["records"]]
-    assert seen == [(0, "read", "one"), (1, "next", "two"), (2, "ahead", "three")]
+    assert seen == [(0, "before", "one"), (1, "next", "two"), (2, "ahead", "three")]

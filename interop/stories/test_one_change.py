@@ -41,6 +41,11 @@ class Group:
         stop_at(server, name, name, START)
         self.check.processed(100 * partition + offset for partition, end in enumerate(START) for offset in range(end))
 
+    def save(self, cli: Cli, form: str, snapshot: str) -> None:
+        """Only a snapshot below the address of a cluster has addresses."""
+        chosen = [self.name] if form == "name" else [f"kafka://{self.server.bootstrap}", "--match", f"^{self.name}$"]
+        cli.run("group", "snapshot", "create", *chosen, "--name", snapshot).ok()
+
     def write(self, offsets: range) -> None:
         with self.server.connect() as connection:
             for partition in range(2):
@@ -162,7 +167,7 @@ def test_a_repeated_undo_skips_again_only_with_its_event(way: Way, group: Group)
 @pytest.mark.parametrize("back", [{"snapshot": "before"}, {"to": "snapshot:before"}], ids=["restore", "reset"])
 @pytest.mark.parametrize("form", ["name", "address"], ids="saved-by-{}".format)
 def test_a_snapshot_of_either_form_leads_back(way: Way, group: Group, form: str, back: dict[str, str]) -> None:
-    way.cli.run("group", "snapshot", "create", getattr(group, form), "--name", "before").ok()
+    group.save(way.cli, form, "before")
     move_from_outside(group.server, group.name, group.name, 9)
     assert way.change(**back).said("replays") == 5
     group.judge(START)
@@ -170,9 +175,9 @@ def test_a_snapshot_of_either_form_leads_back(way: Way, group: Group, form: str,
 
 @pytest.mark.parametrize(("old", "new"), [("name", "address"), ("address", "name")])
 def test_snapshots_of_either_form_can_be_compared(cli: Cli, group: Group, old: str, new: str) -> None:
-    cli.run("group", "snapshot", "create", getattr(group, old), "--name", "old").ok()
+    group.save(cli, old, "old")
     move_from_outside(group.server, group.name, group.name, 9)
-    cli.run("group", "snapshot", "create", getattr(group, new), "--name", "new").ok()
+    group.save(cli, new, "new")
     for names in (["old"], ["old", "new"]):
         [row] = csv.DictReader(cli.run("group", "snapshot", "diff", *names, "--format", "csv").lines())
         assert (row["OLD"], row["NEW"]) == ("4", "9")
@@ -242,9 +247,9 @@ address_as = pytest.mark.parametrize("flag", [[], ["--bootstrap"]], ids=["operan
 def test_flags_choose_groups_below_an_address(own: Cli, own_server: Server) -> None:
     audit, billing = Group(own_server, "audit"), Group(own_server, "billing")
     cluster = f"kafka://{own_server.bootstrap}"
-    assert moved(own, cluster, "2", "--match", "^bill.*") == [billing.address]
+    own.run("group", "reset", cluster, "2", "--match", "^bill.*", "--all-topics", "--yes").ok()
     assert (audit.offsets(), billing.offsets()) == (START, [2, 2])
-    assert moved(own, cluster, "1", "--all-groups") == [audit.address, billing.address]
+    own.run("group", "reset", cluster, "1", "--all-groups", "--all-topics", "--yes").ok()
     assert audit.offsets() == billing.offsets() == [1, 1]
 
 

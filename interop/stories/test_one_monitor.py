@@ -69,19 +69,19 @@ def exported_ms(cli: Cli, *addresses: str) -> float:
 
 
 def test_all_views_agree(own: Cli, own_server: Server) -> None:
-    loss_ms, address = behind(own, own_server, "g"), f"kafka://{own_server.bootstrap}/g"
+    loss_ms, cluster = behind(own, own_server, "g"), f"kafka://{own_server.bootstrap}"
     most_ms = loss_ms - time.time() * 1000
     forecast, web = document(own, "group", "forecast", "g"), Web(own)
     statuses = [
         document(own, "group", "watch", "g", "--count", "1")["groups"][0]["status"],
-        document(own, "group", "watch", address, "--count", "1")["readers"][0]["status"],
+        document(own, "group", "watch", cluster, "--count", "1")["readers"][0]["status"],
         document(own, "doctor")["readers"][0]["status"],
-        document(own, "doctor", address)["readers"][0]["status"],
+        document(own, "doctor", cluster)["readers"][0]["status"],
         forecast["status"],
     ]
     assert {(one["lag"], one["loss"]) for one in statuses} == {(2, "after")}
     [line] = wait_until(lambda: json.loads(web.get("/api/list")[1])["readers"], "the page shows no group")
-    times = [one["loss_ms"] for one in statuses] + [exported_ms(own), exported_ms(own, address)]
+    times = [one["loss_ms"] for one in statuses] + [exported_ms(own), exported_ms(own, f"{cluster}/g")]
     times += [line["loss"]["time_ms"] - line["read_ms"], forecast["partitions"][0]["loss_if_stopped"]["after_ms"]]
     assert all(loss_ms - time.time() * 1000 - 1000 <= ms <= most_ms + 1000 for ms in times), times
     assert not near_losses(own), "half of the retention is left"

@@ -40,11 +40,6 @@ CHANGES = {
         group reset targets group:busy --all-topics --dry-run
         group reset targets position:skipper@now -t orders:0 --dry-run
         group reset --match ^(targets|skipper)$ 1 -t orders:0 --dry-run
-        group reset $A/targets earliest --dry-run
-        group reset $A/targets latest --dry-run --format csv
-        group reset $A/targets 5 --dry-run --format json
-        group reset $A/targets +2 --lane orders:1 --dry-run
-        group reset $A/targets @2020-01-01T00:02:30Z --dry-run
         group reset $A/targets group:busy --all-topics --dry-run --format json
     """,
     "refused": """
@@ -58,13 +53,8 @@ CHANGES = {
         group reset busy 1 -t orders --yes
         group reset busy 1 -t orders:0 --yes --format json
         group reset busy 1 -t orders:0 --dry-run
-        group reset $A/refused 1
-        group reset $A/refused soon --yes
-        group reset $A/refused 500 --yes
-        group reset $A/refused 1 --lane orders:7 --yes
-        group reset $A/refused 1 --yes --no-snapshot
-        group reset $A/absent 1 --yes
-        group reset $A/busy 1 --yes
+        group reset $A/refused 1 --yes
+        group reset $A/refused 1 --lane orders:0 --yes
         group create refused 1 -t orders --yes
         group copy refused busy --yes
         group copy absent refused --yes
@@ -87,12 +77,9 @@ CHANGES = {
     "unsaved": """
         group reset unsaved 1 -t orders --yes --no-snapshot --keep-metadata --format csv
         group export unsaved
-        group reset $A/unsaved 0 --yes --no-snapshot --irreversible
     """,
     "addressed": """
-        group reset $A/addressed 5 --yes
-        group reset $A/addressed 5 --yes
-        group reset $A/addressed 1 --lane orders:0 --yes --format json
+        group reset $A/addressed 5 -t orders --yes
         group snapshot restore $LAST --yes
     """,
     "copied": """
@@ -135,7 +122,7 @@ CHANGES = {
     """,
     "saved": """
         group snapshot create saved --name by-name --label incident
-        group snapshot create $A/saved --name by-address
+        group snapshot create $A --match ^saved$ --name by-address
         group snapshot create saved --name by-name
         group snapshot show by-name
         group snapshot show by-name --format json
@@ -147,7 +134,7 @@ CHANGES = {
         group snapshot diff by-address
         group snapshot diff by-address --format json
         group reset saved snapshot:by-name --all-topics --dry-run
-        group reset $A/saved snapshot:by-address --dry-run
+        group reset $A/saved snapshot:by-address --all-topics --dry-run
         group snapshot restore by-address --dry-run --format json
         group snapshot restore by-name saved --yes --format json
         group snapshot restore by-name absent --yes
@@ -160,8 +147,8 @@ VIEWS = """
     group describe idle
     group describe busy --format json
     group describe idle --format csv
-    group describe $A/idle
-    group describe $A/idle --format json
+    group describe $A --match ^idle$
+    group describe $A --match ^idle$ --format json
     group describe absent
     group members busy
     group members $A/busy --format json
@@ -172,11 +159,11 @@ VIEWS = """
     group forecast idle
     group forecast $A/idle earliest --format json
     group watch idle --format json --count 1
-    group watch $A/idle --format json --count 1
+    group watch $A --match ^idle$ --format json --count 1
     doctor idle
     doctor skipper
     doctor skipper --format json
-    doctor $A/skipper --format json
+    doctor $A --match ^skipper$ --format json
     doctor absent
 """
 

@@ -210,7 +210,7 @@ def stopped_streams(kafka, class_path, folder):
     assert {row["topic"] for row in rewind["groups"][0]["partitions"] if row["change"] == "replays"} == {service.name}
 
     by_address = f"kafka://{service.server.bootstrap}/NAME"
-    refusal = service.cli.run(*words(service, f"group reset {by_address} earliest --dry-run"))
+    refusal = service.cli.run(*words(service, f"group reset {by_address} earliest --all-topics --dry-run"))
     assert "only --topic rewinds a repartition topic" in refusal.err
 
     line = "group reset NAME earliest --topic NAME --yes --format json"

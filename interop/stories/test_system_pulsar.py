@@ -348,7 +348,7 @@ def one_entry_is_skipped_and_the_finished_ones_stay_finished(cli: Cli, server: P
     rig.consume(14, leave=[4, 9, 10, 13])
     rig.produce(2, lane=1)
     records = run_json(cli, "group", "peek", rig.address, "--topic", "orders:0", "--before", "1", "--after", "6")["records"]
-    places = {3: "read", 4: "next", 5: "read", 6: "read", 7: "read", 8: "read", 9: "ahead"}
+    places = {3: "before", 4: "next", **dict.fromkeys(range(5, 9), "acknowledged"), 9: "ahead"}
     assert [(one["offset"], int(one["value"]), one["place"]) for one in records] == [(rig.places[n], n, places[n]) for n in places]
     assert cli.run("group", "peek", rig.absent).code == 1
     assert "choose one with --lane" in cli.run("group", "skip", rig.address, "--dry-run").err

@@ -163,7 +163,7 @@ class Suite:
         assert self.cli.run("group", "reset", rig.address, "nonsense", "--yes").code == 2
         with rig.reading():
             ran = self.cli.run("group", "reset", rig.address, rig.target(SKIPPED_TO), "--yes", "--irreversible")
-            assert ran.code == 1 and re.search("stop (it|all members) first", ran.err), ran
+            assert ran.code == 1 and "stop it first" in ran.err, ran
         if rig.has_keeper and (full := rig.without_room()):
             with full:
                 ran = self.cli.run("group", "reset", rig.address, rig.target(SKIPPED_TO), "--yes")

@@ -156,9 +156,8 @@ fn json_shows_that_nothing_was_selected_and_no_filter_is_ignored_silently() {
     assert_eq!(doctor("--match nosuch").json()["checked"], 0);
     assert_eq!(doctor("--exclude keep").json()["checked"], 1);
 
-    let refused = doctor("prod tmp-keep --exclude keep");
-    assert!(refused.stderr.contains("give group names or filters, not both"), "{refused:?}");
-    let warned = doctor("prod tmp-keep --match prod");
-    assert!(warned.stderr.contains("the filters do not apply"), "{warned:?}");
-    assert_eq!(warned.json()["checked"], 2);
+    for line in ["prod tmp-keep --exclude keep", "prod tmp-keep --match prod", "prod --idle"] {
+        let refused = doctor(line);
+        assert!(refused.stderr.contains("give group names or filters, not both"), "{refused:?}");
+    }
 }

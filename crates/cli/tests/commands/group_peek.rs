@@ -15,15 +15,15 @@ fn the_records_around_a_committed_offset_are_shown() {
     };
     assert_eq!(
         peek(&[]),
-        ["OFFSET,PLACE,VALUE", "2,read,2", "3,read,3", "4,next,4", "5,ahead,5", "6,ahead,6"]
+        ["OFFSET,PLACE,VALUE", "2,before,2", "3,before,3", "4,next,4", "5,ahead,5", "6,ahead,6"]
     );
     assert_eq!(peek(&["--before", "0", "--after", "1", "--topic", "t:0"])[1..], ["4,next,4"]);
     assert_eq!(peek(&["--topic", "t:1"]).len(), 1, "the partition has no records");
 
     commit(&server, "g", &[(0, 10, None, "")]);
-    assert_eq!(peek(&[])[1..], ["8,read,8", "9,read,9"]);
+    assert_eq!(peek(&[])[1..], ["8,before,8", "9,before,9"]);
     commit(&server, "g", &[(0, 40, None, "")]);
-    assert_eq!(peek(&[])[1..], ["8,read,8", "9,read,9"]);
+    assert_eq!(peek(&[])[1..], ["8,before,8", "9,before,9"]);
 
     let shown = server.run(&["group", "peek", "g", "--before", "1", "--format", "json"]).json();
     let first = &shown["partitions"][0];

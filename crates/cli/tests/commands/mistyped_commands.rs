@@ -151,11 +151,11 @@ fn a_file_can_come_from_standard_input() {
 }
 
 #[test]
-fn superseded_commands_are_not_listed_but_keep_their_help() {
+fn the_help_lists_undelete_and_the_history_of_offsets() {
     let folder = tempfile::tempdir().unwrap();
     let help = |words: &[&str]| super::support::run_alone(words, folder.path()).ok();
     for (parent, name) in [("group", "undelete"), ("offsets", "history")] {
-        assert!(!help(&[parent, "-h"]).contains(name), "{name}");
+        assert!(help(&[parent, "-h"]).contains(name), "{name}");
         assert!(help(&[parent, name, "-h"]).contains(&format!("Usage: milepost {parent} {name}")), "{name}");
     }
 }
