@@ -1,5 +1,6 @@
 //! The flags by which every command finds its cluster, its history and its snapshots.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -161,11 +162,11 @@ impl ClusterFlags {
             return Ok(());
         };
         // A group may have a name that looks like an address. Printed commands put such a name after `--`.
-        if host::arguments().iter().any(|word| word == "--") {
-            return Ok(());
-        }
+        let literals: Vec<OsString> = host::arguments().into_iter().skip_while(|word| word != "--").collect();
         for name in names {
-            *name = group_at_brokers(brokers, name)?;
+            if !literals.iter().any(|word| word == name.as_str()) {
+                *name = group_at_brokers(brokers, name)?;
+            }
         }
         Ok(())
     }

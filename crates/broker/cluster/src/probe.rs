@@ -9,8 +9,8 @@
 //! A cut line and a machine without power look the same on a link. A probe tells them apart, also if the
 //! owner is idle.
 //!
-//! The deletion of the probe counts as an answer too. But it may come late,
-//! because Google's storage allows one change a second for each key.
+//! The deletion of the probe counts as an answer too, because a full store may refuse the other. But it may
+//! come late, because Google's storage allows one change a second for each key.
 //!
 //! A test of the store stands in for a real write, and a store that is full or limits sizes may take the one
 //! and refuse the other. So the test has the size of that write, and an owner gives up only if it fails the

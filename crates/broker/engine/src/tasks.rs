@@ -106,7 +106,7 @@ pub struct TaskReport {
 pub struct StoreReport {
     /// The tasks of the engine.
     pub tasks: Vec<TaskReport>,
-    /// The size of the last manifest, also if the store could not take it.
+    /// The size of the last manifest.
     pub manifest_bytes: Option<u64>,
     /// The size of all objects that this ownership has created in a shared store.
     pub written_bytes: Option<u64>,

@@ -125,6 +125,9 @@ fn a_printed_command_keeps_a_name_that_looks_like_an_address() {
     server.run(&delete.concat()).ok();
     assert_eq!(positions(&server, "g"), ["1", "1"]);
 
+    let reset = [&["group", "reset", &address, "--all-topics", "--dry-run"][..], &brokers, &["--", "-1"]];
+    assert!(server.run(&reset.concat()).ok().contains("replays 2 records"));
+
     let flags = format!(" --yes --bootstrap {}", server.bootstrap);
     let undo = milepost_ops::quote::command("group undo", [address.as_str()], &flags);
     server.run(&undo.split(' ').skip(1).collect::<Vec<_>>()).ok();
@@ -162,6 +165,30 @@ fn a_snapshot_of_two_clusters_is_restored_by_the_commands_that_its_refusal_print
     }
     assert_eq!(positions(&server, "g"), ["1", "1"]);
     assert_eq!(positions(&other, "g"), ["1", "1"]);
+}
+
+#[test]
+fn a_restore_takes_nothing_from_a_copy_of_its_cluster() {
+    let (server, address) = with_group();
+    let folder = tempfile::tempdir().unwrap();
+    let [data, backup] =
+        [server.folder.path(), folder.path()].map(|path| path.join("data").display().to_string());
+    server.run(&["backup", "--data-dir", &data, &backup]).ok();
+    let copy = Server::start_with(folder, &[]);
+    copy.run(&["group", "reset", "g", "latest", "--all-topics", "--yes"]).ok();
+    let copied = format!("kafka://{}/g", copy.bootstrap);
+    for (name, addresses) in [("first", [&address, &copied]), ("last", [&copied, &address])] {
+        server.run(&["group", "snapshot", "create", addresses[0], addresses[1], "--name", name]).ok();
+    }
+
+    for name in ["first", "last"] {
+        server.run(&["group", "reset", "g", "2", "--all-topics", "--yes"]).ok();
+        server.run(&["group", "snapshot", "restore", name, &address, "--yes"]).ok();
+        assert_eq!(positions(&server, "g"), ["1", "1"]);
+    }
+    let other_name = address.replace("127.0.0.1", "localhost");
+    let refused = server.run(&["group", "snapshot", "restore", "first", &other_name, "--yes"]);
+    assert!(refused.code == 1 && refused.stderr.contains("has both"), "{refused:?}");
 }
 
 #[test]

@@ -157,7 +157,7 @@ impl Question {
     /// Whether a finding of this kind fails the verdict. `by_default` says whether it does if the question
     /// does not name the kind.
     fn fails(&self, kind: Kind, by_default: bool) -> bool {
-        // Released tests forbid every lower commit with `went_back`.
+        // `went_back` stands for every lower commit.
         let is_forbidden =
             self.forbid.contains(&kind) || (kind == Kind::Rewound && self.forbid.contains(&Kind::WentBack));
         is_forbidden || (by_default && !self.allow.contains(&kind))

@@ -317,7 +317,7 @@ impl GroupFacts {
         let known = self.known()?;
         let why = if known.kind == GroupKind::Share {
             "share groups have no committed offsets, the broker tracks each record; \
-             to move one, use `milepost group reset` with its name and --bootstrap"
+             to move one, name it in `milepost group reset`"
         } else if known.is_connect() {
             "Kafka Connect workers commit no offsets in this group: each sink connector has its own group, connect-NAME, \
              and source connectors store their offsets in a topic"

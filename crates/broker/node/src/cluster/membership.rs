@@ -227,6 +227,9 @@ impl Membership {
             level = level.max(levels.min().unwrap_or(level));
         }
         if level > image.format_level() {
+            if first != FirstRecords::Proposed {
+                tracing::info!("raising the format level from {} to {level}", image.format_level());
+            }
             records.push(MetadataRecord::FormatLevel(level));
         }
 

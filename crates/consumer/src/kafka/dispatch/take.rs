@@ -63,7 +63,7 @@ impl Dispatch {
 
     /// Removes the default limit on bytes. A limit that the caller has set stays.
     ///
-    /// Some calls of the API were released with the window as their only limit, so their callers may hold a
+    /// Some calls of the API have the window as their only limit, so their callers may hold a
     /// whole window of records.
     pub(crate) fn lift_default_byte_limit(&mut self) {
         self.options.max_bytes.get_or_insert(usize::MAX);

@@ -43,9 +43,7 @@ pub fn group_at_brokers(brokers: &str, name: &str) -> Result<String, Error> {
         return Ok(name.to_owned());
     }
     let address = parse(name)?;
-    if address.hosts.is_empty() || address.path.is_empty() {
-        return Err(not_one_group(&address));
-    }
+    check_one_group(&address)?;
 
     let in_flag = milepost_client::Address::parse_list(brokers)?;
     let in_address = milepost_client::Address::parse_list(&kafka::bootstrap(&address))?;
@@ -66,11 +64,17 @@ pub fn check_groups(session: &Session, names: &[impl AsRef<str>]) -> Result<(), 
         if !is_kafka(address) {
             return Err(only_kafka(name));
         }
-        return Err(not_one_group(address));
+        check_one_group(address)?;
+        return Err(Error::Usage(format!(
+            "{address} is not in the cluster of all other groups; run one command for each cluster"
+        )));
     }
     Ok(())
 }
 
-fn not_one_group(address: &Address) -> Error {
-    Error::Usage(format!("{address}: expected kafka://HOST/GROUP, with the same cluster for all groups"))
+fn check_one_group(address: &Address) -> Result<(), Error> {
+    if address.hosts.is_empty() || address.path.is_empty() {
+        return Err(Error::Usage(format!("{address} names no group; write kafka://HOST:PORT/GROUP")));
+    }
+    Ok(())
 }

@@ -74,7 +74,7 @@ fn as_groups_beside(snapshot: &Snapshot, other: &Snapshot) -> Result<Snapshot, E
         return Ok(snapshot.clone());
     }
     let topic_ids = other.rows.iter().filter_map(|row| row.place.as_ref()?.topic_id.clone()).collect();
-    groups_in(snapshot, other.header.cluster_id.clone(), &topic_ids)
+    groups_in(snapshot, other.header.cluster_id.clone(), &topic_ids, &[])
         .map_err(|error| Error::Usage(error.to_string()))
 }
 

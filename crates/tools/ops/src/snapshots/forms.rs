@@ -4,12 +4,12 @@
 //! Each lane of a saved Kafka reader is a partition. The `source` of a lane is the id of its topic, or else
 //! that of its cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_client::Cluster;
 use milepost_kafka_admin::snapshot::{Captured, Header, Place, Row, Snapshot};
-use milepost_positions::{Position, SavedLane};
+use milepost_positions::{Address, Position, SavedLane};
 use milepost_systems::kafka::{self, logs};
 
 use crate::Error;
@@ -38,26 +38,34 @@ pub(crate) fn as_groups(cluster: &mut Cluster, snapshot: &Snapshot) -> Result<Sn
         lanes.filter_map(|lane| Some(logs::partition_of(&lane.name)?.topic)).collect();
     let metadata = cluster.metadata(Some(&topics.iter().map(|topic| &**topic).collect::<Vec<_>>()))?;
     let ids = metadata.topics.iter().filter_map(|topic| Some(topic.id?.to_string())).collect();
-    groups_in(snapshot, metadata.cluster_id, &ids)
+    let brokers: Vec<String> = cluster.bootstrap().iter().map(ToString::to_string).collect();
+    groups_in(snapshot, metadata.cluster_id, &ids, &brokers)
 }
 
 /// Converts the saved readers that belong to the cluster with these ids into groups.
 ///
 /// An address does not tell the cluster, because a host has several names, and may serve another cluster by
-/// now. So a saved server counts as this cluster if the source of any of its lanes is one of the ids.
+/// now. So a saved server counts as this cluster if the source of any of its lanes is one of the ids. The
+/// copy of a cluster has the same ids, so a saved server among the `brokers` excludes all others.
 pub(super) fn groups_in(
     snapshot: &Snapshot,
     cluster_id: Option<String>,
     topic_ids: &BTreeSet<String>,
+    brokers: &[String],
 ) -> Result<Snapshot, Error> {
     let groups = || snapshot.readers.iter().filter(|saved| is_kafka(&saved.address));
     let is_here = |lane: &SavedLane| {
         lane.source.as_ref().is_some_and(|id| topic_ids.contains(id) || Some(id) == cluster_id.as_ref())
     };
-    let servers: BTreeSet<String> = groups()
-        .filter(|saved| saved.lanes.iter().any(is_here))
-        .map(|saved| saved.address.server())
-        .collect();
+    let mut found: Vec<&Address> =
+        groups().filter(|saved| saved.lanes.iter().any(is_here)).map(|saved| &saved.address).collect();
+    let is_at_brokers = |address: &&Address| {
+        kafka::bootstrap(address).split(',').any(|host| brokers.iter().any(|broker| broker == host))
+    };
+    if found.iter().any(is_at_brokers) {
+        found.retain(is_at_brokers);
+    }
+    let servers: BTreeSet<String> = found.into_iter().map(Address::server).collect();
     if servers.is_empty() {
         return Err(Error::Failed(format!(
             "the snapshot {} belongs to another system or cluster, or its topics were recreated; \
@@ -67,7 +75,14 @@ pub(super) fn groups_in(
     }
 
     let mut rows = Vec::new();
+    let mut by_name = BTreeMap::new();
     for saved in groups().filter(|saved| servers.contains(&saved.address.server())) {
+        if let Some(other) = by_name.insert(saved.address.name(), &saved.address) {
+            return Err(Error::Failed(format!(
+                "the snapshot has both {other} and {}, with the same topics; name the brokers as one of them does",
+                saved.address
+            )));
+        }
         let captured = if saved.is_partial { Captured::Partitions } else { Captured::Group };
         let row = Row { group: saved.address.name().to_owned(), captured, ..Row::default() };
         for lane in &saved.lanes {

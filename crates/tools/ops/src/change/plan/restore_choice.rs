@@ -48,8 +48,12 @@ pub(super) fn choose(session: &Session, snapshot: &Snapshot, names: &[String]) -
     if !names_brokers {
         session = Pipeline::with(&session, Vec::new())?.kafka_session(&group.address);
     }
-    let names = readers.iter().map(|saved| saved.address.name().to_owned()).collect();
-    Ok(Chosen::Groups(KafkaGroups { session, names }))
+    // A group that nobody has named is left out if it cannot be restored.
+    let mut groups = Vec::new();
+    if !names.is_empty() {
+        groups.extend(readers.iter().map(|saved| saved.address.name().to_owned()));
+    }
+    Ok(Chosen::Groups(KafkaGroups { session, names: groups }))
 }
 
 /// Returns the groups that `kafka://HOST/GROUP` names, or the cluster that a single `kafka://HOST` names.
