@@ -41,11 +41,6 @@ class Group:
         stop_at(server, name, name, START)
         self.check.processed(100 * partition + offset for partition, end in enumerate(START) for offset in range(end))
 
-    def save(self, cli: Cli, form: str, snapshot: str) -> None:
-        """Only a snapshot below the address of a cluster has addresses."""
-        chosen = [self.name] if form == "name" else [f"kafka://{self.server.bootstrap}", "--match", f"^{self.name}$"]
-        cli.run("group", "snapshot", "create", *chosen, "--name", snapshot).ok()
-
     def write(self, offsets: range) -> None:
         with self.server.connect() as connection:
             for partition in range(2):
@@ -167,7 +162,7 @@ def test_a_repeated_undo_skips_again_only_with_its_event(way: Way, group: Group)
 @pytest.mark.parametrize("back", [{"snapshot": "before"}, {"to": "snapshot:before"}], ids=["restore", "reset"])
 @pytest.mark.parametrize("form", ["name", "address"], ids="saved-by-{}".format)
 def test_a_snapshot_of_either_form_leads_back(way: Way, group: Group, form: str, back: dict[str, str]) -> None:
-    group.save(way.cli, form, "before")
+    way.cli.run("group", "snapshot", "create", getattr(group, form), "--name", "before").ok()
     move_from_outside(group.server, group.name, group.name, 9)
     assert way.change(**back).said("replays") == 5
     group.judge(START)
@@ -175,9 +170,9 @@ def test_a_snapshot_of_either_form_leads_back(way: Way, group: Group, form: str,
 
 @pytest.mark.parametrize(("old", "new"), [("name", "address"), ("address", "name")])
 def test_snapshots_of_either_form_can_be_compared(cli: Cli, group: Group, old: str, new: str) -> None:
-    group.save(cli, old, "old")
+    cli.run("group", "snapshot", "create", getattr(group, old), "--name", "old").ok()
     move_from_outside(group.server, group.name, group.name, 9)
-    group.save(cli, new, "new")
+    cli.run("group", "snapshot", "create", getattr(group, new), "--name", "new").ok()
     for names in (["old"], ["old", "new"]):
         [row] = csv.DictReader(cli.run("group", "snapshot", "diff", *names, "--format", "csv").lines())
         assert (row["OLD"], row["NEW"]) == ("4", "9")

@@ -122,7 +122,7 @@ CHANGES = {
     """,
     "saved": """
         group snapshot create saved --name by-name --label incident
-        group snapshot create $A --match ^saved$ --name by-address
+        group snapshot create $A/saved --name by-address
         group snapshot create saved --name by-name
         group snapshot show by-name
         group snapshot show by-name --format json

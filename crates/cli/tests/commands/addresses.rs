@@ -145,12 +145,13 @@ fn a_change_covers_one_cluster() {
         let ran = server.run(&[&["group", "reset"], &names[..], &["0", "--all-topics", "--yes"]].concat());
         assert_eq!(ran.code, 2, "{ran:?}");
     }
+    assert_eq!(server.run(&["group", "copy", "g", &format!("{other_address}2"), "--yes"]).code, 2);
     assert_eq!(positions(&server, "g"), ["1", "1"]);
     assert_eq!(positions(&other, "g"), ["1", "1"]);
 }
 
 #[test]
-fn a_snapshot_of_two_clusters_is_restored_by_the_commands_that_its_refusal_prints() {
+fn a_snapshot_of_two_clusters_is_restored_one_by_one() {
     let (server, address) = with_group();
     let (other, other_address) = with_group();
     server.run(&["group", "snapshot", "create", &address, &other_address, "--name", "s"]).ok();
@@ -160,8 +161,8 @@ fn a_snapshot_of_two_clusters_is_restored_by_the_commands_that_its_refusal_print
 
     let refused = server.run(&["group", "snapshot", "restore", "s", "--yes"]);
     assert_eq!(refused.code, 2, "{refused:?}");
-    for command in refused.stderr.lines().filter_map(|line| line.strip_prefix("  milepost ")) {
-        server.run(&command.split(' ').chain(["--yes"]).collect::<Vec<_>>()).ok();
+    for cluster in refused.stderr.split_whitespace().filter(|word| word.starts_with("kafka://")) {
+        server.run(&["group", "snapshot", "restore", "s", cluster, "--yes"]).ok();
     }
     assert_eq!(positions(&server, "g"), ["1", "1"]);
     assert_eq!(positions(&other, "g"), ["1", "1"]);
@@ -186,6 +187,12 @@ fn a_restore_takes_nothing_from_a_copy_of_its_cluster() {
         server.run(&["group", "snapshot", "restore", name, &address, "--yes"]).ok();
         assert_eq!(positions(&server, "g"), ["1", "1"]);
     }
+    // The snapshot of one address leads to that cluster, although the environment names the original.
+    server.run(&["group", "snapshot", "create", &copied, "--name", "copy"]).ok();
+    copy.run(&["group", "reset", "g", "0", "--all-topics", "--yes"]).ok();
+    server.run(&["group", "snapshot", "restore", "copy", "--yes"]).ok();
+    assert_eq!([positions(&server, "g"), positions(&copy, "g")], [["1", "1"], ["3", "3"]]);
+
     let other_name = address.replace("127.0.0.1", "localhost");
     let refused = server.run(&["group", "snapshot", "restore", "first", &other_name, "--yes"]);
     assert!(refused.code == 1 && refused.stderr.contains("has both"), "{refused:?}");
@@ -194,8 +201,7 @@ fn a_restore_takes_nothing_from_a_copy_of_its_cluster() {
 #[test]
 fn a_snapshot_of_addresses_is_never_taken_for_other_data() {
     let (server, address) = with_group();
-    let cluster = format!("kafka://{}", server.bootstrap);
-    let path = server.run(&["group", "snapshot", "create", &cluster, "--name", "s"]).ok();
+    let path = server.run(&["group", "snapshot", "create", &address, "--name", "s"]).ok();
     let path = path.trim().rsplit(' ').next().unwrap();
     assert!(server.run(&["group", "import", path, "--yes"]).stderr.contains("snapshot of addresses"));
     let by_name = ["group", "reset", "g", "snapshot:s", "--all-topics", "--yes"];

@@ -53,11 +53,22 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     // UTF-16 without a byte order mark is often valid UTF-8, with a zero beside each letter.
     let invalid_at =
         if is_malformed { text.find(['\0', char::REPLACEMENT_CHARACTER]) } else { text.find('\0') };
-    let Some(position) = invalid_at else { return Ok(text.into_owned()) };
+    if let Some(position) = invalid_at {
+        return Err(invalid(&text[..position], "is not valid text; save the file as UTF-8"));
+    }
 
-    let line = 1 + text[..position].matches('\n').count();
-    let why = format!("line {line} is not valid text; save the file as UTF-8");
-    Err(io::Error::new(io::ErrorKind::InvalidData, why))
+    // Joined files keep their marks, which would become a part of a name.
+    let mut marks = text.match_indices('\u{feff}').map(|(position, _)| &text[..position]);
+    if let Some(before) = marks.find(|before| before.is_empty() || before.ends_with('\n')) {
+        return Err(invalid(before, "begins with a further byte order mark, as in joined files; remove it"));
+    }
+    Ok(text.into_owned())
+}
+
+/// Returns the error for the line that follows the text `before`.
+fn invalid(before: &str, why: &str) -> io::Error {
+    let line = 1 + before.matches('\n').count();
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line} {why}"))
 }
 
 #[cfg(test)]
@@ -78,6 +89,14 @@ mod tests {
             assert_eq!(decode(bytes).unwrap(), text, "{bytes:?}");
         }
         assert_eq!(decode(b"").unwrap(), "");
+    }
+
+    #[test]
+    fn a_mark_at_the_beginning_of_a_later_line_is_refused() {
+        let error = decode("\u{feff}a,t,0,3\r\n\u{feff}b,t,0,4\r\n".as_bytes()).unwrap_err().to_string();
+        assert!(error.starts_with("line 2 begins with a further byte order mark"), "{error}");
+        assert!(decode("\u{feff}\u{feff}a".as_bytes()).is_err());
+        assert!(decode("{\"group\":\"\u{feff}\"}".as_bytes()).is_ok());
     }
 
     #[test]

@@ -14,7 +14,8 @@ const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 /// Options that an error may name. Any other word may be a part of a password whose quotes are wrong.
 const OPTIONS: [&str; 2] = ["username", "password"];
 /// The fix for the most frequent mistake.
-const QUOTES: &str = "put each value in quotes, and write \\\" for a quote in a value";
+const QUOTES: &str =
+    "put each value, and each name with signs such as @, in quotes, and write \\\" for a quote in a value";
 
 /// A login module. Nothing loads its class.
 #[derive(Clone, PartialEq, Eq)]
@@ -130,7 +131,7 @@ impl Tokens<'_> {
         };
         let is_flag = |word: &str| FLAGS.iter().any(|known| known.eq_ignore_ascii_case(word));
         if !matches!(self.next(), Some(Token::Word(word)) if is_flag(&word)) {
-            return Err("expected \"required\" after the login module".to_owned());
+            return Err("expected the class of the login module and \"required\", without quotes or braces around them".to_owned());
         }
         Ok(Module { class, options: self.options()? })
     }
@@ -313,7 +314,10 @@ mod tests {
             assert!(!error.contains(sign), "{error}");
         }
         let error = user("a.B needed;").unwrap_err();
-        assert_eq!(error, "expected \"required\" after the login module");
+        assert_eq!(
+            error,
+            "expected the class of the login module and \"required\", without quotes or braces around them"
+        );
         for text in ["", ";", "a.B", "a.B username=ops;", "a.B sometimes;"] {
             assert!(module(text).is_err(), "{text:?}");
         }

@@ -14,9 +14,6 @@ pub(super) fn resolve(command: &mut Group) -> Result<(), Failure> {
         Group::State(flags) => flags.cluster.resolve_groups(&mut flags.selection.names),
         Group::Watch(flags) => flags.cluster.resolve_groups(&mut flags.selection.names),
         Group::Export(flags) => flags.cluster.resolve_groups(&mut flags.selection.names),
-        Group::Snapshot(SnapshotVerb::Create(flags)) => {
-            flags.cluster.resolve_groups(&mut flags.selection.names)
-        }
         Group::Peek(flags) => flags.cluster.resolve_group(&mut flags.group),
         Group::Forecast(flags) => flags.cluster.resolve_group(&mut flags.group),
         Group::Acknowledge(flags) => flags.cluster.resolve_group(&mut flags.group),
@@ -38,8 +35,11 @@ pub(super) fn resolve(command: &mut Group) -> Result<(), Failure> {
             Some((_target, names)) => flags.change.cluster().resolve_groups(names),
             None => Ok(()),
         },
-        // The plans of a copy and a restore choose their clusters, because a copy may have two, and a
-        // snapshot may name its own.
+        // A snapshot keeps the address, so that its restore finds the cluster.
+        Group::Snapshot(SnapshotVerb::Create(flags)) => {
+            flags.cluster.resolve_at_brokers(&mut flags.selection.names)
+        }
+        // The plans of a copy and a restore choose their clusters, because a copy may have two.
         Group::Copy(flags) => {
             let cluster = flags.change.cluster();
             if flags.from_profile.is_none() {

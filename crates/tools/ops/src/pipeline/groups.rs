@@ -29,11 +29,8 @@ pub fn kafka_groups(session: &Session, names: &[String]) -> Result<Option<KafkaG
     }
 
     let names: Vec<String> = pipeline.addresses.iter().map(|address| address.name().to_owned()).collect();
-    let mut session = pipeline.kafka_session(first);
-    // A name that looks like an address means a group only if the session names brokers.
-    if names.iter().any(|name| is_address(name)) {
-        session = session.pinned(kafka::bootstrap(first));
-    }
+    // Printed commands must lead to these brokers too, whatever the environment says by then.
+    let session = pipeline.kafka_session(first).pinned(kafka::bootstrap(first));
     Ok(Some(KafkaGroups { session, names }))
 }
 
@@ -47,7 +44,9 @@ pub fn group_at_brokers(brokers: &str, name: &str) -> Result<String, Error> {
 
     let in_flag = milepost_client::Address::parse_list(brokers)?;
     let in_address = milepost_client::Address::parse_list(&kafka::bootstrap(&address))?;
-    if !in_address.iter().all(|broker| in_flag.contains(broker)) {
+    if in_address.iter().any(|broker| !in_flag.contains(broker))
+        || in_flag.iter().any(|broker| !in_address.contains(broker))
+    {
         return Err(Error::Usage(format!(
             "{address} names other brokers than --bootstrap {brokers}; leave out --bootstrap, or give only the group's name"
         )));

@@ -55,12 +55,12 @@ pub(super) fn plan(
     options.check_for_groups()?;
     let source_reader =
         Pipeline::resolve(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
-    // Beside an address, a plain name means a group in the same cluster. In a copy by record, that is
-    // probably a mistake.
-    if matches!(mapping.places, Places::ByRecord(_))
-        && source_reader.is_none()
+    // Beside an address, a plain name means a group in the same cluster. That is probably a mistake in a copy by
+    // record, and if the settings name another cluster.
+    if source_reader.is_none()
         && from_profile.is_none()
         && is_address(&names[0]) != is_address(&names[1])
+        && (matches!(mapping.places, Places::ByRecord(_)) || has_two_clusters(session, &names)?)
     {
         return Err(Error::Usage(
             "only one group has an address; give both as kafka://HOST/GROUP, or use --from-profile"
@@ -126,6 +126,13 @@ pub(super) fn plan(
     let mut change = GroupChange::new(session, cluster, plan.into_iter().collect())?;
     change.source_reading = reading.map(|reading| reading.renamed(&map));
     Ok(Prepared::new(session, options, Kind::Copy, change))
+}
+
+/// Whether the session names a cluster, and an address among the names is in another.
+fn has_two_clusters(session: &Session, names: &[String]) -> Result<bool, Error> {
+    let Some(pipeline) = Pipeline::resolve(session, names)? else { return Ok(false) };
+    let are_all_kafka = pipeline.addresses.iter().all(is_kafka);
+    Ok(are_all_kafka && session.named_brokers()?.is_some() && kafka_groups(session, names)?.is_none())
 }
 
 /// Returns the session of the source, if it needs one of its own, and the session of the target.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use milepost_kafka_admin::snapshot::Snapshot;
-use milepost_positions::{Address, Saved};
+use milepost_positions::Saved;
 
 use crate::addresses::{self, is_address, is_kafka, is_other_system};
 use crate::pipeline::{KafkaGroups, Pipeline, check_groups, kafka_groups};
-use crate::{Error, Session, quote};
+use crate::{Error, Session};
 
 /// What a restore moves.
 pub(super) enum Chosen {
@@ -42,7 +42,7 @@ pub(super) fn choose(session: &Session, snapshot: &Snapshot, names: &[String]) -
     let Some(group) = readers.iter().find(|saved| is_kafka(&saved.address)) else {
         return Ok(Chosen::Readers(readers));
     };
-    check_one_server(session, snapshot, &readers)?;
+    check_one_server(&readers)?;
 
     let mut session = session.clone();
     if !names_brokers {
@@ -91,22 +91,15 @@ fn named_readers(readers: &[Saved], names: &[String]) -> Result<Vec<Saved>, Erro
     Ok(indexes.into_iter().map(|index| readers[index].clone()).collect())
 }
 
-/// Refuses Kafka groups beside readers of another server, and lists a command for each server.
-fn check_one_server(session: &Session, snapshot: &Snapshot, readers: &[Saved]) -> Result<(), Error> {
+/// Refuses Kafka groups beside readers of another server.
+fn check_one_server(readers: &[Saved]) -> Result<(), Error> {
     let servers: BTreeSet<String> = readers.iter().map(|saved| saved.address.server()).collect();
     if servers.len() == 1 {
         return Ok(());
     }
-
-    let flags = session.snapshots_flag() + &session.with_bootstrap(None).cluster_flags();
-    let mut message =
-        "a restore changes one Kafka cluster, or only other systems; run one for each:".to_owned();
-    for server in servers {
-        let there = readers.iter().map(|saved| &saved.address).filter(|address| address.server() == server);
-        let addresses: Vec<String> = there.map(Address::to_string).collect();
-        let operands = [&snapshot.header.name].into_iter().chain(&addresses).map(String::as_str);
-        message.push_str("\n  ");
-        message.push_str(&quote::command("group snapshot restore", operands, &flags));
-    }
-    Err(Error::Usage(message))
+    Err(Error::Usage(format!(
+        "a restore changes one Kafka cluster, or only other systems; repeat the command for each server, \
+         with its address or its readers after the snapshot: {}",
+        Vec::from_iter(servers).join(" ")
+    )))
 }
