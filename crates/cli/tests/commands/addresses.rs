@@ -70,7 +70,7 @@ fn the_address_of_a_group_gets_the_answer_of_its_name() {
         ("group config GROUP", 0),
         ("group retention GROUP", 0),
         ("group history GROUP --columns id,what", 0),
-        ("trace t:0 --offset 0 --group GROUP", 0),
+        ("trace t:0 0 --group GROUP", 0),
         ("doctor GROUP --format csv", 0),
         ("group reset GROUP earliest --dry-run", 2),
         ("group reset GROUP earliest --all-topics --dry-run", 0),
