@@ -19,7 +19,7 @@ use crate::{confirm, output};
 pub(crate) struct AlterationFlags {
     /// Do not ask; required without a terminal
     #[arg(long, short)]
-    yes: bool,
+    pub(crate) yes: bool,
     /// Show the plan, but change nothing
     #[arg(long, conflicts_with = "yes")]
     pub(crate) dry_run: bool,

@@ -8,6 +8,7 @@ use milepost_kafka_admin::plan::removal::Removal;
 use milepost_kafka_admin::{Reason, few, shown_name};
 use milepost_model::Timestamp;
 use milepost_ops::inspect::at_risk::{self, AtRisk, Doomed, GroupAtRisk};
+use milepost_ops::{Error, Session};
 
 use crate::failure::{Failure, say, say_above};
 use crate::report;
@@ -25,8 +26,13 @@ const COLUMNS: &[Column<GroupAtRisk>] = &[
 
 /// Prints the possible losses on standard error, and returns sentences about them that can precede a
 /// question. The result is empty if there are none.
-pub(crate) fn show(cluster: &mut Cluster, topics: &[String], removal: Removal) -> Result<String, Failure> {
-    let AtRisk { groups, gap } = find(cluster, topics, removal)?;
+pub(crate) fn show(
+    session: &Session,
+    cluster: &mut Cluster,
+    topics: &[String],
+    removal: Removal,
+) -> Result<String, Failure> {
+    let AtRisk { groups, gap } = find(session, cluster, topics, removal)?;
     let mut sentences = String::new();
 
     if !groups.is_empty() {
@@ -66,27 +72,25 @@ pub(crate) fn show(cluster: &mut Cluster, topics: &[String], removal: Removal) -
     Ok(sentences)
 }
 
-fn find(cluster: &mut Cluster, topics: &[String], removal: Removal) -> Result<AtRisk, Failure> {
+fn find(
+    session: &Session,
+    cluster: &mut Cluster,
+    topics: &[String],
+    removal: Removal,
+) -> Result<AtRisk, Failure> {
     let doomed = match removal {
         Removal::OlderThan(age_ms) => {
             Doomed::Before(Timestamp(cluster.clock().now().0.saturating_sub(age_ms).max(0)))
         }
-        Removal::Compaction | Removal::BySize | Removal::Any => Doomed::All,
+        Removal::BySize(kept_count) => Doomed::AllButLast(kept_count),
+        Removal::Compaction | Removal::Any => Doomed::AllButLast(0),
     };
-    let mut found = match at_risk::find(cluster, topics, doomed) {
-        Ok(found) => found,
-        Err(error @ ClientError::Stopped) => return Err(error.into()),
+    match at_risk::find(session, cluster, topics, doomed) {
+        Ok(found) => Ok(found),
+        Err(error @ Error::Stopped) => Err(error.into()),
         // The change needs no permission on groups, and must also work while their coordinators are down.
-        Err(error) => AtRisk { groups: Vec::new(), gap: Some(Reason::from(error)) },
-    };
-
-    // The limit may be far above the size of the partitions, and then deletes nothing.
-    if removal == Removal::BySize {
-        for group in &mut found.groups {
-            group.loses = None;
-        }
+        Err(error) => Ok(AtRisk { groups: Vec::new(), gap: Some(Reason::other(error.to_string())) }),
     }
-    Ok(found)
 }
 
 fn is_known_as_compacted(cluster: &mut Cluster, topic: &str) -> Result<bool, Failure> {
@@ -106,9 +110,7 @@ const fn heading(removal: Removal) -> &'static str {
         Removal::Compaction => {
             "WARNING: these groups may lose unread records: tombstones, those without a key, and those whose key has a later one:"
         }
-        Removal::BySize => {
-            "WARNING: these groups have unread records; their loss depends on the partitions' sizes, which were not checked:"
-        }
+        Removal::BySize(_) => "WARNING: these groups may lose unread records, if those are large enough:",
         Removal::OlderThan(_) | Removal::Any => {
             "WARNING: these groups may lose records that they have not read:"
         }

@@ -18,18 +18,10 @@ const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 /// # Errors
 /// A usage error without a terminal, and a failure with the message `otherwise` for any other answer.
 pub(crate) fn ask(question: &str, otherwise: &str, stop: &Stop) -> Result<(), Failure> {
-    let stdin = io::stdin();
-    if !host::is_terminal(&stdin) {
+    if !host::is_terminal(&io::stdin()) {
         return Err(Failure::Usage(format!("{question} There is no terminal to confirm on; use --yes")));
     }
-    let unasked = |error: io::Error| unreadable(&error);
-    let mut stderr = io::stderr();
-    write!(stderr, "{} Type yes to confirm: ", visible(question)).map_err(unasked)?;
-    stderr.flush().map_err(unasked)?;
-    wait_for_input(stop)?;
-    let mut answer = String::new();
-    stdin.lock().read_line(&mut answer).map_err(unasked)?;
-    match answer.trim() {
+    match answer(&format!("{question} Type yes to confirm:"), stop)?.as_str() {
         "yes" => Ok(()),
         almost @ ("y" | "Y" | "Yes" | "YES") => {
             say(&format!("{almost} does not confirm; run the command again, and type yes"));
@@ -37,6 +29,18 @@ pub(crate) fn ask(question: &str, otherwise: &str, stop: &Stop) -> Result<(), Fa
         }
         _ => Err(Failure::Failed(otherwise.to_owned())),
     }
+}
+
+/// Shows a prompt on the terminal, and returns the line that the person types.
+pub(crate) fn answer(prompt: &str, stop: &Stop) -> Result<String, Failure> {
+    let unasked = |error: io::Error| unreadable(&error);
+    let mut stderr = io::stderr();
+    write!(stderr, "{} ", visible(prompt)).map_err(unasked)?;
+    stderr.flush().map_err(unasked)?;
+    wait_for_input(stop)?;
+    let mut line = String::new();
+    io::stdin().lock().read_line(&mut line).map_err(unasked)?;
+    Ok(line.trim().to_owned())
 }
 
 /// Names a cluster in a question, by its brokers as the user has named them.

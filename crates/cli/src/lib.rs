@@ -10,6 +10,7 @@ mod bugs;
 mod cluster_flags;
 mod commands;
 mod confirm;
+mod consent;
 mod documents;
 mod exit_code;
 mod failure;

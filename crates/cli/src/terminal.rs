@@ -69,7 +69,7 @@ pub(crate) fn user(session: &Session) -> String {
 /// Writes warnings to standard error. Only a possible loss has capital letters.
 pub(crate) fn say_warnings(warnings: &[Remark]) {
     for warning in Remark::fold(warnings) {
-        let label = if warning.may_lose_records { "WARNING" } else { "warning" };
+        let label = if warning.may_lose_records() { "WARNING" } else { "warning" };
         say(&format!("{label}: {}", remarks::sentence(&warning)));
     }
 }

@@ -22,6 +22,15 @@ pub(crate) fn typed_with(word: &str, others: &[&str]) -> Option<String> {
     replaced(&typed()?, word, others)
 }
 
+/// The typed command, with a further flag.
+pub(crate) fn typed_with_flag(flag: &str, value: &str) -> Option<String> {
+    let words = typed()?;
+    let (flags, operands) = words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+    Some(line(
+        flags.iter().map(String::as_str).chain([flag, value]).chain(operands.iter().map(String::as_str)),
+    ))
+}
+
 /// The words of the command line. `None` if they are not UTF-8, because such a command cannot be printed for
 /// pasting.
 fn typed() -> Option<Vec<String>> {

@@ -10,11 +10,13 @@ use milepost_client::settings::{self, Kind, Mode};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::removal::{Removal, removals};
 use milepost_kafka_admin::plan::settings::{Change, plan};
+use milepost_ops::Code;
 use milepost_ops::pipeline::check_groups;
 use milepost_ops::quote;
 
 use crate::alteration::{Alteration, AlterationFlags};
 use crate::at_risk;
+use crate::consent::AcceptFlags;
 use crate::documents::VERSION;
 use crate::documents::administration::{Setting, SettingChange, SettingList};
 use crate::failure::{Failure, say};
@@ -33,6 +35,8 @@ pub(crate) struct TopicConfig {
     topic: String,
     #[command(flatten)]
     flags: ConfigFlags,
+    #[command(flatten)]
+    accept: AcceptFlags,
 }
 
 /// The flags of `group config`.
@@ -68,7 +72,7 @@ pub(super) fn parse_setting(text: &str) -> Result<(String, String), String> {
 }
 
 pub(super) fn run_for_topic(command: &TopicConfig) -> Result<(), Failure> {
-    command.flags.run(Kind::Topic, &command.topic)
+    command.flags.run(Kind::Topic, &command.topic, &command.accept)
 }
 
 impl GroupConfig {
@@ -95,7 +99,7 @@ pub(super) fn run_for_group(command: &GroupConfig) -> Result<(), Failure> {
             "{name} can let retention delete unread records; change it with `milepost group protect`, which shows them first"
         )));
     }
-    flags.run(Kind::Group, &command.group)
+    flags.run(Kind::Group, &command.group, &AcceptFlags::default())
 }
 
 const SETTINGS: &[Column<Setting>] = &[
@@ -114,14 +118,14 @@ const CHANGES: &[Column<SettingChange>] = &[
 ];
 
 impl ConfigFlags {
-    fn run(&self, kind: Kind, name: &str) -> Result<(), Failure> {
+    fn run(&self, kind: Kind, name: &str, accept: &AcceptFlags) -> Result<(), Failure> {
         if name.is_empty() {
             return Err(Failure::Usage(format!("the name of the {} is empty; give a name", kind.word())));
         }
         if self.set.is_empty() && self.unset.is_empty() {
             self.show(kind, name)
         } else {
-            self.change(kind, name)
+            self.change(kind, name, accept)
         }
     }
 
@@ -137,9 +141,10 @@ impl ConfigFlags {
         report.show(&document, SETTINGS, &document.settings, IfEmpty::Say(&if_empty))
     }
 
-    fn change(&self, kind: Kind, name: &str) -> Result<(), Failure> {
+    fn change(&self, kind: Kind, name: &str, accept: &AcceptFlags) -> Result<(), Failure> {
         self.alteration.report.check_columns(CHANGES)?;
-        let mut cluster = self.alteration.cluster.connect()?;
+        let session = self.alteration.cluster.session()?;
+        let mut cluster = session.connect()?;
         let current = settings::describe(&mut cluster, kind, name)?;
         let changes = plan(&current, &self.set, &self.unset)?;
         let pairs: Vec<_> =
@@ -154,7 +159,10 @@ impl ConfigFlags {
         }
         let mut losers = String::new();
         if let Some(removal) = removals.iter().map(|(_, removal)| *removal).reduce(Removal::and) {
-            losers = at_risk::show(&mut cluster, &[name.to_owned()], removal)?;
+            losers = at_risk::show(&session, &mut cluster, &[name.to_owned()], removal)?;
+        }
+        if self.alteration.yes && !losers.is_empty() {
+            accept.require(Code::Retention)?;
         }
 
         let what = format!("{} of the {} {name}", counted(changes.len(), "setting"), kind.word());

@@ -359,8 +359,7 @@ fn folded_events<'a>(found: impl Iterator<Item = &'a Finding>) -> Vec<Finding> {
         if let Some(group) = &line.subject.group
             && alike.iter().any(|finding| finding.read != line.read)
         {
-            let skipped = Command::new("consume", &[]).with("--skipped", group.clone());
-            line.read = Some(skipped.with("--isolation", "read-committed"));
+            line.read = Some(Command::new("consume", &[]).with("--skipped", group.clone()));
         }
         line
     };

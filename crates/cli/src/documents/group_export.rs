@@ -35,6 +35,8 @@ pub(super) struct Header {
     created_ms: i64,
     /// Id of the cluster; null if it is not known.
     cluster_id: Option<String>,
+    /// Number of the lines that follow; only in the first line. An import refuses a file with fewer.
+    rows: u64,
 }
 
 #[derive(Debug, Deserialize, Serialize, JsonSchema)]

@@ -118,11 +118,8 @@ fn all() -> Vec<Described> {
         described::<topics::TopicList>(&["topic list"], Form::Document),
         described::<topics::TopicDescribe>(&["topic describe"], Form::Document),
         described::<topics::TopicCreate>(&["topic create"], Form::Document),
-        described::<topics::TopicAlter>(&["topic alter"], Form::Document),
-        described::<milepost_ops::documents::init_offsets::PartitionChange>(
-            &["topic alter --init-offsets"],
-            Form::Document,
-        ),
+        described::<topics::TopicAlter>(&["topic alter --no-init-offsets"], Form::Document),
+        described::<milepost_ops::documents::init_offsets::PartitionChange>(&["topic alter"], Form::Document),
         described::<topics::TopicDelete>(&["topic delete"], Form::Document),
         described::<administration::SettingList>(&["topic config", "group config"], Form::Document),
         described::<Altered<administration::SettingChange>>(SETTING_CHANGES, Form::Document),

@@ -31,6 +31,11 @@ fn name_of_tool(program: Option<&OsString>) -> Option<String> {
     name.starts_with("kafka-").then(|| name.to_owned())
 }
 
+/// Whether the program runs under the name of one of Kafka's tools, and so must behave as that does.
+pub(crate) fn is_kafkas_tool() -> bool {
+    name_of_tool(crate::host::arguments().first()).is_some()
+}
+
 /// Parses the command line of one of Kafka's tools.
 fn parse_like_kafka<A: Parser>(tool: &str, typed: &[OsString]) -> Result<A, ExitCode> {
     let arguments = typed.iter().skip(1).map(|word| word.to_string_lossy().into_owned());

@@ -189,7 +189,7 @@ fn a_restore_takes_nothing_from_a_copy_of_its_cluster() {
     }
     // The snapshot of one address leads to that cluster, although the environment names the original.
     server.run(&["group", "snapshot", "create", &copied, "--name", "copy"]).ok();
-    copy.run(&["group", "reset", "g", "0", "--all-topics", "--yes"]).ok();
+    copy.run(&["group", "reset", "g", "4", "--all-topics", "--yes"]).ok();
     server.run(&["group", "snapshot", "restore", "copy", "--yes"]).ok();
     assert_eq!([positions(&server, "g"), positions(&copy, "g")], [["1", "1"], ["3", "3"]]);
 
@@ -266,7 +266,7 @@ fn a_profile_names_a_pipeline_and_an_unreachable_part_hides_nothing() {
         "g"
     );
 
-    server.run(&["topic", "alter", "t", "--partitions", "3", "--yes"]).ok();
+    server.run(&["topic", "alter", "t", "--partitions", "3", "--no-init-offsets", "--yes"]).ok();
     server.run_with(&["produce", "t", "--partition", "2"], "a\n").ok();
     let checked = server.run(&["doctor", "--profile", "p"]);
     assert!(

@@ -8,7 +8,7 @@ use crate::commands::support::{Ran, Server, eventually};
 
 fn server_with_ten() -> Server {
     let server = Server::start();
-    server.run(&["topic", "create", "t"]).ok();
+    server.run(&["topic", "create", "t", "--config", "retention.ms=-1"]).ok();
     let lines: String =
         (0..10).map(|n| format!("{{\"value\":\"v{n}\",\"timestamp\":{}}}\n", 1000 * (n + 1))).collect();
     server.run_with(&["produce", "t", "--format", "json"], &lines).ok();

@@ -38,12 +38,15 @@ fn a_topic_with_state_gets_no_all_clear() {
 #[test]
 fn the_list_of_groups_fits_the_setting_and_the_policy() {
     let server = server_with_groups(&[("billing", 0)]);
-    let by_size = plan(&server, "topic config orders --set retention.bytes=1000000000000");
-    assert!(by_size.contains("billing orders 0 2 unknown"), "{by_size}");
+    let roomy = plan(&server, "topic config orders --set retention.bytes=1000000000");
+    assert!(!roomy.contains("billing"), "{roomy}");
+    let for_one_batch = plan(&server, "topic config orders --set retention.bytes=1500000");
+    assert!(for_one_batch.contains("billing orders 0 2 1"), "{for_one_batch}");
 
-    let compact =
-        "topic config orders --set cleanup.policy=compact --set min.compaction.lag.ms=9000000 --yes";
-    server.run(&compact.split(' ').collect::<Vec<_>>()).ok();
+    let compact = ["--set", "cleanup.policy=compact", "--set", "min.compaction.lag.ms=9000000"];
+    server
+        .run(&[&["topic", "config", "orders", "--yes", "--accept", "retention"], &compact[..]].concat())
+        .ok();
     let by_compaction = plan(&server, "topic config orders --unset min.compaction.lag.ms");
     assert!(by_compaction.contains("billing orders 0 2 2"), "{by_compaction}");
     let harmless = plan(&server, "topic config orders --set retention.ms=1 --set retention.bytes=1");

@@ -79,7 +79,9 @@ fn describe_doctor_and_reset_say_that_the_real_position_is_elsewhere() {
 
     // The first reset keeps the mark.
     for target in ["earliest", "latest"] {
-        let ran = server.run(&["group", "reset", "copy", target, "--topic", "t:0", "--yes"]);
+        let reset = ["group", "reset", "copy", target, "--topic", "t:0", "--yes"];
+        assert_eq!(server.run(&reset).code, 1);
+        let ran = server.run(&[&reset[..], &["--accept", "position-elsewhere"]].concat());
         assert!(ran.code == 0 && ran.stderr.contains(SAYS) && ran.stderr.contains(FIX), "{ran:?}");
     }
 

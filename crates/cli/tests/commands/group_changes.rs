@@ -53,8 +53,8 @@ fn all_forms_of_a_target_work() {
         ("@-0s", 10),
     ];
     for (target, expected) in targets {
-        let document =
-            server.run(&["group", "reset", "g", target, "--all", "--yes", "--format", "json"]).json();
+        let reset = ["group", "reset", "g", target, "--topic", "t:0", "--yes", "--accept", "skips-records"];
+        let document = server.run(&[&reset[..], &["--format", "json"]].concat()).json();
         let partition = &document["groups"][0]["partitions"][0];
         assert_eq!(
             (&partition["new_offset"], &partition["result"]),
@@ -63,7 +63,7 @@ fn all_forms_of_a_target_work() {
         );
         assert_eq!(offset(&server, "g"), expected, "{target}");
     }
-    server.run(&["group", "reset", "g", "group:other", "--all", "--yes"]).ok();
+    server.run(&["group", "reset", "g", "group:other", "--topic", "t:0", "--yes"]).ok();
     assert_eq!(committed(&server, "g"), committed(&server, "other"), "with epoch and metadata");
 }
 
@@ -117,7 +117,7 @@ fn the_times_of_the_repeated_records_are_shown() {
 }
 
 #[test]
-fn an_offset_outside_of_the_log_is_clamped_and_a_missing_topic_hides_nothing() {
+fn an_offset_outside_of_the_log_is_clamped_and_a_missing_partition_refuses_the_change() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, "")]);
     let late = ["group", "reset", "g", "@2099-01-01T00:00Z", "--topic", "t", "--dry-run"];
@@ -130,6 +130,8 @@ fn an_offset_outside_of_the_log_is_clamped_and_a_missing_topic_hides_nothing() {
     assert_eq!(ran.code, 1, "{ran:?}");
     assert!(ran.stderr.contains("t:0: offset 500 is outside the log; using 10"), "{ran:?}");
     assert!(ran.stderr.contains("t:7") && ran.stderr.contains("[UNKNOWN_TOPIC_OR_PARTITION]"), "{ran:?}");
+    assert_eq!(offset(&server, "g"), 4);
+    server.run(&["group", "reset", "g", "500", "--topic", "t:0", "--yes"]).ok();
     assert_eq!(offset(&server, "g"), 10);
 }
 
@@ -232,10 +234,23 @@ fn groups_are_created_copied_and_deleted() {
 
     server.run(&["topic", "create", "u"]).ok();
     server.run(&["group", "copy", "made", "copied", "--yes"]).ok();
-    assert_eq!(committed(&server, "copied"), committed(&server, "made"));
+    let copied = committed(&server, "copied");
+    assert_eq!(copied[..1], committed(&server, "made"));
+    assert_eq!(copied[1].1, 0, "the empty partition gets its start");
     // The other topic is empty, and no offset is ever written after its end.
-    let ran =
-        server.run(&["group", "copy", "made", "mapped", "--map-topic", "t=u", "--yes", "--format", "json"]);
+    let ran = server.run(&[
+        "group",
+        "copy",
+        "made",
+        "mapped",
+        "--map-topic",
+        "t=u",
+        "--yes",
+        "--accept",
+        "uncertain-copy",
+        "--format",
+        "json",
+    ]);
     assert!(ran.stderr.contains("u:0: offset 6 is outside the log; using 0"), "{ran:?}");
     assert_eq!(ran.json()["groups"][0]["partitions"][0]["clamped_from"], 6);
 
@@ -245,7 +260,7 @@ fn groups_are_created_copied_and_deleted() {
     assert_eq!(names(), ["made"]);
     undo(&server, &undo_line);
     assert_eq!(names(), ["copied", "made", "mapped"]);
-    assert_eq!(committed(&server, "copied"), committed(&server, "made"));
+    assert_eq!(committed(&server, "copied"), copied);
 }
 
 #[test]

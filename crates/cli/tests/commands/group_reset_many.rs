@@ -68,10 +68,10 @@ fn skipped_groups_are_reported_with_the_reason_in_a_few_lines() {
     let ran = server.run(&["group", "reset", "--match", ".", &file, "--dry-run"]);
     let words = format!("skipped (no offsets in {}): g1, g2, g3, g4, g5 and 2 others", path.display());
     assert!(ran.stderr.contains(&words), "{ran:?}");
-    let ran = server.run(&["group", "reset", "--match", ".", "latest", "--all", "--dry-run"]);
-    let told = |words: &str| ran.stderr.lines().filter(|line| line.contains(words)).count();
-    assert_eq!(told("has no usable offset in t:1"), 5, "{ran:?}");
-    assert_eq!(told("and 3 more like this"), 1, "{ran:?}");
+    server.run_with(&["produce", "t", "--partition", "1"], "unread\n").ok();
+    let ran = server.run(&["group", "reset", "--match", ".", "2", "--all", "--dry-run"]);
+    assert_eq!(ran.stderr.matches("would have no usable offset in t:1").count(), 1, "{ran:?}");
+    assert!(ran.stderr.contains("and 7 more like this"), "{ran:?}");
 }
 
 #[test]

@@ -60,7 +60,9 @@ fn a_retention_that_lets_offsets_expire_at_once_needs_a_confirmation_and_leaves_
         "{unasked:?}"
     );
     assert_eq!(retention(&server, &[]), "g,1d,group,7d,-");
-    let done = server.run(&["group", "retention", "g", "5m", "--yes", "--format", "json"]).json();
+    let done = server
+        .run(&["group", "retention", "g", "5m", "--yes", "--accept", "retention", "--format", "json"])
+        .json();
     assert_eq!(done["retention_minutes"], 5);
     assert!(done["undo"].as_str().unwrap().contains("snapshot restore retention-g-"), "{done}");
 }
@@ -71,7 +73,7 @@ fn the_end_of_a_protection_warns_if_the_earlier_retention_lets_offsets_expire_at
     commit(&server, "g", &[(0, 4, None, "")]);
     server.run(&["group", "protect", "g", "--yes"]).ok();
     retention(&server, &["5m", "--yes"]);
-    let done = server.run(&["group", "protect", "g", "--off", "--yes"]);
+    let done = server.run(&["group", "protect", "g", "--off", "--yes", "--accept", "retention"]);
     assert!(done.stderr.contains("get their earlier retention back: this retention lets 1"), "{done:?}");
     assert!(format!("{}{}", done.stdout, done.stderr).contains("snapshot restore"), "{done:?}");
 }

@@ -189,7 +189,9 @@ fn undo_a_reset(server: &Server) {
         ],
     );
     assert_eq!(committed(server, "g"), restored);
-    run_printed(server, line_with(&undone, "undo: "), &["--yes"]).ok();
+    let redo = line_with(&undone, "undo: ");
+    assert_says(&run_printed(server, redo, &["--yes"]), 1, &["--accept skips-records"]);
+    run_printed(server, redo, &["--yes", "--accept", "skips-records"]).ok();
     assert_eq!(committed(server, "g")[1].1, 3, "the snapshot of the undo has both offsets");
 }
 
@@ -219,7 +221,8 @@ fn the_fixes_of_two_skips_in_any_order_lose_no_record() {
     };
     assert_says(&undo(2), 0, &["that is done already"]);
     assert_eq!(committed(&server, "g"), at(1));
-    assert_says(&undo(3), 0, &["WARNING: t:0: the undo skips up to 6 records"]);
+    assert_says(&undo(3), 1, &["WARNING: t:0: the undo skips up to 6 records", "--accept skips-records"]);
+    assert_eq!(committed(&server, "g"), at(1));
 }
 
 #[test]
@@ -382,21 +385,21 @@ fn go_back_to_a_time(server: &Server) {
         &["group reset g position@2"],
     );
     server.run(&["group", "create", "new", &named, "--yes"]).ok();
-    assert_eq!(committed(server, "new"), at(3));
+    assert_eq!(committed(server, "new")[..1], at(3));
 
     let moved = server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]);
     assert_says(&moved, 0, &["the positions are exact", "no offset in t:1"]);
-    assert_eq!(committed(server, "g"), at(3));
+    assert_eq!(committed(server, "g"), committed(server, "new"));
     delete(server);
     server.run(&["group", "reset", "g", &own, "--all-topics", "--yes"]).ok();
-    assert_eq!(committed(server, "g"), at(3));
+    assert_eq!(committed(server, "g"), committed(server, "new"));
 
     let refused =
         |group: &str, target: &str| server.run(&["group", "reset", group, target, "--all-topics", "--yes"]);
     assert_says(&refused("g", "position@-30d"), 1, &["t:0: the history does not have the position at"]);
     assert_says(&refused("g", "position@2999-01-01T00:00Z"), 2, &["is in the future"]);
     assert_says(&refused("nobody", &own), 1, &["nobody: the history has no position of this group"]);
-    assert_eq!(committed(server, "g"), at(3));
+    assert_eq!(committed(server, "g"), committed(server, "new"));
 }
 
 #[test]
@@ -537,7 +540,10 @@ fn a_second_undo_says_which_change_it_repeats_and_fails_strict() {
             server.run(&["group", "undo", "g", "--yes", "--strict", "--snapshots", &elsewhere]);
         assert_says(&by_colleague, 1, &["and so repeats the reset "]);
 
-        let second = server.run(&["group", "undo", "g", "--yes", "--format", "json"]).json();
+        assert_says(&server.run(&["group", "undo", "g", "--yes"]), 1, &["--accept repeats-change"]);
+        let second = server
+            .run(&["group", "undo", "g", "--yes", "--accept", "repeats-change", "--format", "json"])
+            .json();
         assert_eq!(second["warnings"][0]["code"], "repeats-change");
         assert_eq!(committed(&server, "g")[0].1, 0);
     }

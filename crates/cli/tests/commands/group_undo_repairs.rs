@@ -232,7 +232,7 @@ fn a_second_undo_is_refused_if_polls_and_the_offsets_topic_both_show_the_first()
 }
 
 #[test]
-fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_does_not_ask() {
+fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_needs_consent() {
     for server in servers() {
         consume(&server, &[(0, 3)]);
         change(&server, "group reset g +1 --topic t:0");
@@ -243,7 +243,8 @@ fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_does_not_ask() {
                 &["never have read (offset 3)"],
             );
         }
-        run(&server, "group undo g --yes").ok();
+        assert_says(&run(&server, "group undo g --yes"), 1, &["--accept skips-records"]);
+        run(&server, "group undo g --yes --accept skips-records").ok();
         assert_eq!(offsets(&server), [4]);
     }
 }

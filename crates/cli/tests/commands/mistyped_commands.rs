@@ -42,7 +42,8 @@ fn offsets_of_a_recreated_topic_are_skipped() {
         assert!(ran.stderr.contains("t:0: the topic was recreated since"), "{ran:?}");
         let document: Value = serde_json::from_str(&ran.stdout).unwrap();
         let group = &document["groups"][0];
-        assert_eq!((&group["partitions"], &group["left_out"][0]["partition"]), (&json!([]), &json!(0)));
+        assert_eq!((&document["stage"], &group["left_out"][0]["partition"]), (&json!("planned"), &json!(0)));
+        assert_eq!(server.run(&["group", "list", "--no-headers"]).stdout, "");
     }
     // An offset that is found by its timestamp is still valid.
     server.run(&["group", "import", &exported, "--by-time", "--yes"]).ok();
@@ -102,7 +103,7 @@ fn mistyped_names_are_refused_before_a_plan_is_made() {
 }
 
 #[test]
-fn a_restore_reproduces_offsets_and_deletes_later_ones() {
+fn a_restore_reproduces_offsets_and_leaves_no_partition_without_one() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, "m")]);
     let before = committed(&server, "g");
@@ -111,8 +112,10 @@ fn a_restore_reproduces_offsets_and_deletes_later_ones() {
     let diff = server.run(&["group", "snapshot", "diff", "s", "--no-headers"]).lines();
     assert_eq!(diff, ["g  t  0  4  4  epoch, metadata", "g  t  1  -  0  -"]);
     let text = server.run(&["group", "snapshot", "restore", "s", "--yes"]).ok();
-    assert!(text.contains("deletes") && text.contains("g: 2 partitions verified"), "{text}");
-    assert_eq!(committed(&server, "g"), before, "an offset without an epoch is restored without one");
+    assert!(text.contains("g: 2 partitions verified"), "{text}");
+    let restored = committed(&server, "g");
+    assert_eq!(restored[..1], before, "an offset without an epoch is restored without one");
+    assert_eq!(restored[1].1, 0, "the empty partition gets its start");
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap();
     undo(&server, line);
     assert_eq!(committed(&server, "g").len(), 2);
@@ -131,14 +134,14 @@ fn an_undo_changes_only_what_the_command_changed() {
 }
 
 #[test]
-fn partitions_that_the_source_group_lacks_are_reported() {
+fn nothing_is_written_if_the_source_group_lacks_a_partition() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, ""), (1, 0, None, "")]);
     commit(&server, "other", &[(0, 7, None, "")]);
     let ran = server.run(&["group", "reset", "g", "group:other", "--topic", "t", "--yes"]);
     assert_eq!(ran.code, 1, "{ran:?}");
     assert!(ran.stderr.contains("the source has no offset for t:1"), "{ran:?}");
-    assert_eq!((&committed(&server, "g")[0].1, &committed(&server, "g")[1].1), (&json!(7), &json!(0)));
+    assert_eq!((&committed(&server, "g")[0].1, &committed(&server, "g")[1].1), (&json!(4), &json!(0)));
 }
 
 #[test]
@@ -157,5 +160,21 @@ fn the_help_lists_undelete_and_the_history_of_offsets() {
     for (parent, name) in [("group", "undelete"), ("offsets", "history")] {
         assert!(help(&[parent, "-h"]).contains(name), "{name}");
         assert!(help(&[parent, name, "-h"]).contains(&format!("Usage: milepost {parent} {name}")), "{name}");
+    }
+}
+
+#[test]
+fn a_mistaken_selection_changes_nothing() {
+    let server = server();
+    commit(&server, "latest", &[(0, 4, None, ""), (1, 0, None, "")]);
+    for (line, code, words) in [
+        ("group reset latest 8 --topic t:0,1,2", 1, "the target is missing in 1 partition"),
+        ("group delete --match test-?", 1, "--accept shell-pattern"),
+        ("group delete --match test-|", 2, "an empty alternative"),
+        ("topic alter t --partitions 3 --exclude-group lateest", 1, "--accept unmatched-exclusion"),
+    ] {
+        let ran = server.run(&[line.split(' ').collect(), vec!["--yes"]].concat());
+        assert!(ran.code == code && ran.stderr.contains(words), "{ran:?}");
+        assert_eq!(server.run(&["group", "export", "latest", "--as", "csv"]).ok(), "t,0,4\nt,1,0\n");
     }
 }

@@ -62,6 +62,7 @@ mod serve;
 mod support;
 mod test_mode;
 mod text_files;
+mod tiered_storage;
 mod token_login;
 mod topics;
 mod trace;

@@ -27,7 +27,15 @@ fn a_name_with_a_blank_at_its_end_is_another_group() {
     assert_eq!(offsets(&server, &["pay", "pay ", "zed"]), [9, 2, 1]);
     let path = server.folder.path().join("pay.csv");
     std::fs::write(&path, "\"pay \",t,0,7\npay,t,0,8\n").unwrap();
-    let ran = server.run(&["group", "reset", "pay ", &format!("file:{}", path.display()), "--yes"]);
+    let ran = server.run(&[
+        "group",
+        "reset",
+        "pay ",
+        &format!("file:{}", path.display()),
+        "--yes",
+        "--accept",
+        "skips-records",
+    ]);
     assert!(ran.stderr.contains("skipped the rows of pay, because case and blanks"), "{ran:?}");
     ran.ok();
     assert_eq!(offsets(&server, &["pay", "pay "]), [9, 7]);
@@ -90,7 +98,7 @@ fn our_own_csv_and_json_are_imported() {
             .run(&["group", "reset", "#g", "6", "--topic", "t:0", "--dry-run", "--format", format])
             .ok();
         for (file, offset) in [(plan, 6), (described, 4)] {
-            server.run_with(&["group", "import", "-", "--yes"], &file).ok();
+            server.run_with(&["group", "import", "-", "--yes", "--accept", "skips-records"], &file).ok();
             assert_eq!(offsets(&server, &["#g"]), [offset], "{file}");
         }
     }
@@ -99,13 +107,13 @@ fn our_own_csv_and_json_are_imported() {
 #[test]
 fn an_export_has_the_group_column_unless_a_single_group_was_named() {
     let server = server();
-    commit(&server, "only", &[(0, 3, None, "")]);
+    commit(&server, "only", &[(0, 3, None, ""), (1, 0, None, "")]);
     for asked in [["--all"].as_slice(), &["--match", "^only$"], &["--idle"]] {
         let exported = server.run(&[&["group", "export", "--as", "csv"], asked].concat()).ok();
-        assert_eq!(exported, "only,t,0,3\n", "{asked:?}");
+        assert_eq!(exported, "only,t,0,3\nonly,t,1,0\n", "{asked:?}");
         server.run_with(&["group", "import", "-", "--yes"], &exported).ok();
     }
-    assert_eq!(server.run(&["group", "export", "only", "--as", "csv"]).ok(), "t,0,3\n");
+    assert_eq!(server.run(&["group", "export", "only", "--as", "csv"]).ok(), "t,0,3\nt,1,0\n");
 }
 
 #[test]
@@ -125,7 +133,7 @@ fn files_of_other_programs_are_read() {
         "# kept on monday\ng,t,0,4\ng,t,1,0\n".to_owned(),
         format!("{mark}Group;Topic;Partition;Offset\r\ng;t;0;4\r\ng;t;1;0\r\n"),
     ] {
-        commit(&server, "g", &[(0, 9, None, ""), (1, 0, None, "")]);
+        server.run(&["group", "reset", "g", "9", "--topic", "t:0", "--yes"]).ok();
         let ran = server.run_with(&["group", "import", "-", "--yes"], &file);
         assert_eq!(ran.code, 0, "{file}: {ran:?}");
         assert_eq!(offsets(&server, &["g"]), [4], "{file}");
@@ -174,7 +182,7 @@ fn a_group_may_have_an_empty_name() {
     commit(&server, "", &[(0, 4, None, "")]);
     let offset = || committed(&server, "")[0].1.clone();
     assert_eq!(offset(), 4);
-    let text = server.run(&["group", "reset", "", "6", "--all", "--yes"]).ok();
+    let text = server.run(&["group", "reset", "", "6", "--topic", "t:0", "--yes"]).ok();
     assert_eq!(offset(), 6);
     assert!(text.contains("'' t:0: 6, verified"), "{text}");
     let line = text.lines().find_map(|line| line.strip_prefix("undo: ")).unwrap();
@@ -182,7 +190,7 @@ fn a_group_may_have_an_empty_name() {
     assert_eq!(offset(), 4);
     server.run(&["group", "copy", "", "named", "--yes"]).ok();
     let exported = server.run(&["group", "export", "", "named", "--as", "csv"]).ok();
-    assert_eq!(exported, ",t,0,4\nnamed,t,0,4\n");
+    assert_eq!(exported, ",t,0,4\nnamed,t,0,4\nnamed,t,1,0\n");
     server.run_with(&["group", "import", "-", "--map-group", "=new", "--yes"], &exported).ok();
     assert_eq!(offsets(&server, &["new", ""]), [4, 4]);
     for verb in [
@@ -227,7 +235,19 @@ fn all_topics_are_renamed_with_a_pattern() {
         server.run(&["topic", "create", topic]).ok();
     }
     server.run(&["group", "create", "g", "earliest", "--topic", "t:0", "--topic", "u", "--yes"]).ok();
-    let copy = ["group", "copy", "g", "to", "--map-topic", "*=source.*", "--yes", "--format", "json"];
+    let copy = [
+        "group",
+        "copy",
+        "g",
+        "to",
+        "--map-topic",
+        "*=source.*",
+        "--yes",
+        "--accept",
+        "uncertain-copy",
+        "--format",
+        "json",
+    ];
     let document = server.run(&copy).json();
     let topics: Vec<&Value> = document["groups"][0]["partitions"]
         .as_array()

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::commands::doctor::mend;
+use crate::commands::group_undo::assert_says;
 use crate::commands::support::Server;
 
 /// The topic `orders` with ten records in each of three partitions. The group `g` has read the whole first
@@ -78,15 +79,17 @@ fn snapshots_and_exports_contain_partitions_without_a_commit() {
     assert_eq!((rows.len(), &rows[2]["offset"]), (3, &Value::Null));
     assert_eq!(server.run(&["group", "export", "g", "--as", "rpk"]).ok(), "orders 0 10\norders 1 8\n");
 
-    server.run(&["group", "reset", "g", "5", "--topic", "orders", "--yes"]).ok();
-    server.run(&["group", "snapshot", "restore", "s", "--yes"]).ok();
+    server.run(&["group", "reset", "g", "latest", "--topic", "orders", "--yes"]).ok();
+    let restore = ["group", "snapshot", "restore", "s", "--yes"];
+    assert_says(&server.run(&restore), 1, &["no usable offset in orders:2", "--begin-at earliest"]);
+    server.run(&[&restore[..], &["--begin-at", "earliest"]].concat()).ok();
     let offsets: Vec<Value> = described(&server)["partitions"]
         .as_array()
         .unwrap()
         .iter()
         .map(|partition| partition["offset"].clone())
         .collect();
-    assert_eq!(offsets, [json!(10), json!(8), Value::Null]);
+    assert_eq!(offsets, [10, 8, 0]);
     // If there was no commit, there is nothing to restore, even if the topic was recreated.
     server.run(&["group", "create", "only", "latest", "--topic", "orders:0", "--yes"]).ok();
     server.run(&["group", "snapshot", "create", "only", "--name", "t"]).ok();
@@ -109,19 +112,17 @@ fn doctor_finds_a_partition_that_a_restart_would_skip() {
 }
 
 #[test]
-fn a_reset_of_all_topics_names_the_partitions_that_it_does_not_move() {
+fn a_reset_of_all_topics_to_the_start_covers_the_partitions_without_an_offset() {
     let server = server();
     let ran = server.run(&["group", "reset", "g", "earliest", "--all", "--yes"]);
-    let words = "then run: milepost group reset g earliest --topic orders:2 --if-at invalid\n";
-    assert!(ran.stderr.contains(words), "{ran:?}");
-    ran.ok();
+    assert_says(&ran, 0, &["g begins at the start of orders:2, so up to 10 records may repeat"]);
     let offsets: Vec<Value> = described(&server)["partitions"]
         .as_array()
         .unwrap()
         .iter()
         .map(|partition| partition["offset"].clone())
         .collect();
-    assert_eq!(offsets, [json!(0), json!(0), Value::Null]);
+    assert_eq!(offsets, [0, 0, 0]);
 }
 
 #[test]
@@ -141,7 +142,8 @@ fn a_copy_reads_every_unread_record_once_its_missing_offsets_are_set() {
     let server = server();
     let run = |line: &str| server.run(&line.split(' ').collect::<Vec<_>>());
     run("topic create refunds").ok();
-    run("group copy g copy --yes").ok();
+    assert_says(&run("group copy g copy --yes"), 1, &["--begin-at earliest"]);
+    run("group copy g copy --begin-at earliest --yes").ok();
     for _ in 0..2 {
         run("group reset copy earliest --topic orders --topic refunds --if-at invalid --yes").ok();
     }
@@ -159,17 +161,14 @@ fn a_copy_reads_every_unread_record_once_its_missing_offsets_are_set() {
 }
 
 #[test]
-fn a_copy_names_an_empty_partition_without_an_offset_and_its_command_saves_later_records() {
+fn a_copy_starts_an_empty_partition_without_a_word() {
     let server = Server::start();
     let run = |line: &str| server.run(&line.split(' ').collect::<Vec<_>>());
     run("topic create orders --partitions 2").ok();
     run("group create g latest --topic orders:0 --yes").ok();
 
     let copied = run("group copy g copy --yes --strict");
-    assert_eq!(copied.code, 0, "{copied:?}");
-    let note = copied.stderr.lines().find(|line| line.contains("no usable offset in orders:1")).unwrap();
-    let (_, command) = note.split_once("run: milepost ").unwrap();
-    run(&format!("{command} --yes")).ok();
+    assert!(copied.code == 0 && !copied.stderr.contains("orders:1"), "{copied:?}");
     server.run_with(&["produce", "orders", "--partition", "1"], "late").ok();
 
     assert_eq!(run("consume orders --group copy --from latest --until-end").lines(), ["late"]);

@@ -30,7 +30,7 @@ fn lagging() -> Server {
 fn a_move_that_passes_unread_records_warns_and_strict_refuses_it() {
     let server = lagging();
     let plan = run(&server, "group reset g 5 --topic t --dry-run --format json").json();
-    assert_eq!(codes(&plan, "warnings"), ["skips-records only-back"]);
+    assert_eq!(codes(&plan, "warnings"), ["named-skip only-back"]);
     assert_eq!(plan["clusters"][0]["address"], json!(server.bootstrap));
     let asked = run(&server, "group reset g 5 --topic t");
     assert!(asked.stderr.contains("offsets of g, and SKIP 3 unread records?"), "{asked:?}");
@@ -47,7 +47,7 @@ fn a_move_that_passes_unread_records_warns_and_strict_refuses_it() {
 }
 
 #[test]
-fn only_back_leaves_the_partitions_that_lag_or_have_no_offset() {
+fn only_back_leaves_the_partitions_that_lag_and_gives_no_first_offset_after_records() {
     let server = lagging();
     for name in ["g".to_owned(), format!("kafka://{}/g", server.bootstrap)] {
         commit(&server, "g", &[(1, 8, Some(0), "")]);
@@ -58,12 +58,11 @@ fn only_back_leaves_the_partitions_that_lag_or_have_no_offset() {
     commit(&server, "half", &[(1, 8, Some(0), "")]);
     assert_eq!(run(&server, "group reset half 5 --topic t --strict --yes").code, 1);
     assert_eq!(run(&server, "group reset half 5 --topic t --only-back --strict --yes").code, 1);
-    let moved = run(&server, "group reset half 5 --topic t --only-back --yes --format json").json();
-    assert_eq!(offsets(&server, "half"), [Value::Null, json!(5)]);
+    let refused = run(&server, "group reset half 5 --topic t --only-back --yes --format json");
+    assert_eq!(codes(&serde_json::from_str(&refused.stdout).unwrap(), "refusals"), ["needs-begin begin-at"]);
+    assert_eq!(offsets(&server, "half"), [Value::Null, json!(8)]);
 
-    assert_eq!(codes(&moved, "warnings"), ["no-offset command"]);
-    let fix = moved["warnings"][0]["remedy_value"].as_str().unwrap().strip_prefix("milepost ").unwrap();
-    run(&server, &format!("{fix} --yes --strict")).ok();
+    run(&server, "group reset half 5 --topic t --only-back --begin-at earliest --yes --strict").ok();
     assert_eq!(offsets(&server, "half"), [0, 5]);
 }
 
@@ -204,15 +203,12 @@ fn a_late_first_offset_warns_by_name_and_by_address() {
 #[test]
 fn a_printed_undo_moves_nothing_the_second_time() {
     let server = lagging();
-    for name in ["g".to_owned(), format!("kafka://{}/g", server.bootstrap)] {
-        commit(&server, "g", &[(0, 2, Some(0), ""), (1, 8, Some(0), "")]);
-        let moved = run(&server, &format!("group reset {name} latest --topic t --yes --format json")).json();
-        let undo = moved["undo"].as_str().unwrap().strip_prefix("milepost ").unwrap();
-        run(&server, undo).ok();
-        assert_eq!(offsets(&server, "g"), [2, 8]);
+    let moved = run(&server, "group reset g latest --topic t --yes --format json").json();
+    let undo = moved["undo"].as_str().unwrap().strip_prefix("milepost ").unwrap();
+    run(&server, undo).ok();
+    assert_eq!(offsets(&server, "g"), [2, 8]);
 
-        commit(&server, "g", &[(0, 6, Some(0), "")]);
-        run(&server, undo).ok();
-        assert_eq!(offsets(&server, "g"), [6, 8]);
-    }
+    commit(&server, "g", &[(0, 6, Some(0), "")]);
+    run(&server, undo).ok();
+    assert_eq!(offsets(&server, "g"), [6, 8]);
 }

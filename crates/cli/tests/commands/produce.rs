@@ -60,8 +60,8 @@ fn keys_headers_and_partitions_are_written_as_requested() {
 #[test]
 fn the_fields_of_json_records_are_read_back_unchanged() {
     let server = Server::start();
-    server.run(&["topic", "create", "from", "-p", "2"]).ok();
-    server.run(&["topic", "create", "to", "-p", "2"]).ok();
+    server.run(&["topic", "create", "from", "-p", "2", "--config", "retention.ms=-1"]).ok();
+    server.run(&["topic", "create", "to", "-p", "2", "--config", "retention.ms=-1"]).ok();
     let line = json!({
         "key": null, "value_base64": "/w==", "partition": 1, "timestamp": 1_700_000_000_000_i64,
         "headers": [{ "key": "none", "value": null }],
@@ -183,7 +183,7 @@ fn a_refused_record_is_not_reported_as_unknown() {
 }
 
 #[test]
-fn retention_deletes_old_records_after_a_warning_and_keeps_those_with_new_timestamps() {
+fn a_record_that_retention_has_passed_needs_consent_or_a_new_timestamp() {
     let flags = ["--set", "log.retention.check.interval.ms=50"];
     let server = Server::start_with(tempfile::tempdir().unwrap(), &flags);
     let line = r#"{"value": "old", "timestamp": 1700000000000}"#;
@@ -192,8 +192,11 @@ fn retention_deletes_old_records_after_a_warning_and_keeps_those_with_new_timest
 
     let renewed = server.run_with(&["produce", "renewed", "--format", "json", "--new-timestamps"], line);
     assert_eq!((renewed.code, renewed.stderr.as_str()), (0, ""));
-    let copied = server.run_with(&["produce", "copied", "--format", "json"], line);
-    assert!(copied.code == 0 && copied.stderr.contains("can delete it at once"), "{copied:?}");
+    let refused = server.run_with(&["produce", "renewed", "--format", "json"], line);
+    assert!(refused.code == 1 && refused.stderr.contains("would delete the record at once"), "{refused:?}");
+    let ends = server.run(&["topic", "describe", "renewed", "--no-headers", "--columns", "end"]);
+    assert_eq!(ends.lines(), ["1"]);
+    server.run_with(&["produce", "copied", "--format", "json", "--accept", "retention"], line).ok();
 
     eventually("retention deletes the copy", || records(&server, "copied").is_empty());
     assert_eq!(column(&records(&server, "renewed"), "value"), ["old"]);

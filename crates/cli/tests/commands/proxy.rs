@@ -46,6 +46,34 @@ struct Losses {
     requests: Arc<Mutex<Vec<i16>>>,
     disguises: Arc<Mutex<BTreeMap<i16, Disguise>>>,
     fetched_bytes_per_second: Arc<OnceLock<f64>>,
+    remote_readers: Arc<Mutex<Option<RemoteReaders>>>,
+}
+
+/// Stands for the queue of a broker with tiered storage, which rejects the searches by time that find no place.
+#[derive(Debug)]
+struct RemoteReaders {
+    /// The timestamp that the searches find.
+    found_ms: i64,
+    /// The free places for each of the next requests. The last number stays.
+    free_places: Vec<usize>,
+}
+
+impl RemoteReaders {
+    /// Sets the error UNKNOWN_SERVER_ERROR, which precedes the timestamp, in the rejected results of an answer.
+    /// Returns their number.
+    fn reject(&mut self, answer: &mut [u8]) -> usize {
+        let result = [&[0, 0], &self.found_ms.to_be_bytes()[..]].concat();
+        let starts: Vec<usize> =
+            (0..answer.len()).filter(|start| answer[*start..].starts_with(&result)).collect();
+        let rejected = starts.get(self.free_places[0]..).unwrap_or_default();
+        for start in rejected {
+            answer[*start..start + 2].fill(0xff);
+        }
+        if !starts.is_empty() && self.free_places.len() > 1 {
+            self.free_places.remove(0);
+        }
+        rejected.len()
+    }
 }
 
 impl Losses {
@@ -102,12 +130,18 @@ impl Proxied {
         self.losses.fetched_bytes_per_second.set(bytes_per_second).unwrap();
     }
 
+    /// Limits the searches that find this timestamp to the free places of a queue from now on.
+    pub(crate) fn limit_searches(&self, found_ms: i64, free_places: &[usize]) {
+        let readers = RemoteReaders { found_ms, free_places: free_places.to_vec() };
+        *self.losses.remote_readers.lock().unwrap() = Some(readers);
+    }
+
     /// The API keys of the requests since the last call.
     pub(crate) fn take_requests(&self) -> Vec<i16> {
         std::mem::take(&mut self.losses.requests.lock().unwrap())
     }
 
-    /// The number of lost frames.
+    /// The number of lost frames and rejected searches.
     pub(crate) fn lost(&self) -> usize {
         self.losses.count.load(Ordering::SeqCst)
     }
@@ -142,6 +176,9 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
             let api = asked_too.lock().unwrap().remove(&number(&frame[4..8])).unwrap();
             if let Some(disguise) = losses_too.disguises.lock().unwrap().get(&api) {
                 replace(&mut frame, &disguise.of_server, &disguise.of_client);
+            }
+            if let (LIST_OFFSETS, Some(readers)) = (api, &mut *losses_too.remote_readers.lock().unwrap()) {
+                losses_too.count.fetch_add(readers.reject(&mut frame), Ordering::SeqCst);
             }
             if let (FETCH, Some(rate)) = (api, losses_too.fetched_bytes_per_second.get()) {
                 thread::sleep(Duration::from_secs_f64(frame.len() as f64 / rate));

@@ -169,9 +169,12 @@ fn a_stopped_group_is_warned_of_its_quiet_topic() {
         fill_quiet_partitions(&server);
         let found = findings(&server, "partly-committed");
         assert!(found.iter().any(|finding| finding["topic"] == "quiet"), "{found:?}");
-        for command in ["group retention g 30d --dry-run", "group copy g copy --dry-run"] {
+        for (command, code, words) in [
+            ("group retention g 30d --dry-run", 0, "no usable offset in t:1"),
+            ("group copy g copy --dry-run", 1, "and 1 more partition"),
+        ] {
             let planned = server.run(&command.split(' ').collect::<Vec<_>>());
-            assert_says(&planned, 0, &["no usable offset in quiet:0", "no usable offset in t:1"]);
+            assert_says(&planned, code, &["no usable offset in quiet:0", words]);
             assert!(!planned.stderr.contains("subscription is unknown"), "{planned:?}");
         }
     }
@@ -204,7 +207,7 @@ fn a_group_with_assign_reads_only_the_partitions_of_its_offsets() {
         eventually("the history shows assign()", || findings(&server, "partly-committed").is_empty());
 
         delete(&server);
-        let undone = server.run(&["group", "undelete", "g", "--yes"]);
+        let undone = server.run(&["group", "undelete", "g", "--yes", "--accept", "may-be-overwritten"]);
         assert_says(&undone, 0, &["it seems to use assign(), so this covers only its offsets in t"]);
         assert_eq!(offsets_of(&server, "g"), ["t:0 at 9"]);
     }

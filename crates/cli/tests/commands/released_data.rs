@@ -153,7 +153,7 @@ fn check_groups(server: &Server) {
 fn check_transactions(server: &Server) {
     let all = [record(0, "k", "committed"), record(2, "k", "aborted"), record(4, "k", "open")];
     let committed = || records(server, &["payments", "--isolation", "read-committed"]);
-    assert_eq!(records(server, &["payments"]), all);
+    assert_eq!(records(server, &["payments", "--isolation", "read-uncommitted"]), all);
     assert_eq!(committed(), all[..1]);
     assert_eq!(offsets(server, "ledger"), ["0,1,-,committed"]);
 

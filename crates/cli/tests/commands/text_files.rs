@@ -63,7 +63,9 @@ fn a_group_is_the_same_in_every_valid_encoding_of_its_offsets() {
     for text in ["café,t,0,1\n", table, &format!("[{row}]"), &format!("{EXPORT_HEADER}\n{row}\n")] {
         for bytes in valid_encodings(text) {
             fs::write(&file, bytes).unwrap();
-            server.run(&["group", "import", file.to_str().unwrap(), "--yes"]).ok();
+            server
+                .run(&["group", "import", file.to_str().unwrap(), "--yes", "--accept", "uncertain-copy"])
+                .ok();
             assert_eq!(server.run(&["group", "export", "café", "--as", "csv"]).ok(), "t,0,1\n", "{text}");
             server.run(&["group", "delete", "café", "--yes"]).ok();
         }

@@ -111,10 +111,10 @@ fn a_stop_during_the_write_reports_the_result() {
 fn added_partitions_are_found_if_the_answer_is_lost() {
     let proxied = proxied();
     proxied.lose(CREATE_PARTITIONS, Loss::Request);
-    let ran = run(&proxied, &["topic", "alter", "t", "--partitions", "3", "--yes"]);
+    let ran = run(&proxied, &["topic", "alter", "t", "--partitions", "3", "--no-init-offsets", "--yes"]);
     assert!(ran.code == 4 && ran.stdout.is_empty(), "{ran:?}");
 
     proxied.lose(CREATE_PARTITIONS, Loss::Answer);
-    let ran = run(&proxied, &["topic", "alter", "t", "--partitions", "3", "--yes"]);
+    let ran = run(&proxied, &["topic", "alter", "t", "--partitions", "3", "--no-init-offsets", "--yes"]);
     assert_eq!(ran.ok(), "t now has 3 partitions (before: 2)\n");
 }

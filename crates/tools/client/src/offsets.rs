@@ -1,6 +1,7 @@
 //! Finds the first and last offsets of partitions, and offsets by time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
 use milepost_wire::messages::list_offsets::{
@@ -22,6 +23,13 @@ const PARTITIONS_PER_REQUEST: usize = 2000;
 /// The number of searches by time that share one timeout. A broker may have to download old records for each
 /// of them.
 const SEARCHES_PER_TIMEOUT: usize = 200;
+/// The number of searches by time in one request. With tiered storage, each becomes a task of the broker's
+/// remote readers, whose queue has 100 places by default and is shared with consumers. A broker handles one
+/// request of a connection at a time, so small requests stay within that queue without more round trips.
+const SEARCHES_PER_REQUEST: usize = 50;
+/// The waits before a search is repeated that a full queue may have rejected.
+const SEARCH_RETRY_PAUSES: [Duration; 4] =
+    [Duration::from_millis(100), Duration::from_millis(300), Duration::from_secs(1), Duration::from_secs(3)];
 /// The values for the end and the beginning of the log in a request.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -93,7 +101,7 @@ pub fn look_up(
     let mut unasked = searches.into_iter();
     let mut count = SEARCHES_PER_TIMEOUT;
     while unasked.len() > 0 {
-        let results = look_up_at_once(cluster, &unasked.by_ref().take(count).collect())?;
+        let results = repeat_rejected(cluster, &unasked.by_ref().take(count).collect(), look_up_at_once)?;
         // A broker that does not answer must not cost a timeout for each further portion. The wait for an
         // offline partition is short.
         let mut errors = results.values().filter_map(|result| result.as_ref().err());
@@ -101,6 +109,27 @@ pub fn look_up(
             count = usize::MAX;
         }
         found.extend(results);
+    }
+    Ok(found)
+}
+
+/// Runs searches by time, and repeats those that fail as they do in a broker whose remote readers are busy.
+fn repeat_rejected<Query: Clone, T>(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Query>,
+    search: fn(&mut Cluster, &BTreeMap<TopicPartition, Query>) -> Result<PerPartition<T>, ClientError>,
+) -> Result<PerPartition<T>, ClientError> {
+    let mut found = search(cluster, asked)?;
+    for pause in SEARCH_RETRY_PAUSES {
+        let mut rejected = asked.clone();
+        rejected.retain(|partition, _| {
+            matches!(found.get(partition), Some(Err(error)) if error.code() == Some(ErrorCode::UnknownServerError))
+        });
+        if rejected.is_empty() {
+            break;
+        }
+        cluster.pause(pause)?;
+        found.extend(search(cluster, &rejected)?);
     }
     Ok(found)
 }
@@ -129,6 +158,13 @@ pub fn look_up_times(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Vec<Timestamp>>,
 ) -> Result<PerPartition<Vec<Option<Found>>>, ClientError> {
+    repeat_rejected(cluster, asked, search_times)
+}
+
+fn search_times(
+    cluster: &mut Cluster,
+    asked: &BTreeMap<TopicPartition, Vec<Timestamp>>,
+) -> Result<PerPartition<Vec<Option<Found>>>, ClientError> {
     let end_of_work = cluster.end_of_work;
     each_partition(cluster, asked, |connection, partitions, deadline, found| {
         // A request may name a partition only once.
@@ -139,7 +175,7 @@ pub fn look_up_times(
                 .iter()
                 .filter_map(|(partition, times)| Some((*partition, Moment::Time(*times.get(round)?))))
                 .collect();
-            for part in searches.chunks(SEARCHES_PER_TIMEOUT) {
+            for part in searches.chunks(SEARCHES_PER_REQUEST) {
                 requests.push(request(part.iter().copied(), Isolation::ReadUncommitted));
             }
         }
@@ -199,6 +235,20 @@ pub struct Bounds {
     pub end: Found,
     /// The last stable offset, if the broker reports it.
     pub stable_end: Option<Offset>,
+}
+
+impl Bounds {
+    /// Whether a consumer can start at this offset.
+    #[must_use]
+    pub fn has(&self, offset: Offset) -> bool {
+        (self.start.offset..=self.end.offset).contains(&offset)
+    }
+
+    /// Whether the log has only one position.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.start.offset == self.end.offset
+    }
 }
 
 /// Returns the first and last offsets of these partitions. The high watermark is requested last.
@@ -278,8 +328,9 @@ fn ask(
         let what = format!("{} cannot return the last stable offset", connection.address());
         return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
     }
+    let has_searches = asked.iter().any(|(_, moment)| matches!(moment, Moment::Time(_)));
     let requests = asked
-        .chunks(PARTITIONS_PER_REQUEST)
+        .chunks(if has_searches { SEARCHES_PER_REQUEST } else { PARTITIONS_PER_REQUEST })
         .map(|part| request(part.iter().map(|(partition, moment)| (*partition, **moment)), isolation));
     connection.pipeline(requests, version, deadline, |answer| read(answer, found))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_access::{Permission, ResourceType};
 use milepost_model::{Offset, PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
 use milepost_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
@@ -15,6 +16,7 @@ use milepost_wire::messages::write_txn_markers::{
 };
 use milepost_wire::{ApiKey, ErrorCode};
 
+use crate::acls;
 use crate::cluster::{Cluster, Target};
 use crate::connection::Connection;
 use crate::deadline::Deadline;
@@ -131,11 +133,12 @@ pub fn hanging(
         return Ok(among);
     }
 
+    let probes = ids_that_may_be_hidden(cluster)?;
     let deadline = cluster.deadline();
     let producers: BTreeSet<i64> = among.iter().map(|transaction| transaction.producer.id.0).collect();
     for broker in cluster.metadata(Some(&[]))?.brokers {
         let known = cluster.with(Target::Broker(&broker.address), deadline, |connection| {
-            transactions_known_to_coordinator(connection, &producers, deadline)
+            transactions_known_to_coordinator(connection, &producers, &probes, deadline)
         })?;
         among
             .retain(|transaction| !known.contains(&(transaction.producer.id, transaction.partition.clone())));
@@ -160,14 +163,31 @@ fn list_ids(
     Ok(listed.transaction_states.iter().map(|transaction| transaction.transactional_id.to_owned()).collect())
 }
 
+/// Brokers leave the ids that a user may not describe out of their lists, without an error. Returns ids whose
+/// description shows whether that concerns this user: one that only a rule for all ids allows, and the name or
+/// prefix of each rule that denies anything.
+fn ids_that_may_be_hidden(cluster: &mut Cluster) -> Result<BTreeSet<String>, ClientError> {
+    let rules = match acls::list(cluster) {
+        Ok(listed) => listed.rules,
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let denying = rules.into_iter().filter(|rule| {
+        rule.resource_type == ResourceType::TransactionalId && rule.permission == Permission::Deny
+    });
+    Ok(denying.map(|rule| rule.name).chain([UNUSED_ID.to_owned()]).collect())
+}
+
 /// The partitions in which the coordinators of a broker will end the transactions of these producers.
 fn transactions_known_to_coordinator(
     connection: &mut Connection,
     producers: &BTreeSet<i64>,
+    probes: &BTreeSet<String>,
     deadline: Deadline,
 ) -> Result<BTreeSet<(ProducerId, TopicPartition)>, ClientError> {
     let ids = list_ids(connection, producers.iter().copied().collect(), deadline)?;
-    let transactional_ids = ids.iter().map(String::as_str).chain([UNUSED_ID]).collect();
+    let ids: BTreeSet<String> = ids.into_iter().collect();
+    let transactional_ids = ids.union(probes).map(String::as_str).collect();
     let request = DescribeTransactionsRequest { transactional_ids };
     let version = connection.version(ApiKey::DescribeTransactions)?;
     let described: DescribeTransactionsResponse<'_> =
@@ -175,11 +195,16 @@ fn transactions_known_to_coordinator(
 
     let mut known = BTreeSet::new();
     for transaction in &described.transaction_states {
-        if transaction.transactional_id == UNUSED_ID {
-            if transaction.error_code == ErrorCode::TransactionalIdAuthorizationFailed {
-                let what = "cannot tell running transactions from hanging ones without Describe on all transactional ids";
-                return Err(ClientError::refused(what, transaction.error_code, None));
-            }
+        let id = transaction.transactional_id;
+        if transaction.error_code == ErrorCode::TransactionalIdAuthorizationFailed {
+            let denied =
+                if id == UNUSED_ID { String::new() } else { format!(", which an ACL denies for {id:?}") };
+            let what = format!(
+                "cannot tell running transactions from hanging ones without Describe on all transactional ids{denied}"
+            );
+            return Err(ClientError::refused(what, transaction.error_code, None));
+        }
+        if !ids.contains(id) {
             continue;
         }
         ClientError::check_code("cannot describe a transaction", transaction.error_code, None)?;

@@ -2,13 +2,14 @@
 
 use milepost_model::{Offset, Timestamp};
 
-use crate::facts::GroupFacts;
+use crate::facts::{GroupFacts, PartitionFacts, Position};
 use crate::finding::{Command, Fix, IF_AT};
 use crate::time::moment;
 
 const RESET: &str = "group reset";
 const UNDO: &str = "group undo";
 const UNDELETE: &str = "group undelete";
+const BEGIN_AT: &str = "--begin-at";
 const RENEW: &str = "--renew";
 
 /// Takes an event back, unless that is done.
@@ -35,7 +36,11 @@ pub(crate) fn begin_at_start(group: &str, partitions: String) -> Command {
 /// may start before somebody runs the command, so it is always a live move.
 pub(crate) fn rewind_once(groups: Vec<&str>, partitions: String, since: Timestamp) -> Command {
     let operands = [groups, vec!["earliest"]].concat();
-    Command::new(RESET, &operands).with_topic(partitions).with("--once-since", moment(since)).flag("--live")
+    Command::new(RESET, &operands)
+        .with_topic(partitions)
+        .with("--once-since", moment(since))
+        .flag("--live")
+        .with(BEGIN_AT, "earliest")
 }
 
 /// Commits the present offsets again, so that they expire later.
@@ -55,7 +60,27 @@ pub(crate) fn fit(fix: Fix, group: &GroupFacts) -> Fix {
     {
         return Fix::ByHand(elsewhere.how_to_move());
     }
-    if group.has_members() { command.flag("--live").into() } else { command.into() }
+    if !group.has_members() {
+        return command.into();
+    }
+
+    // A removed consumer forgets its position where it has no usable offset. An undo begins at the start there
+    // by itself.
+    let command = command.flag("--live");
+    if command.name == RESET && group.partitions.iter().any(has_records_but_no_usable_offset) {
+        return command.with(BEGIN_AT, "earliest").into();
+    }
+    command.into()
+}
+
+fn has_records_but_no_usable_offset(partition: &PartitionFacts) -> bool {
+    let Some((start, end)) = partition.ends() else { return false };
+    let is_usable = match partition.position {
+        Position::Committed { offset, .. } => (start..=end).contains(&offset),
+        Position::Never | Position::Negative => false,
+        Position::Share { .. } | Position::Pending | Position::Unknown => true,
+    };
+    start < end && !is_usable
 }
 
 #[cfg(test)]

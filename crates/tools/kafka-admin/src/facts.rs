@@ -261,6 +261,23 @@ impl Totals {
 }
 
 impl GroupFacts {
+    /// Returns `--begin-at` for a printed command, if the group has records in a partition without a usable
+    /// offset.
+    #[must_use]
+    pub fn begin_flag(&self) -> &'static str {
+        let is_gap = |facts: &PartitionFacts| {
+            let Ok(log) = &facts.log else { return false };
+            !log.is_empty() && !facts.position.next().is_some_and(|next| log.has(next))
+        };
+        if self.partitions.iter().any(is_gap) { " --begin-at earliest" } else { "" }
+    }
+
+    /// Returns the flags that a printed reset needs if the group has members.
+    #[must_use]
+    pub fn live_flags(&self) -> String {
+        if self.has_members() { format!(" --live{}", self.begin_flag()) } else { String::new() }
+    }
+
     pub(crate) fn stored_offsets(&self) -> BTreeMap<TopicPartition, Committed> {
         self.partitions
             .iter()

@@ -4,8 +4,8 @@
 //! The log does not say who commits. A tool commits once or twice; a consumer does so again and again, and
 //! does not go back. A *series* is the commits that follow each other without a long pause.
 //!
-//! This is a heuristic. It misses a consumer that is idle and commits nothing, and it takes a script that has
-//! just reset the group forward four times for a consumer.
+//! This is a heuristic. It misses a consumer that is idle and commits nothing, and it takes another tool that
+//! has just reset the group forward four times for a consumer.
 
 use milepost_model::Timestamp;
 
@@ -31,6 +31,27 @@ pub enum Outside {
     Withheld,
     /// Such a consumer committed at this time, and still seems to run.
     Committing(Timestamp),
+}
+
+/// The last commit of a consumer without membership that still seems to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OutsideCommit {
+    /// The time of the commit.
+    pub last: Timestamp,
+    /// When the consumer counts as stopped, unless it commits again.
+    pub silent_at: Timestamp,
+    /// The earliest time at which the series may have begun.
+    pub since: Timestamp,
+    /// The number of commits in the series.
+    commits: u32,
+}
+
+impl OutsideCommit {
+    /// Whether the series shows a consumer even if tools have made this many of its commits.
+    #[must_use]
+    pub fn remains_without(self, tool_commits: usize) -> bool {
+        self.commits as usize >= tool_commits + COMMITS_MIN as usize
+    }
 }
 
 /// The latest series of commits since the members of a group last changed.
@@ -66,13 +87,17 @@ impl Series {
         self.commits > 1 && self.last >= since
     }
 
-    /// Returns the time of the last commit, if the series comes from a consumer that has not been silent for
+    /// Returns the last commit, if the series comes from a consumer that has not been silent for
     /// long enough to have stopped.
-    pub(crate) fn going_on(self, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn going_on(self, now: Timestamp) -> Option<OutsideCommit> {
         let silence_ms_max = (self.longest_pause_ms * PAUSES_MISSED).clamp(SILENCE_MS_MIN, PAUSE_MS_MAX);
         let is_consumer = self.commits >= COMMITS_MIN;
-        let is_running = now.0.saturating_sub(self.last.0) <= silence_ms_max;
-        if is_consumer && is_running { Some(self.last) } else { None }
+        let silent_at = self.last.plus_ms(silence_ms_max);
+        if !is_consumer || now > silent_at {
+            return None;
+        }
+        let since = self.last.plus_ms(-self.longest_pause_ms * i64::from(self.commits));
+        Some(OutsideCommit { last: self.last, silent_at, since, commits: self.commits })
     }
 }
 

@@ -8,6 +8,7 @@ pub mod addresses;
 pub mod around;
 pub mod assess;
 pub mod change;
+mod codes;
 mod connection;
 #[expect(clippy::disallowed_methods, reason = "other programs judge credentials by the real time")]
 mod credentials;
@@ -45,12 +46,13 @@ pub mod targets;
 pub mod unmatched;
 pub mod watcher;
 
+pub use codes::{Code, Effect};
 pub use connection::{ClusterError, KeptConnection};
 pub use credentials::kerberos;
 pub use error::Error;
 pub use last_cluster::LastCluster;
 pub use log_readers::LogReaders;
 pub use registries::Registries;
-pub use remark::{Code, Remark, Remedy};
+pub use remark::{Remark, Remedy};
 pub use reporter::{LogProgress, Notes, Progress, Reporter};
 pub use session::{Identity, OpenAdapter, Session, parse_history};

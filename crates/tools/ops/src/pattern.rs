@@ -3,11 +3,15 @@
 pub use milepost_client::pattern::matches;
 
 /// Returns the regular expression that the user probably meant, if `expression` looks like the pattern of a
-/// shell. In such a pattern, as in `test-*`, a `*` follows a plain character, and nothing else has the syntax
-/// of a regular expression.
+/// shell. In such a pattern, as in `test-*` or `test-[0-9]?`, a wildcard follows no dot, and nothing but brackets
+/// has the syntax of a regular expression.
 pub(crate) fn meant_by_shell_pattern(expression: &str) -> Option<String> {
-    let has_syntax = expression.contains(['\\', '(', '[', '{', '+', '|']) || expression.contains(".*");
-    if has_syntax || !expression.contains('*') {
+    let has_syntax = expression.contains(['\\', '(', '{', '+', '|'])
+        || expression.contains(".*")
+        || expression.contains(".?");
+    // After an anchor, brackets and `?` are the ordinary tools of somebody who knows regular expressions.
+    let is_deliberate = expression.starts_with('^') && expression.contains(['[', '?']);
+    if has_syntax || is_deliberate || !expression.contains(['*', '?']) {
         return None;
     }
 
@@ -27,7 +31,9 @@ mod tests {
     fn a_star_after_a_plain_character_is_a_shell_pattern() {
         assert_eq!(meant_by_shell_pattern("test-*").unwrap(), "^test-");
         assert_eq!(meant_by_shell_pattern("^a.b-*-eu").unwrap(), r"^a\.b-.*-eu$");
-        for expression in ["^test-", "test-.*", r"^v\d*$", "^(ab)*$"] {
+        assert_eq!(meant_by_shell_pattern("test-?").unwrap(), "^test-.$");
+        assert_eq!(meant_by_shell_pattern("test-[0-9]*").unwrap(), "^test-[0-9]");
+        for expression in ["^test-", "^test-[0-9]*$", "^colou?r$", "test-.*", r"^v\d*$", "^(ab)*$"] {
             assert_eq!(meant_by_shell_pattern(expression), None, "{expression}");
         }
     }

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use serde::Serialize;
+use crate::{Code, Effect};
 
 /// The most remarks with one code that a person gets one by one.
 const SHOWN_MAX: usize = 2;
@@ -17,86 +17,6 @@ pub struct Remark {
     pub message: String,
     /// What to do about it.
     pub remedy: Remedy,
-    /// Whether records, positions or state may be lost, or stay unread. `--strict` does not accept that.
-    pub may_lose_records: bool,
-}
-
-/// The kinds of warnings and refusals.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Code {
-    /// Refusal: a program reads.
-    Running,
-    /// Refusal: a position, or whether a program reads, is not known.
-    Unknown,
-    /// Refusal: the target is beyond the end.
-    BeyondEnd,
-    /// Refusal: the reader must be recreated.
-    Recreates,
-    /// Refusal: the system has no room for the keepers.
-    NoRoom,
-    /// Refusal: an undo would skip records again.
-    SkipsAgain,
-    /// Refusal: `--strict` has met a warning of a possible loss.
-    Strict,
-    /// Refusal: the group waits for an open transaction, which a skip does not end.
-    OpenTransaction,
-    /// The group does not exist.
-    NewGroup,
-    /// It is not known whether the group has members.
-    MembersUnknown,
-    /// The consumers keep their positions somewhere else.
-    PositionElsewhere,
-    /// A consumer without membership commits, or may commit.
-    MayBeOverwritten,
-    /// It is not known when the offsets expire.
-    ExpiryUnknown,
-    /// Finished or acknowledged records come again.
-    RepeatsFinished,
-    /// The state of Kafka Streams does not move.
-    StreamsState,
-    /// Old records come after newer ones.
-    OutOfOrder,
-    /// The records include one that `group skip` has named.
-    BadRecord,
-    /// Another command has taken over the group.
-    OtherCommand,
-    /// The target is outside the log.
-    OutsideLog,
-    /// A pattern looks like one of a shell.
-    ShellPattern,
-    /// A setting is nearly one for the connection.
-    NearSetting,
-    /// Nothing can take the change back.
-    Irreversible,
-    /// A copied offset may mean another record.
-    UncertainCopy,
-    /// The history may lack the position of the target's time.
-    HistoryGap,
-    /// An undo may take back another event than the one that has skipped records.
-    UncertainEvent,
-    /// The first offset of a partition lies after records that the group may not have read.
-    FirstOffset,
-    /// Retention has deleted records, or will delete records or offsets.
-    Retention,
-    /// A partition has no usable offset, so `auto.offset.reset` applies.
-    NoOffset,
-    /// Records have arrived in such a partition during a pause.
-    RecordsArrived,
-    /// A member has not come back, and may still be working.
-    MemberMissing,
-    /// A late commit may have overwritten a rewind.
-    LateCommit,
-    /// The group has no members any more.
-    MembersGone,
-    /// A skip passes a whole corrupt batch.
-    CorruptBatch,
-    /// The move passes records that the reader has not committed.
-    SkipsRecords,
-    /// An undo takes back an undo, and so makes an earlier change again.
-    RepeatsChange,
-    /// An exclusion matches no group.
-    UnmatchedExclusion,
 }
 
 /// What a person can do about a remark.
@@ -120,6 +40,8 @@ pub enum Remedy {
     AssumeDead,
     /// Leave out the record that a skip has named.
     WithoutBadRecord,
+    /// Accept these codes, which commas separate.
+    Accept(String),
     /// Name this event.
     Event(String),
     /// Use this regular expression.
@@ -128,33 +50,6 @@ pub enum Remedy {
     Command(String),
     /// Do what this sentence says.
     Manual(String),
-}
-
-impl Code {
-    /// Whether each remark of this kind is about a possible loss.
-    const fn may_lose_records(self) -> bool {
-        matches!(
-            self,
-            Self::StreamsState
-                | Self::ShellPattern
-                | Self::NearSetting
-                | Self::Irreversible
-                | Self::UncertainCopy
-                | Self::HistoryGap
-                | Self::UncertainEvent
-                | Self::FirstOffset
-                | Self::Retention
-                | Self::NoOffset
-                | Self::RecordsArrived
-                | Self::MemberMissing
-                | Self::LateCommit
-                | Self::MembersGone
-                | Self::CorruptBatch
-                | Self::SkipsRecords
-                | Self::RepeatsChange
-                | Self::UnmatchedExclusion
-        )
-    }
 }
 
 impl Remedy {
@@ -170,6 +65,7 @@ impl Remedy {
             Self::WaitForMembers => "wait-for-members",
             Self::AssumeDead => "assume-dead",
             Self::WithoutBadRecord => "without-bad-record",
+            Self::Accept(_) => "accept",
             Self::Event(_) => "event",
             Self::Match(_) => "match",
             Self::Command(_) => "command",
@@ -177,10 +73,14 @@ impl Remedy {
         }
     }
 
-    /// Returns the event, expression, command or sentence of a remedy that has one.
+    /// Returns the codes, event, expression, command or sentence of a remedy that has one.
     pub fn value(&self) -> Option<&str> {
         match self {
-            Self::Event(text) | Self::Match(text) | Self::Command(text) | Self::Manual(text) => Some(text),
+            Self::Accept(text)
+            | Self::Event(text)
+            | Self::Match(text)
+            | Self::Command(text)
+            | Self::Manual(text) => Some(text),
             _ => None,
         }
     }
@@ -189,7 +89,7 @@ impl Remedy {
 impl Remark {
     /// A remark with any remedy.
     pub fn new(code: Code, message: impl Into<String>, remedy: Remedy) -> Self {
-        Self { code, message: message.into(), remedy, may_lose_records: code.may_lose_records() }
+        Self { code, message: message.into(), remedy }
     }
 
     /// A remark whose remedy is a sentence.
@@ -197,11 +97,31 @@ impl Remark {
         Self::new(code, message, Remedy::Manual(remedy.into()))
     }
 
+    /// Returns the refusal of a change that lacks consent for these codes, or `None` if there are none.
+    pub fn not_accepted(codes: impl IntoIterator<Item = Code>) -> Option<Self> {
+        let names: Vec<&str> = codes.into_iter().map(Code::name).collect();
+        if names.is_empty() {
+            return None;
+        }
+        let message = "nothing was changed, because a warning needs consent";
+        Some(Self::new(Code::NotAccepted, message, Remedy::Accept(names.join(","))))
+    }
+
+    /// Whether records, positions or state may be lost, or stay unread. `--strict` does not accept that.
+    pub fn may_lose_records(&self) -> bool {
+        matches!(self.code.effect(), Effect::NoteOfLoss | Effect::Consent)
+    }
+
+    /// Whether a script must accept the remark's code.
+    pub fn needs_consent(&self) -> bool {
+        self.code.effect() == Effect::Consent
+    }
+
     /// Prepares remarks for a person: it sorts them so that possible losses come last, and replaces many
     /// remarks of one code by the first of them, with a count.
     pub fn fold(remarks: &[Self]) -> Vec<Self> {
         let mut sorted: Vec<&Self> = remarks.iter().collect();
-        let kind = |remark: &Self| (remark.may_lose_records, remark.code);
+        let kind = |remark: &Self| (remark.code.effect(), remark.code);
         sorted.sort_by_key(|remark| kind(remark));
 
         let mut folded = Vec::new();

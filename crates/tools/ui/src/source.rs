@@ -225,6 +225,9 @@ pub struct Change {
     /// The command that sends the good records that a skip has passed to a topic.
     #[serde(skip)]
     pub resend: Option<String>,
+    /// The request of a plan that was not applied, because somebody may have moved its group since.
+    #[serde(skip)]
+    pub outdated: Option<ChangeRequest>,
     /// Why the plan or the change has failed.
     pub error: Option<String>,
 }

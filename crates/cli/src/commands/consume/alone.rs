@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milepost_client::start::{self, Start};
-use milepost_client::{ClientError, Cluster, Isolation, Reader, TopicPartition, offsets};
+use milepost_client::{ClientError, Cluster, Reader, TopicPartition, offsets};
 use milepost_kafka_admin::target::PastTarget;
 use milepost_model::{Offset, PartitionIndex};
 use milepost_ops::recorded::past::Past;
 
-use super::Consume;
 use super::from::StartingPoint;
 use super::printer::{Demand, Printer};
+use super::{Consume, ends};
 use crate::cluster_flags::StoreFlags;
-use crate::failure::Failure;
+use crate::failure::{Failure, say_all};
 
 /// How long to wait for records before checking whether the output is still open.
 pub(super) const WAIT: Duration = Duration::from_millis(500);
 
 pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     let mut cluster = consume.cluster.connect()?;
-    let isolation = Isolation::from(consume.isolation);
+    let isolation = consume.isolation();
     let partitions = chosen_partitions(consume, &mut cluster)?;
     let has_end = consume.until_end || consume.until.is_some();
     let mut printer = Printer::new(consume);
@@ -32,13 +32,11 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
 
     // In each partition, the command stops at the present end of the log, or at --until if that comes first.
     let mut ends = BTreeMap::new();
+    let mut cut_short = None;
     if has_end {
-        let asked = partitions.iter().map(|partition| (partition.clone(), isolation.end())).collect();
-        for (partition, log_end) in offsets::list(&mut cluster, &asked)? {
-            let Some(log_end) = log_end else { continue };
-            let end = printer.until.get(&partition).map_or(log_end, |until| log_end.min(*until));
-            ends.insert(partition, end);
-        }
+        let found = ends::find(&mut cluster, partitions.iter().cloned(), &printer.until, isolation)?;
+        ends = found.offsets;
+        cut_short = found.cut_short;
     }
 
     let mut reader = Reader::new(cluster.options(), isolation);
@@ -59,9 +57,10 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
             Err(error) => return Err(error.into()),
         };
         if printer.print(&polled)? == Demand::Enough {
-            break;
+            return Ok(());
         }
     }
+    say_all(cut_short);
     Ok(())
 }
 

@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 use milepost_client::groups::{self, Pending};
 use milepost_client::start::Start;
 use milepost_client::{
-    ClientError, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Isolation, Polled,
-    ResetPolicy, TopicPartition, explain, offsets,
+    ClientError, Cluster, CommitOutcome, GroupEvent, GroupMember, GroupOptions, Polled, ResetPolicy,
+    TopicPartition, explain,
 };
 use milepost_kafka_admin::few;
 use milepost_kafka_admin::target::write_time;
 use milepost_model::Offset;
 use milepost_ops::quote;
 
-use super::Consume;
 use super::from::StartingPoint;
 use super::printer::{Demand, Printer};
+use super::{Consume, ends};
 use crate::failure::{self, Failure};
 
 /// How long to wait for records before checking the state of the group again.
@@ -54,7 +54,7 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
     if let Some(from) = &consume.from {
         say_where_from_is_ignored(consume, &mut cluster, group, from)?;
     }
-    let options = GroupOptions { reset, isolation: consume.isolation.into(), ..GroupOptions::new(group) };
+    let options = GroupOptions { reset, isolation: consume.isolation(), ..GroupOptions::new(group) };
     let member = GroupMember::new(&mut cluster, options, &consume.topic_names())?;
     let printer = Printer::new(consume);
     let mut consumer =
@@ -151,12 +151,11 @@ impl Consumer<'_> {
     /// With `--until-end`, notes the present ends of newly assigned partitions.
     fn note_ends(&mut self, positions: &BTreeMap<TopicPartition, Offset>) -> Result<(), Failure> {
         if self.consume.until_end {
-            let asked = positions
-                .keys()
-                .map(|partition| (partition.clone(), Isolation::from(self.consume.isolation).end()))
-                .collect();
-            let ends = offsets::list(&mut self.cluster, &asked)?;
-            self.ends = ends.into_iter().filter_map(|(partition, end)| Some((partition, end?))).collect();
+            let partitions = positions.keys().cloned();
+            let found =
+                ends::find(&mut self.cluster, partitions, &BTreeMap::new(), self.consume.isolation())?;
+            failure::say_all(found.cut_short);
+            self.ends = found.offsets;
         }
         Ok(())
     }

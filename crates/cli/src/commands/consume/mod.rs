@@ -1,6 +1,7 @@
 //! `milepost consume`: the records of topics, on standard output.
 
 mod alone;
+mod ends;
 pub(crate) mod from;
 mod grouped;
 mod printer;
@@ -93,9 +94,9 @@ pub(crate) struct Consume {
     /// With --skipped: leave out the record that `group skip` named
     #[arg(long, requires = "skipped", hide_short_help = true)]
     without_bad_record: bool,
-    /// Which records of transactions to read
-    #[arg(long, value_name = "LEVEL", value_enum, default_value_t = IsolationLevel::ReadUncommitted)]
-    isolation: IsolationLevel,
+    /// Which records of transactions to read [default: read-committed]
+    #[arg(long, value_name = "LEVEL", value_enum)]
+    isolation: Option<IsolationLevel>,
     /// Output format: text, json, or a template such as '%o %k %v'
     #[arg(long, value_name = "FORMAT", default_value = "text", value_parser = template::parse)]
     format: Template,
@@ -122,16 +123,15 @@ enum IsolationLevel {
     ReadCommitted,
 }
 
-impl From<IsolationLevel> for Isolation {
-    fn from(flag: IsolationLevel) -> Self {
-        match flag {
-            IsolationLevel::ReadUncommitted => Self::ReadUncommitted,
-            IsolationLevel::ReadCommitted => Self::ReadCommitted,
+impl Consume {
+    fn isolation(&self) -> Isolation {
+        match self.isolation {
+            Some(IsolationLevel::ReadUncommitted) => Isolation::ReadUncommitted,
+            None if crate::other_tools::is_kafkas_tool() => Isolation::ReadUncommitted,
+            Some(IsolationLevel::ReadCommitted) | None => Isolation::ReadCommitted,
         }
     }
-}
 
-impl Consume {
     fn filters(&self) -> Vec<TopicFilter> {
         let mut filters = self.topics.clone();
         for filter in &mut filters {

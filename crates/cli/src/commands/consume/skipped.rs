@@ -3,9 +3,9 @@
 use milepost_client::Reader;
 use milepost_ops::recorded::skipped::{self, Query, Skipped};
 
-use super::Consume;
 use super::alone::WAIT;
 use super::printer::{Demand, Printer};
+use super::{Consume, ends};
 use crate::cluster_flags::StoreFlags;
 use crate::failure::{Failure, say};
 
@@ -22,8 +22,21 @@ pub(super) fn run(consume: &Consume, group: &str) -> Result<(), Failure> {
         with_later: false,
         without_bad_record: consume.without_bad_record,
     };
-    let Skipped { ranges, mut missing, .. } = skipped::find(&session, &mut cluster, &query)?;
-    let mut reader = Reader::new(cluster.options(), consume.isolation.into());
+    let Skipped { mut ranges, mut missing, .. } = skipped::find(&session, &mut cluster, &query)?;
+    let until = ranges
+        .iter()
+        .filter_map(|(partition, ranges)| Some((partition.clone(), ranges.last()?.end)))
+        .collect();
+    let ends = ends::find(&mut cluster, ranges.keys().cloned(), &until, consume.isolation())?;
+    missing.extend(ends.cut_short.map(milepost_ops::Error::Failed));
+    for (partition, partition_ranges) in &mut ranges {
+        partition_ranges.retain_mut(|range| {
+            range.end = range.end.min(ends.offsets[partition]);
+            !range.is_empty()
+        });
+    }
+
+    let mut reader = Reader::new(cluster.options(), consume.isolation());
     let mut printer = Printer::new(consume);
     for (partition, partition_ranges) in &ranges {
         for range in partition_ranges {

@@ -4,16 +4,18 @@ use clap::Args;
 use milepost_kafka_admin::{TopicFilter, few, shown_name};
 use milepost_model::words::format_ms;
 use milepost_ops::change::{
-    self, Approval, Document, Notice, Options, Outcome, PlanDocument, Prepared, Request,
+    self, Approval, Begin, Document, Notice, Options, Outcome, PlanDocument, Prepared, Request,
 };
 use milepost_ops::log::{Origin, State};
-use milepost_ops::{Code, Error, Session};
+use milepost_ops::{Code, Error, Remark, Session};
 
 use super::readers::MoveFlags;
 use super::{partitions_view, plan_view};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
+use crate::consent::AcceptFlags;
 use crate::failure::{Failure, say, say_above, say_all};
 use crate::host;
+use crate::other_tools;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Headings, Surface};
 use crate::terminal::say_warnings;
@@ -29,6 +31,8 @@ pub(crate) struct ChangeFlags {
     /// Show the plan, but change nothing
     #[arg(long, conflicts_with = "yes", help_heading = HEADING)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) accept: AcceptFlags,
     /// Refuse a plan, and fail a result, that warns of a possible loss
     #[arg(long, help_heading = HEADING, hide_short_help = true)]
     pub(crate) strict: bool,
@@ -66,33 +70,51 @@ impl ChangeFlags {
 
     /// Plans the change, shows the plan, asks for confirmation, applies the change and prints the result.
     ///
-    /// `--no-snapshot`, `--yes` and `--strict` replace the corresponding fields of `options`.
+    /// These flags replace the corresponding fields of `options`.
     pub(crate) fn run_with(
         &self,
         session: &Session,
         request: Request,
         options: Options,
     ) -> Result<(), Failure> {
-        let options = Options {
+        let mut options = Options {
             no_snapshot: self.no_snapshot,
             is_unattended: self.yes,
+            accepted: self.accept.accept.clone(),
+            is_like_kafka: other_tools::is_kafkas_tool(),
             is_strict: self.strict,
             ..options
         };
-        let why_empty = match &request {
+        loop {
+            let Some(outdated) = self.run_once(session, &request, &mut options)? else { return Ok(()) };
+            if self.yes {
+                return Err(Error::Refused(outdated).into());
+            }
+            say(&outdated.message);
+        }
+    }
+
+    /// Makes one plan, and applies it. Returns the refusal of a plan that has become outdated meanwhile.
+    fn run_once(
+        &self,
+        session: &Session,
+        request: &Request,
+        options: &mut Options,
+    ) -> Result<Option<Remark>, Failure> {
+        let why_empty = match request {
             Request::Delete(selection) => Some(selection.why_empty()),
             _ => None,
         };
-        let mut prepared = self.plan(session, request, &options)?;
+        let mut prepared = self.plan(session, request, options)?;
         let document = prepared.document();
         let is_noop = prepared.is_noop();
         let refusals = prepared.refusals();
         plan_view::check_columns(&self.report, &document.change)?;
 
-        // A refused change shows its plan too, if it moves readers by address or if --strict has refused it.
+        // A refused change shows its plan too, if it moves readers by address or if the refusal is about its rows.
         let is_move_by_address = matches!(document.change, Document::Moves(_));
         let shows_refused_plan =
-            refusals.iter().any(|refusal| refusal.code == Code::Strict || is_move_by_address);
+            refusals.iter().any(|refusal| is_about_rows(refusal.code) || is_move_by_address);
         let is_plan_the_result = self.dry_run || is_noop || shows_refused_plan;
         let needs_confirmation = refusals.is_empty() && prepared.needs_approval();
 
@@ -116,9 +138,11 @@ impl ChangeFlags {
 
         // A dry run has the same exit code as the change.
         if self.dry_run {
-            return Failure::report_all(prepared.errors());
+            return Failure::report_all(prepared.errors()).map(|()| None);
         }
-        Failure::report_all(refusals.into_iter().map(Error::Refused).collect())?;
+        if !refusals.is_empty() {
+            return Failure::report_all(prepared.errors()).map(|()| None);
+        }
         if needs_confirmation && !self.yes {
             ask_for_confirmation(session, &prepared, &document)?;
         }
@@ -129,14 +153,17 @@ impl ChangeFlags {
             reason: self.reason.clone(),
         };
         let outcome =
-            prepared.apply(approval, &mut |notice| self.tell_before_write(&notice, &document.change))?;
+            match prepared.apply(approval, &mut |notice| self.tell_before_write(&notice, &document.change)) {
+                Err(Error::Refused(refusal)) if refusal.code == Code::Outdated => return Ok(Some(refusal)),
+                result => result?,
+            };
 
         // The user must get the undo command and the errors of the change, even if the result cannot be
         // printed.
         let printed = if is_noop { Ok(()) } else { plan_view::show_outcome(&self.report, &outcome) };
         self.tell_after_write(&outcome);
         Failure::report_all(outcome.report.errors)?;
-        printed
+        printed.map(|()| None)
     }
 
     /// Prints the first line of a plan, which names the clusters. JSON and YAML have a field for the clusters
@@ -184,30 +211,31 @@ impl ChangeFlags {
         say_warnings(&report.warnings);
     }
 
-    /// Plans the request.
-    ///
-    /// An undo takes back the last event by default. If the group has an open skip in another event, a person
-    /// at a terminal is asked whether to undo that skip instead.
-    fn plan(&self, session: &Session, request: Request, options: &Options) -> Result<Prepared, Failure> {
-        let name_to_undo = match &request {
-            Request::Undo { name, .. } => Some(name.clone()),
-            _ => None,
-        };
-        let mut prepared = change::plan(session, request, options)?;
-
+    /// Plans the request. A person at a terminal is asked for the choices that the plan needs.
+    fn plan(&self, session: &Session, request: &Request, options: &mut Options) -> Result<Prepared, Failure> {
+        let mut prepared = change::plan(session, request.clone(), options)?;
         let can_ask = !self.yes && !self.dry_run && host::is_terminal(&std::io::stdin());
         if !can_ask {
             return Ok(prepared);
         }
-        let (Some(name), Some(event)) = (name_to_undo, prepared.open_skip) else {
+
+        let refusals = prepared.refusals();
+        if !refusals.is_empty() && refusals.iter().all(|refusal| refusal.code == Code::NeedsBegin) {
+            options.begin = Some(ask_where_to_begin(session, &refusals)?);
+            return Ok(change::plan(session, request.clone(), options)?);
+        }
+
+        // An undo takes back the last event by default, but the group may have an open skip in another.
+        let (Request::Undo { name, .. }, Some(event)) = (request, prepared.open_skip) else {
             return Ok(prepared);
         };
-
         // The notes describe the open skip, so they come before the question.
         say_all(prepared.take_notes());
         let question = format!("Plan the undo of {event} instead?");
         match confirm::ask(&question, "nothing was changed", &session.stop) {
-            Ok(()) => Ok(change::plan(session, Request::Undo { name, event: Some(event) }, options)?),
+            Ok(()) => {
+                Ok(change::plan(session, Request::Undo { name: name.clone(), event: Some(event) }, options)?)
+            }
             // Ctrl-C ends the command, whereas "no" keeps the first plan.
             Err(failure) if session.stop.is_set() => Err(failure),
             Err(_) => Ok(prepared),
@@ -240,6 +268,20 @@ impl ChangeFlags {
         if !self.report.is_for_people() || output::print(&format!("{}\n", visible(line))).is_err() {
             say(line);
         }
+    }
+}
+
+const fn is_about_rows(code: Code) -> bool {
+    matches!(code, Code::Strict | Code::NotAccepted | Code::NeedsBegin | Code::NoTarget)
+}
+
+fn ask_where_to_begin(session: &Session, refusals: &[Remark]) -> Result<Begin, Failure> {
+    say_all(refusals.iter().map(|refusal| &refusal.message));
+    let prompt = "Type earliest to read them, however old, or latest to read only new ones:";
+    match confirm::answer(prompt, &session.stop)?.as_str() {
+        "earliest" => Ok(Begin::Earliest),
+        "latest" => Ok(Begin::Latest),
+        _ => Err(Failure::Failed("nothing was changed".to_owned())),
     }
 }
 

@@ -66,14 +66,14 @@ pub(super) struct PlaceFlags {
     /// milepost then finds each offset by its record's timestamp, so the group may read some records again.
     ///
     /// --by-time needs the timestamp of the record at each source offset. If one is unknown, the command
-    /// leaves that partition unchanged, and exits with 1. CSV files contain no timestamps.
+    /// changes nothing, and exits with 1. CSV files contain no timestamps.
     #[arg(long)]
     by_time: bool,
     /// Find positions by the content of records
     ///
     /// Use --by-record for a mirrored topic, where records have different offsets. milepost finds the copy of
     /// the last record that the group read, and commits the offset after it. If it finds no safe offset in a
-    /// partition, it leaves that partition unchanged, and exits with 1. Check the assumptions that it prints
+    /// partition, it changes nothing, and exits with 1. Check the assumptions that it prints
     /// before you confirm. To import a file this way, create it with `group export --fingerprints`.
     #[arg(long, conflicts_with = "by_time")]
     by_record: bool,

@@ -30,9 +30,29 @@ pub(crate) struct InterruptionFlags {
     /// Go on after 12s, because missing members are dead
     #[arg(long, conflicts_with = "wait_for_members", help_heading = SAFETY_HEADING, hide_short_help = true)]
     assume_dead: bool,
-    /// Where a running group begins if it has no offset in a partition
+    #[command(flatten)]
+    pub(crate) begin: BeginFlags,
+}
+
+/// The flag `--begin-at`.
+#[derive(Debug, Args)]
+pub(crate) struct BeginFlags {
+    /// Where the group begins if it has no offset in a partition with records
+    ///
+    /// A change of a whole topic or group, and every pause, gives the group an offset in each partition that
+    /// it reads. An empty partition gets its start. In any other, `earliest` may repeat old records, and
+    /// `latest` skips those that wait, so you must choose.
     #[arg(long, value_name = "PLACE", value_enum, help_heading = SAFETY_HEADING, hide_short_help = true)]
     begin_at: Option<BeginAt>,
+}
+
+impl BeginFlags {
+    pub(crate) fn get(&self) -> Option<Begin> {
+        self.begin_at.map(|place| match place {
+            BeginAt::Earliest => Begin::Earliest,
+            BeginAt::Latest => Begin::Latest,
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -42,7 +62,7 @@ enum BeginAt {
 }
 
 impl InterruptionFlags {
-    pub(crate) fn live(&self, change: &ChangeFlags) -> Live {
+    pub(crate) fn live(&self, change: &ChangeFlags, watch: Option<Duration>) -> Live {
         let missing_members = if let Some(limit) = self.wait_for_members {
             MissingMembers::WaitFor(limit)
         } else if self.assume_dead {
@@ -52,11 +72,7 @@ impl InterruptionFlags {
         } else {
             MissingMembers::WaitFor(MEMBERS_TIMEOUT)
         };
-        let begin = self.begin_at.map(|place| match place {
-            BeginAt::Earliest => Begin::Earliest,
-            BeginAt::Latest => Begin::Latest,
-        });
-        Live { watch: None, missing_members, begin }
+        Live::new(watch, missing_members)
     }
 }
 
@@ -115,7 +131,11 @@ impl LiveFlags {
         if let Some(flag) = self.change.flag_of_live_moves() {
             return Err(Failure::Usage(format!("{flag} applies to a live move; add --live")));
         }
-        self.change.flags.run_with(session, request, options)
+        self.change.flags.run_with(
+            session,
+            request,
+            Options { begin: self.change.interruption.begin.get(), ..options },
+        )
     }
 }
 
@@ -126,7 +146,8 @@ impl AlwaysLiveFlags {
         request: Request,
         mut options: Options,
     ) -> Result<(), Failure> {
-        options.live = Some(Live { watch: self.watch, ..self.interruption.live(&self.flags) });
+        options.live = Some(self.interruption.live(&self.flags, self.watch));
+        options.begin = self.interruption.begin.get();
         self.flags.run_with(session, request, options)
     }
 
@@ -136,7 +157,6 @@ impl AlwaysLiveFlags {
             ("--watch", self.watch.is_some()),
             ("--wait-for-members", self.interruption.wait_for_members.is_some()),
             ("--assume-dead", self.interruption.assume_dead),
-            ("--begin-at", self.interruption.begin_at.is_some()),
         ];
         flags.into_iter().find(|(_, is_given)| *is_given).map(|(flag, _)| flag)
     }

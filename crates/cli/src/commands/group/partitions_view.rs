@@ -1,4 +1,4 @@
-//! Shows the plan and the result of `topic alter --init-offsets`.
+//! Shows the plan and the result of `topic alter`.
 
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_ops::documents::init_offsets::{Method, PartitionChange, StartedGroup};
@@ -61,7 +61,7 @@ pub(super) fn result(change: &PartitionChange) -> String {
     // After a short rewind, no commit proves that the consumers have gone back.
     let (rewound, verified): (Vec<&StartedGroup>, Vec<_>) =
         written.iter().copied().partition(|group| group.method == Method::LiveMove);
-    if !verified.is_empty() || rewound.is_empty() {
+    if !verified.is_empty() {
         parts.push(format!("offsets verified for {}", counted(verified.len(), "group")));
     }
     if !rewound.is_empty() {

@@ -32,6 +32,10 @@ pub(crate) struct Pause {
 
 pub(super) fn run(flags: &Pause) -> Result<(), Failure> {
     let request = Request::Pause { group: flags.group.clone(), duration: flags.duration };
-    let options = Options { live: Some(flags.interruption.live(&flags.change)), ..Options::default() };
+    let options = Options {
+        live: Some(flags.interruption.live(&flags.change, None)),
+        begin: flags.interruption.begin.get(),
+        ..Options::default()
+    };
     flags.change.run_with(&flags.change.session()?, request, options)
 }

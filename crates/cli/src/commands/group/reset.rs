@@ -9,7 +9,7 @@ use milepost_ops::addresses::is_address;
 use milepost_ops::change::{self as ops, Request};
 
 use super::change::ChangeFlags;
-use super::live::LiveFlags;
+use super::live::{BeginFlags, LiveFlags};
 use super::plan_view;
 use super::readers::MoveFlags;
 use super::select::Chosen;
@@ -76,7 +76,8 @@ pub(crate) struct Reset {
     /// Move all topics with committed offsets
     ///
     /// --all-topics resets every partition in which the group has a committed offset, except in the
-    /// repartition topics of Kafka Streams. --all is short for this flag.
+    /// repartition topics of Kafka Streams. The targets `earliest` and `latest` also apply to the other partitions
+    /// that the group reads; with any other target, see --begin-at. --all is short for this flag.
     ///
     /// When you reset a group to saved offsets, --all-topics resets every partition for which an offset was
     /// saved. This applies to offsets from a file, a snapshot, another group or the offset history.
@@ -135,6 +136,8 @@ pub(crate) struct Create {
     #[arg(long = "topic", short, value_name = "TOPIC[:P,P]", value_parser = topics::parse)]
     topics: Vec<TopicList>,
     #[command(flatten)]
+    begin: BeginFlags,
+    #[command(flatten)]
     pub(super) change: ChangeFlags,
 }
 
@@ -168,7 +171,9 @@ pub(super) fn run(reset: &Reset) -> Result<(), Failure> {
 
 pub(super) fn run_create(create: &Create) -> Result<(), Failure> {
     let request = Request::Create { group: create.group.clone(), target: create.target.clone() };
-    create.change.run(request, &create.topics.concat(), &MoveFlags::default())
+    let options =
+        ops::Options { begin: create.begin.get(), ..MoveFlags::default().options(&create.topics.concat()) };
+    create.change.run_with(&create.change.session()?, request, options)
 }
 
 impl Reset {

@@ -73,6 +73,9 @@ fn parse_pattern(given: &str) -> Result<Regex, String> {
     if given.is_empty() {
         return Err("an empty expression matches every group; use --all for all groups".to_owned());
     }
+    if given.starts_with('|') || given.contains("||") || (given.ends_with('|') && !given.ends_with("\\|")) {
+        return Err("an empty alternative matches every group; remove the extra |".to_owned());
+    }
     Regex::new(given).map_err(|error| error.to_string())
 }
 

@@ -39,8 +39,8 @@ pub(crate) enum SnapshotVerb {
     Diff(Diff),
     /// Restore the committed offsets in a snapshot
     ///
-    /// The command restores offsets, leader epochs and metadata. It deletes committed offsets for partitions
-    /// that had none at the time of the snapshot.
+    /// The command restores offsets, leader epochs and metadata. In a partition that had no offset at the
+    /// time of the snapshot, the group begins at the start if it is empty, and otherwise at --begin-at.
     Restore(Restore),
     /// Delete a snapshot
     Delete(Delete),

@@ -12,15 +12,18 @@ use clap::{Args, ValueEnum};
 use milepost_batch::Codec;
 use milepost_client::{Cluster, Partitioning, Producer, ProducerOptions};
 use milepost_kafka_admin::counted;
-use milepost_model::{PartitionIndex, Timestamp};
+use milepost_model::PartitionIndex;
+use milepost_ops::Code;
 
 use crate::cluster_flags::ClusterFlags;
+use crate::consent::AcceptFlags;
 use crate::documents::records;
 use crate::failure::Failure;
 use crate::host;
 use crate::output;
 use line::{LineFormat, LineRules};
 use lines::{Lines, Next};
+use retention::RetentionCheck;
 
 /// How long a record waits for others before it is sent.
 const LINGER: Duration = Duration::from_millis(5);
@@ -63,6 +66,8 @@ pub(crate) struct Produce {
     /// Fail unless the cluster has acknowledged exactly N records
     #[arg(long, value_name = "N", hide_short_help = true)]
     expect: Option<u64>,
+    #[command(flatten)]
+    accept: AcceptFlags,
     #[command(flatten)]
     cluster: ClusterFlags,
 }
@@ -111,9 +116,8 @@ pub(crate) fn run(produce: &Produce) -> Result<(), Failure> {
         format: produce.format,
         sets_new_timestamps: produce.new_timestamps,
     };
-    let started = host::now();
-    let mut oldest = started;
-    let mut outcome = write_all(&mut cluster, &mut producer, &rules, &mut oldest);
+    let mut retention = RetentionCheck::new(&produce.topic, produce.accept.has(Code::Retention), host::now());
+    let mut outcome = write_all(&mut cluster, &mut producer, &rules, &mut retention);
     if matches!(outcome, Err(Failure::Stopped)) {
         // The lines that were read before the signal are still written.
         cluster.finish_within(FINISH);
@@ -123,10 +127,8 @@ pub(crate) fn run(produce: &Produce) -> Result<(), Failure> {
     }
     report(&producer, produce.format)?;
     let acknowledged = producer.delivery().acknowledged;
-    // A cluster that has left records unanswered would only delay the error by another timeout.
-    let is_answering = acknowledged > 0 && producer.waiting() == 0;
-    if is_answering && oldest < started {
-        retention::warn_of_old_records(&mut cluster, &produce.topic, oldest, host::now());
+    if acknowledged > 0 {
+        retention.warn_of_oldest(host::now());
     }
     outcome?;
     check_refusals(&producer)?;
@@ -140,12 +142,12 @@ pub(crate) fn run(produce: &Produce) -> Result<(), Failure> {
     }
 }
 
-/// Sends each line, and lowers `oldest` to the oldest timestamp among them.
+/// Sends each line.
 fn write_all(
     cluster: &mut Cluster,
     producer: &mut Producer,
     rules: &LineRules,
-    oldest: &mut Timestamp,
+    retention: &mut RetentionCheck<'_>,
 ) -> Result<(), Failure> {
     let mut lines = Lines::from_stdin();
     let mut unsent = false;
@@ -156,7 +158,7 @@ fn write_all(
         let wait = if unsent { LINGER } else { Duration::from_millis(100) };
         match lines.next(wait) {
             Next::Line { number, bytes } => {
-                if let Err(failure) = send_line(cluster, producer, rules, number, &bytes, oldest) {
+                if let Err(failure) = send_line(cluster, producer, rules, number, &bytes, retention) {
                     // The lines before the bad one are still written, so that the report has their outcome.
                     if matches!(failure, Failure::Failed(_)) {
                         producer.flush(cluster)?;
@@ -185,14 +187,14 @@ fn send_line(
     rules: &LineRules,
     number: u64,
     bytes: &[u8],
-    oldest: &mut Timestamp,
+    retention: &mut RetentionCheck<'_>,
 ) -> Result<(), Failure> {
     if rules.format == LineFormat::Json && bytes.trim_ascii().is_empty() {
         return Ok(());
     }
     let at_line = |why: String| Failure::Failed(format!("line {number}: {why}"));
     let input = line::parse(bytes, rules, host::now()).map_err(at_line)?;
-    *oldest = input.record.timestamp.min(*oldest);
+    retention.admit(cluster, input.record.timestamp).map_err(at_line)?;
     producer.send_to(cluster, input.partition, input.record).map_err(|error| match Failure::from(error) {
         Failure::Failed(why) => at_line(why),
         other => other,

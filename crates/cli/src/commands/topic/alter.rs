@@ -8,15 +8,16 @@ use milepost_client::{Cluster, topics};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::add_partitions::{self, PartitionsPlan, Topic};
 use milepost_kafka_admin::shown_name;
-use milepost_ops::change::{InitOffsets, Live, Options, Request};
+use milepost_ops::change::{InitOffsets, Options, Request};
 use milepost_ops::inspect::protection::unprotected_readers;
 use milepost_ops::inspect::streams;
 
 use crate::cluster_flags::{ClusterFlags, Format, RecordedFlags, SAFETY_HEADING, StoreFlags};
 use crate::commands::group::{ChangeFlags, InterruptionFlags, duration, parse_reason};
+use crate::consent::AcceptFlags;
 use crate::documents::topics::TopicAlter;
 use crate::failure::{Failure, say};
-use crate::{confirm, output};
+use crate::{confirm, other_tools, output};
 
 /// The most groups that the warning names.
 const GROUPS_SHOWN: usize = 50;
@@ -48,28 +49,31 @@ pub(crate) struct Alter {
 #[command(
     mut_arg("wait_for_members", |flag| flag.requires("live")),
     mut_arg("assume_dead", |flag| flag.requires("live")),
-    mut_arg("begin_at", |flag| flag.requires("live"))
 )]
 struct InitOffsetsFlags {
-    /// Start the topic's groups at the beginning of each new partition
+    /// Start the topic's groups at the beginning of new partitions (default)
     ///
-    /// With --init-offsets, milepost commits the start of each new partition for the consumer groups that
-    /// read the topic, so that they skip no record there. If the command is killed or fails, run it again
-    /// with the same snapshot folder. It then rewinds the new partitions of the groups that it had not
-    /// finished.
-    #[arg(long)]
+    /// milepost commits the start of each new partition for the consumer groups that read the topic, so that
+    /// they skip no record there. If the command is killed or fails, run it again with the same snapshot
+    /// folder. It then rewinds the new partitions of the groups that it had not finished.
+    #[arg(long, hide_short_help = true)]
     init_offsets: bool,
+    /// Only add the partitions; groups may skip their first records
+    #[arg(long, conflicts_with_all = ["init_offsets", "live", "exclude_group", "strict", "reason", "begin_at", "accept"])]
+    no_init_offsets: bool,
     /// Interrupt running groups for a few seconds to set their offsets
-    #[arg(long, requires = "init_offsets")]
+    #[arg(long)]
     live: bool,
     /// Leave this group alone; can be repeated
-    #[arg(long, value_name = "GROUP", requires = "init_offsets")]
+    #[arg(long, value_name = "GROUP")]
     exclude_group: Vec<String>,
+    #[command(flatten)]
+    accept: AcceptFlags,
     /// Refuse a plan, and fail a result, that warns of a possible loss
-    #[arg(long, requires = "init_offsets", help_heading = SAFETY_HEADING, hide_short_help = true)]
+    #[arg(long, help_heading = SAFETY_HEADING, hide_short_help = true)]
     strict: bool,
     /// Why you make the change; `milepost group operations` shows it
-    #[arg(long, value_name = "TEXT", value_parser = parse_reason, requires = "init_offsets", help_heading = SAFETY_HEADING, hide_short_help = true)]
+    #[arg(long, value_name = "TEXT", value_parser = parse_reason, help_heading = SAFETY_HEADING, hide_short_help = true)]
     reason: Option<String>,
     /// The longest wait for a commit after a live move [default: 70s]
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "live", help_heading = SAFETY_HEADING, hide_short_help = true)]
@@ -90,7 +94,7 @@ enum Stage {
 }
 
 pub(super) fn run(alter: &Alter) -> Result<(), Failure> {
-    if alter.offsets.init_offsets {
+    if !alter.offsets.no_init_offsets && !other_tools::is_kafkas_tool() {
         return run_with_offsets(alter);
     }
     let mut cluster = alter.cluster.connect()?;
@@ -121,6 +125,7 @@ fn run_with_offsets(alter: &Alter) -> Result<(), Failure> {
     let change = ChangeFlags {
         yes: alter.yes,
         dry_run: alter.dry_run,
+        accept: flags.accept.clone(),
         strict: flags.strict,
         reason: flags.reason.clone(),
         no_snapshot: false,
@@ -134,8 +139,12 @@ fn run_with_offsets(alter: &Alter) -> Result<(), Failure> {
         partitions: alter.partitions,
         excluded: flags.exclude_group.clone(),
     });
-    let live = flags.live.then(|| Live { watch: flags.watch, ..flags.interruption.live(&change) });
-    change.run_with(&change.session()?, request, Options { live, ..Options::default() })
+    let live = flags.live.then(|| flags.interruption.live(&change, flags.watch));
+    change.run_with(
+        &change.session()?,
+        request,
+        Options { live, begin: flags.interruption.begin.get(), ..Options::default() },
+    )
 }
 
 /// Warns of the effect on groups, and on records with keys.
@@ -158,8 +167,7 @@ fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
             names.push(format!("and {} more", groups.len() - GROUPS_SHOWN));
         }
         say(&format!(
-            "with auto.offset.reset=latest, these groups skip what is written to a new partition before they notice it: {}; \
-             adding the partitions with --init-offsets prevents that",
+            "with auto.offset.reset=latest, these groups skip what is written to a new partition before they notice it: {}",
             names.join(", ")
         ));
     }

@@ -35,9 +35,10 @@ pub(super) fn run(delete: &Delete) -> Result<(), Failure> {
     let mut seen = BTreeSet::new();
     names.retain(|name| seen.insert(name.clone()));
 
-    let mut cluster = delete.cluster.connect()?;
+    let session = delete.cluster.session()?;
+    let mut cluster = session.connect()?;
     check_existence(&mut cluster, &names)?;
-    let losers = at_risk::show(&mut cluster, &names, Removal::Any)?;
+    let losers = at_risk::show(&session, &mut cluster, &names, Removal::Any)?;
     if delete.dry_run {
         return match delete.format {
             Format::Text => print("would delete", &names),

@@ -32,7 +32,7 @@ pub(crate) enum Topic {
     ///
     /// Consumers discover new partitions within 5 minutes (`metadata.max.age.ms`). With
     /// `auto.offset.reset=latest`, they skip the records that were written to a new partition before they
-    /// discovered it. --init-offsets prevents that.
+    /// discovered it. So milepost first commits the start of each new partition for their groups.
     Alter(alter::Alter),
     /// Delete topics and all their records
     Delete(delete::Delete),

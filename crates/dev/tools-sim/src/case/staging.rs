@@ -37,6 +37,7 @@ impl Case {
             end_ms: self.now_ms(),
             must_stay: false,
             is_undone: false,
+            names_loss: false,
             moves,
             warnings: Vec::new(),
         });

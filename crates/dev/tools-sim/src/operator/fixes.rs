@@ -189,7 +189,7 @@ impl Case {
         let plan = self.dry_run(&fix.line).await;
         let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
         let subject = format!("{}: {}", fix.source, ran.name());
-        self.note_change(&ran, None, Origin::Fix, &subject, fix.must_stay);
+        self.note_change(&ran, Origin::Fix, &subject, fix.must_stay);
         let is_right_refusal =
             ran.is_refusal(plan.as_ref()) && fix.is_outdated && ran.errors.contains("--live");
         if ran.exit_code != 0 && !is_right_refusal && !ran.lacks_right(self.world.setup.cluster) {
@@ -230,7 +230,7 @@ impl Case {
             let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
             let subject = format!("{}: {}", fix.source, ran.name());
             // A second move fails by itself, so its repeats need no further failure.
-            self.note_change(&ran, None, Origin::Staged, &subject, false);
+            self.note_change(&ran, Origin::Staged, &subject, false);
 
             // Some guards stop only a script, so a plan that a person could confirm counts as a move too.
             let mut moves = written_moves(&ran.document, &self.app.group);

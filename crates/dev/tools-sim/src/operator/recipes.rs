@@ -6,7 +6,7 @@ use super::Fix;
 use super::shell::Ran;
 use crate::case::Case;
 use crate::oracle::alerts::Harm;
-use crate::oracle::change::{Origin, is_about_loss, written_moves};
+use crate::oracle::change::{Origin, is_about_loss};
 use crate::oracle::{Symptom, list, text};
 use crate::setup::{ClusterKind, pick};
 
@@ -25,7 +25,7 @@ const CONSIDERED_CHANGES: &[&str] = &[
 pub(crate) enum Risk {
     /// The command must succeed, and may warn only of a danger that the oracle sees too.
     Harmless,
-    /// The command must succeed with `--yes`, and may warn.
+    /// The command may warn, and must succeed unless that warning needs consent.
     MayWarn,
     /// milepost may also refuse the command.
     MayRefuse,
@@ -39,12 +39,20 @@ impl Case {
 
     /// Runs a command, and returns its JSON if it has made its change.
     pub(crate) async fn recipe(&mut self, command: &str, risk: Risk) -> Option<Value> {
-        let line = self.fill_in(&format!("milepost {}", command.trim_start_matches("milepost ")));
-        let plan = self.dry_run(&line).await;
+        let mut line = self.fill_in(&format!("milepost {}", command.trim_start_matches("milepost ")));
+        let mut plan = self.dry_run(&line).await;
+        if let Some(refused) = plan.as_ref().filter(|plan| plan.is_refused_for("needs-begin")) {
+            if !self.plan(refused).has_gap() {
+                self.fail(Symptom::NeedlessWarning, "needs-begin", refused.last_error());
+            }
+            line.push_str(" --begin-at earliest");
+            plan = self.dry_run(&line).await;
+        }
         self.confirm(&line, plan, risk).await
     }
 
-    /// Runs a command whose plan the operator has read: with `--strict`, and after a warning without it.
+    /// Runs a command whose plan the operator has read, with `--yes`. The operator accepts no code, and gives up
+    /// a change that needs consent.
     pub(super) async fn confirm(&mut self, line: &str, plan: Option<Ran>, risk: Risk) -> Option<Value> {
         if let Some(plan) = &plan
             && risk == Risk::Harmless
@@ -52,38 +60,24 @@ impl Case {
             self.reject_needless_warnings(plan);
         }
         let offsets_before = self.present_offsets();
-        let strict = if plan.is_some() { " --strict" } else { "" };
-        let mut ran = self.run_confirmed(&format!("{line}{strict}"), plan.as_ref()).await;
+        let ran = self.run_confirmed(line, plan.as_ref()).await;
         let name = if ran.has_word("--renew") { "renew" } else { ran.name() }.to_owned();
-
-        let objection = list(&ran.document["warnings"]).iter().find(|warning| is_about_loss(warning));
-        if let Some(warning) = objection
-            && risk == Risk::Harmless
-            && !plan.iter().flat_map(|plan| list(&plan.document["warnings"])).any(is_about_loss)
-            && !self.plan(&ran).justifies(warning)
-        {
-            let subject = format!("{name}: {}", text(&warning["code"]));
-            self.fail(Symptom::StrictRefused, &subject, text(&warning["message"]));
+        let has_planned_warning =
+            plan.iter().flat_map(|plan| list(&plan.document["warnings"])).any(is_about_loss);
+        if risk == Risk::Harmless && !has_planned_warning {
+            self.reject_needless_warnings(&ran);
         }
 
-        let has_objected = objection.is_some() && ran.exit_code == 1;
-        let has_written = !written_moves(&ran.document, &self.app.group).is_empty();
-        let mut refused = None;
-        if has_objected && !has_written {
-            refused = Some(ran);
-            ran = self.run_confirmed(line, plan.as_ref()).await;
-        }
-
-        self.note_change(&ran, refused.as_ref(), Origin::Recipe, &name, false);
+        self.note_change(&ran, Origin::Recipe, &name, false);
         // The result of a group's deletion has no rows. A clean-up names no group, and so accepts no loss.
         if name == "delete" && ran.exit_code == 0 && !ran.has_word("--unused-for") {
             self.changes.last_mut().expect("the deletion is noted").moves = self.moves_since(offsets_before);
         }
-        // `--strict` also fails a change that gets its warning only after the write.
-        if ran.exit_code == 0 || (has_objected && has_written) {
+        if ran.exit_code == 0 {
             return Some(ran.document);
         }
-        let is_refusal = ran.is_refusal(plan.as_ref()) && risk == Risk::MayRefuse;
+        let lacks_consent = ran.is_refused_for("not-accepted") || ran.errors.contains("the undo would skip");
+        let is_refusal = lacks_consent || (ran.is_refusal(plan.as_ref()) && risk == Risk::MayRefuse);
         if !is_refusal && !ran.lacks_right(self.world.setup.cluster) {
             self.fail(Symptom::RecipeFailed, &name, ran.last_error());
         }
@@ -94,7 +88,7 @@ impl Case {
         for warning in list(&plan.document["warnings"]).iter().filter(|warning| is_about_loss(warning)) {
             if !self.plan(plan).justifies(warning) {
                 let subject = format!("{}: {}", plan.name(), text(&warning["code"]));
-                self.fail(Symptom::StrictRefused, &subject, text(&warning["message"]));
+                self.fail(Symptom::NeedlessWarning, &subject, text(&warning["message"]));
             }
         }
     }
@@ -111,7 +105,7 @@ impl Case {
         }
     }
 
-    /// Reads the plan of a dangerous command, which `--strict` must refuse. Returns the warning's remedy.
+    /// Reads the plan of a dangerous command, which must warn of a loss. Returns the warning's remedy.
     pub(crate) async fn expect_warning(&mut self, command: &str, code: &str) -> Option<Fix> {
         let line = self.fill_in(&format!("milepost {command}"));
         let plan = self.dry_run(&line).await.expect("the command has a plan");

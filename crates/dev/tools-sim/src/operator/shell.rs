@@ -23,6 +23,9 @@ use crate::world::World;
 /// A live move, with its confirmation, ends within this time.
 pub(super) const COMMAND_MS_MAX: i64 = 3 * MINUTE;
 
+/// The longest time after its last commit for which a consumer with `assign()` counts as running.
+const SILENCE_MINUTES_MAX: usize = 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Machine {
     /// The watcher runs here, so commands find its history and what it has learned.
@@ -91,6 +94,25 @@ impl Ran {
 
     pub(crate) fn last_error(&self) -> String {
         format!("exit code {}: {}", self.exit_code, self.errors.lines().last().unwrap_or_default())
+    }
+
+    pub(crate) fn is_refused_for(&self, code: &str) -> bool {
+        list(&self.document["refusals"]).iter().any(|refusal| refusal["code"] == code)
+    }
+
+    pub(super) fn has_warning(&self, code: &str) -> bool {
+        list(&self.document["warnings"]).iter().any(|warning| warning["code"] == code)
+    }
+
+    /// Whether the arguments say that the group is to pass records, or to lose offsets.
+    fn names_loss(&self) -> bool {
+        match self.name() {
+            "skip" | "delete" | "delete-offsets" => true,
+            "reset" => {
+                matches!(self.words[4].as_str(), "latest" | "@now") || self.words[4].parse::<i64>().is_ok()
+            }
+            _ => false,
+        }
     }
 
     /// Whether the command has declined on purpose, and has not merely failed.
@@ -230,8 +252,16 @@ impl Case {
         let may_fall_back = self.app.is_running() && !self.has_place();
         let line = format!("{} --yes --format json", line.replace(" --yes", ""));
         let mut ran = self.run(&line).await;
+        // milepost takes a stopped consumer with `assign()` for running until it has missed some commits.
+        for _ in 0..SILENCE_MINUTES_MAX {
+            if !ran.is_refused_for("not-accepted") || !ran.has_warning("may-be-overwritten") {
+                break;
+            }
+            self.wait(MINUTE).await;
+            ran = self.run(&line).await;
+        }
         // A consumer without a usable offset may choose one while the operator reads the plan.
-        if may_fall_back && ran.errors.contains("since the plan; run the command again") {
+        if may_fall_back && ran.errors.contains("since the plan") {
             ran = self.run(&line).await;
         }
         self.compare_with_plan(&ran, plan);
@@ -302,24 +332,11 @@ impl Case {
     }
 
     /// Tells the oracle what a command has said about its change. Other commands have no plan.
-    /// Warnings of a loss count only from `refused`, the run of the same command that `--strict` has stopped.
-    pub(super) fn note_change(
-        &mut self,
-        ran: &Ran,
-        refused: Option<&Ran>,
-        origin: Origin,
-        subject: &str,
-        must_stay: bool,
-    ) {
+    pub(super) fn note_change(&mut self, ran: &Ran, origin: Origin, subject: &str, must_stay: bool) {
         let moves = written_moves(&ran.document, &self.app.group);
         let is_plan = ran.document["warnings"].is_array();
         if !is_plan || (ran.exit_code != 0 && moves.is_empty()) {
             return;
-        }
-
-        let mut warnings = list(&refused.unwrap_or(ran).document["warnings"]).to_vec();
-        if refused.is_none() {
-            warnings.retain(|warning| !is_about_loss(warning));
         }
 
         self.announced = None;
@@ -338,7 +355,8 @@ impl Case {
             must_stay,
             is_undone: false,
             moves,
-            warnings,
+            names_loss: ran.names_loss(),
+            warnings: list(&ran.document["warnings"]).to_vec(),
         });
     }
 

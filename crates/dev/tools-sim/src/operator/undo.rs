@@ -16,12 +16,8 @@ fn offered_events(ran: &Ran) -> Vec<String> {
     ids.filter(|id| id.len() == 8).collect()
 }
 
-fn has_warning(plan: &Ran, code: &str) -> bool {
-    list(&plan.document["warnings"]).iter().any(|warning| warning["code"] == code)
-}
-
 fn asks_for_event(plan: &Ran) -> bool {
-    (plan.exit_code == 1 && plan.errors.contains("--event")) || has_warning(plan, "uncertain-event")
+    (plan.exit_code == 1 && plan.errors.contains("--event")) || plan.has_warning("uncertain-event")
 }
 
 impl Case {
@@ -56,11 +52,11 @@ impl Case {
             self.wait_seconds(0..=30).await;
             let (_, plan) = self.plan_undo("").await;
             let moves = planned_moves(&plan.document, &self.app.group).iter().any(|row| row.old != row.new);
-            if moves && !has_warning(&plan, "repeats-change") {
+            if moves && !plan.has_warning("repeats-change") {
                 self.fail(Symptom::Unwarned, "second undo", "it does not say which change it repeats");
             }
             let ran = self.run(&format!("milepost group undo {} --yes --format json", self.app.group)).await;
-            self.note_change(&ran, None, Origin::Staged, "undo", false);
+            self.note_change(&ran, Origin::Staged, "undo", false);
             if mishap::skipped(&self.places(), &[]).len() > skipped {
                 self.fail(Symptom::FixMovedTwice, "undo", "with --yes, it has skipped the records again");
             }
@@ -89,7 +85,7 @@ impl Case {
         self.confirm_undo(&mishap, line, plan).await;
     }
 
-    /// Returns whether the undo was made. The operator declines one that rightly warns of skipped records,
+    /// Returns whether the undo was made. The operator declines one that rightly notes unchecked records,
     /// or that leaves a group that has read without an offset.
     async fn confirm_undo(&mut self, mishap: &Mishap, line: &str, plan: Ran) -> bool {
         let rows = planned_moves(&plan.document, &self.app.group);
@@ -97,7 +93,7 @@ impl Case {
             return false;
         }
         let mut warnings = list(&plan.document["warnings"]).iter();
-        if warnings.any(|warning| warning["code"] == "skips-records" && self.plan(&plan).justifies(warning)) {
+        if warnings.any(|warning| warning["code"] == "ends-replay" && self.plan(&plan).justifies(warning)) {
             return false;
         }
         // Consumers that are back after a deletion may be meant to read everything again.

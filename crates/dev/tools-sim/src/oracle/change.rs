@@ -10,7 +10,7 @@ use super::{list, text};
 /// Why a change was made, which decides what its plan can excuse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// The operator has chosen the change, and accepts what its plan names or warns of.
+    /// The operator has chosen the change, and accepts the loss that its arguments name.
     Recipe,
     /// milepost has advised the change, which may lose no good record, whatever its plan says.
     Fix,
@@ -37,6 +37,8 @@ pub(crate) struct Change {
     pub(crate) must_stay: bool,
     /// An undo has taken the change back, so its plan excuses no loss any more.
     pub(crate) is_undone: bool,
+    /// The arguments say that the group is to pass records, or to lose offsets.
+    pub(crate) names_loss: bool,
     pub(crate) moves: Vec<Move>,
     pub(crate) warnings: Vec<Value>,
 }
@@ -97,7 +99,7 @@ impl Change {
     pub(super) fn warns_of_fallback(&self, topic: &str, partition: i32) -> bool {
         self.warnings.iter().any(|warning| {
             let is_about_offset =
-                matches!(text(&warning["code"]), "no-offset" | "retention" | "records-arrived");
+                matches!(text(&warning["code"]), "no-offset" | "expiring" | "records-arrived");
             is_about_offset && is_about_loss(warning) && names(warning, topic, partition)
         })
     }

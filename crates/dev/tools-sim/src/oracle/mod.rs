@@ -28,12 +28,12 @@ pub(crate) enum Symptom {
     EndedEarly,
     BeganTwice,
     NeverEnded,
-    /// The consumer has missed records that no plan had named.
+    /// A command has exited with 0, and the consumer has missed records that its arguments did not name.
     Missed,
     /// The consumer has repeated records that no plan had named.
     Repeated,
-    /// `--strict` has refused a harmless plan.
-    StrictRefused,
+    /// A harmless plan has a warning of a loss, or asks for a choice.
+    NeedlessWarning,
     /// A plan has a wrong number of replayed or skipped records.
     Miscounted,
     /// A plan endangers unread records, and no warning names them.
@@ -68,7 +68,7 @@ impl Symptom {
             Self::Unannounced | Self::EndedEarly | Self::BeganTwice | Self::NeverEnded => "announced",
             Self::Missed
             | Self::Repeated
-            | Self::StrictRefused
+            | Self::NeedlessWarning
             | Self::Miscounted
             | Self::Unwarned
             | Self::WrongUndo

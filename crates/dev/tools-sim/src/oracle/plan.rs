@@ -104,7 +104,7 @@ impl Plan<'_> {
             let stay = place.move_to(place.committed);
             let &Move { old, new, .. } = place.row(&rows).unwrap_or(&stay);
             match text(&warning["code"]) {
-                "skips-records" => {
+                "skips-records" | "named-skip" | "ends-replay" => {
                     let passed = place.usable(old).unwrap_or(0)..new.unwrap_or(0);
                     // After a deletion, any new offset may belong to a replay.
                     let may_end_replay = text(&warning["message"]).contains("the undo ends a replay")
@@ -123,12 +123,21 @@ impl Plan<'_> {
                     place.ledger.has_commit_without_member_since(self.begin_ms - 10 * MINUTE)
                 }
                 "uncertain-event" => self.may_be_unread(place, 0..new.max(old).unwrap_or(0)),
-                "retention" if text(&warning["message"]).contains("offsets expire") && old == Some(0) => {
+                "expiring" if text(&warning["message"]).contains("offsets expire") && old == Some(0) => {
                     self.begin_ms > OFFSETS_RETENTION_MS * 3 / 4
                 }
-                "retention" => place.log.start > 0 || place.ledger.has_short_retention,
+                "retention" | "expiring" => place.log.start > 0 || place.ledger.has_short_retention,
                 _ => false,
             }
+        })
+    }
+
+    /// Whether records wait in a partition in which the group has no usable offset after the plan.
+    pub(crate) fn has_gap(&self) -> bool {
+        let rows = planned_moves(self.document, self.group);
+        self.places.iter().any(|place| {
+            let offset = place.row(&rows).map_or(place.committed, |row| row.new);
+            place.usable(offset).is_none() && !place.log.is_empty()
         })
     }
 
@@ -263,8 +272,7 @@ impl Plan<'_> {
             let named = self.places.iter().filter(|other| is_about(warning, other, rows));
             let total: usize = named.map(|other| self.endangered(other, rows).len()).sum();
             let stated = ["up to ", "SKIPS ", "skips "].iter().find_map(|words| number_after(message, words));
-            let has_count =
-                stated.map_or(warning["code"] != "skips-records", |stated| stated >= total as i64);
+            let has_count = stated.map_or(!is_skip(warning), |stated| stated >= total as i64);
             is_about(warning, place, rows) && has_offsets && has_count
         };
         if offsets.is_empty() || list(&self.document["warnings"]).iter().any(covers) {
@@ -274,7 +282,11 @@ impl Plan<'_> {
     }
 }
 
-/// Whether a warning that `--strict` refuses is about this partition, and about its kind of danger.
+fn is_skip(warning: &Value) -> bool {
+    matches!(text(&warning["code"]), "skips-records" | "named-skip" | "ends-replay")
+}
+
+/// Whether a warning of a loss is about this partition, and about its kind of danger.
 fn is_about(warning: &Value, place: &Place<'_>, rows: &[Move]) -> bool {
     let stay = place.move_to(place.committed);
     let row = place.row(rows).unwrap_or(&stay);
@@ -285,7 +297,7 @@ fn is_about(warning: &Value, place: &Place<'_>, rows: &[Move]) -> bool {
     let fits = match text(&warning["code"]) {
         "no-offset" => !has_offset && is_named,
         "first-offset" => has_offset && !had_offset && (is_named || names_others),
-        "skips-records" => has_offset && (is_named || (names_others && had_offset)),
+        _ if is_skip(warning) => has_offset && (is_named || (names_others && had_offset)),
         _ => false,
     };
     fits && is_about_loss(warning)

@@ -116,8 +116,10 @@ impl<'a> Fate<'a> {
         // A record of an open transaction blocks nobody by itself, so only a warning excuses its skip.
         let was_readable = self.record.committed_ms.is_some_and(|time_ms| time_ms < change.end_ms);
         let is_passed = |fallback: &Fallback| self.record.offset < fallback.offset;
+        // A reset also names where a group without a usable offset begins.
+        let is_named = change.names_loss || !self.is_passed_from_offset(change);
         self.accepted_fallbacks(change).any(is_passed)
-            || (self.is_skipped_by(change) && was_readable && !change.must_stay)
+            || (self.is_skipped_by(change) && is_named && was_readable && !change.must_stay)
     }
 
     fn is_repeat_accepted(&self, view: &View<'_>, change: &Change) -> bool {
@@ -161,20 +163,32 @@ impl<'a> Fate<'a> {
         if change.subject == "reset" && self.record.offset < new && old.is_none_or(is_beyond_end) {
             return true;
         }
-        old.is_some_and(|old| (old..new).contains(&self.record.offset))
+        self.is_passed_from_offset(change)
+    }
+
+    fn is_passed_from_offset(&self, change: &Change) -> bool {
+        let Some(&Move { old: Some(old), new: Some(new), .. }) = self.row(change) else { return false };
+        (old..new).contains(&self.record.offset)
     }
 
     fn is_deleted_by(&self, change: &Change) -> bool {
         self.row(change).is_some_and(|row| row.new.is_none())
     }
 
-    /// The starts at `auto.offset.reset` that the change has warned of, or that are its known consequence.
+    /// The starts at `auto.offset.reset` that the change names, or has noted and not caused.
     /// They end when the consumer has resumed, or another change has set an offset.
     fn accepted_fallbacks(&self, change: &Change) -> impl Iterator<Item = &Fallback> {
         let partition = self.record.partition;
-        let is_consequence = change.origin == Origin::Staged || change.subject == "delete";
-        let is_accepted = (is_consequence && self.row(change).is_some())
-            || change.warns_of_fallback(&self.ledger.topic, partition);
+        let is_accepted = match self.row(change) {
+            Some(row) if row.old != row.new => {
+                change.origin == Origin::Staged || (change.names_loss && row.new.is_none())
+            }
+            // The change has not created the danger, so a note of it is enough.
+            row => {
+                (row.is_some() && (change.origin == Origin::Staged || change.subject == "delete"))
+                    || change.warns_of_fallback(&self.ledger.topic, partition)
+            }
+        };
         self.ledger.fallbacks.iter().filter(move |fallback| {
             let between_ms = change.end_ms + 1..fallback.time_ms;
             let sets_offset = |other: &Change| {

@@ -49,6 +49,7 @@ fn change(origin: Origin, old: i64, new: i64) -> Change {
         end_ms: CHANGE_MS,
         must_stay: false,
         is_undone: false,
+        names_loss: true,
         moves: vec![Move { topic: "orders".to_owned(), partition: 0, old: Some(old), new: Some(new) }],
         warnings: Vec::new(),
     }
@@ -122,7 +123,16 @@ fn a_rewind_owes_exactly_one_repeat_and_a_renewal_none() {
 }
 
 #[test]
-fn a_warning_excuses_only_the_loss_that_it_names_and_strict_refuses() {
+fn no_warning_excuses_a_skip_that_the_arguments_do_not_name() {
+    let warning = json!({ "code": "skips-records", "message": "orders:0", "may_lose_records": true });
+    let skip =
+        |names_loss| [Change { names_loss, warnings: vec![warning.clone()], ..change(Origin::Recipe, 5, 6) }];
+    assert_eq!(judge(&ledger(vec![record(&[])]), &skip(true)), []);
+    assert_eq!(judge(&ledger(vec![record(&[])]), &skip(false)), [Symptom::Missed]);
+}
+
+#[test]
+fn a_warning_excuses_only_the_danger_that_it_names_where_the_change_moves_nothing() {
     let warned = |code: &str, may_lose_records: bool| {
         [Change {
             warnings: vec![

@@ -75,18 +75,18 @@ pub(super) async fn keep(case: &mut Case) {
     let cluster = case.world.setup.cluster;
     if case.app.shape.retention_ms < DAY {
         if cluster != ClusterKind::Consumer {
-            case.expect_warning("group retention GROUP 90d", "retention").await;
+            case.expect_warning("group retention GROUP 90d", "expiring").await;
             case.catch_up().await;
             case.wait_until(DAY, |case| case.log_starts()[0] > 0).await;
             case.stop();
-            case.expect_warning("group reset GROUP earliest --topic TOPIC", "retention").await;
+            case.expect_warning("group reset GROUP earliest --topic TOPIC", "expiring").await;
         }
         return;
     }
     if !case.profile.is_kept {
         case.recipe("group retention GROUP 90d", Risk::Harmless).await;
         if case.rng.u8(..3) == 0 {
-            case.expect_warning("group delete GROUP", "retention").await;
+            case.expect_warning("group delete GROUP", "expiring").await;
             case.change_by_mistake("group delete GROUP").await;
             case.printed_undo().await;
             // Such a cluster does not show the retention to another machine, whose snapshot so lacks it.

@@ -105,13 +105,14 @@ pub(super) async fn acknowledge_new_partition(case: &mut Case) {
     case.recipe(&command, Risk::Harmless).await;
 }
 
-/// `topic alter --init-offsets` adds the partition. That is no trouble, so no rule may warn.
+/// `topic alter` adds the partition. That is no trouble, so no rule may warn.
 pub(super) async fn own_growth(case: &mut Case) {
     prepare(case).await;
     case.draw_machine();
     let count = case.topic().ends.len() + 1;
-    let line =
-        format!("milepost topic alter TOPIC --partitions {count} --init-offsets --live --yes --format json");
+    let line = format!(
+        "milepost topic alter TOPIC --partitions {count} --live --begin-at earliest --yes --format json"
+    );
     let line = case.fill_in(&line);
 
     let begin_ms = case.now_ms();
@@ -138,6 +139,7 @@ pub(super) async fn own_growth(case: &mut Case) {
         end_ms: case.now_ms(),
         must_stay: false,
         is_undone: false,
+        names_loss: false,
         moves: planned_moves(&ran.document, &case.app.group),
         warnings: Vec::new(),
     });

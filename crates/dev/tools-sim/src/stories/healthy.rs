@@ -171,7 +171,8 @@ pub(super) async fn restore_neighbour(case: &mut Case) {
     let neighbour = format!("n{}{NEIGHBOUR_SUFFIX}", case.number);
     let topic = case.topic().name().to_owned();
     case.admin.reset_offsets(&neighbour, &topic, &[0], false);
-    let import = case.back_up(&format!("GROUP {neighbour}")).await;
+    // The neighbour has an offset in only one partition.
+    let import = case.back_up(&format!("GROUP {neighbour}")).await + " --begin-at earliest";
     case.wait_minutes(2..=3).await;
     case.admin.delete_group(&neighbour);
 

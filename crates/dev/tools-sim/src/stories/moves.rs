@@ -130,7 +130,7 @@ pub(super) async fn delete_on_purpose(case: &mut Case) {
     let fixes = case.fixes_from_doctor().await;
     case.follow_all(fixes.into_iter().map(Fix::without_move).collect()).await;
     if case.app.has_membership() {
-        case.expect_warning("group undo GROUP --live", "skips-records").await;
+        case.expect_warning("group undo GROUP --live", "ends-replay").await;
     }
     case.app.behaviour.hung.clear();
     case.count_records().await;
@@ -215,7 +215,7 @@ pub(super) async fn delete_unread_records(case: &mut Case) {
     if case.rng.bool() {
         case.change_by_mistake("group reset GROUP latest --topic TOPIC").await;
         case.delete_records(end - 4);
-        case.expect_warning("group undo GROUP", "retention").await;
+        case.expect_warning("group undo GROUP", "expiring").await;
         return case.undo().await;
     }
     case.delete_records(end - 4);

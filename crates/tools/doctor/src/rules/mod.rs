@@ -403,6 +403,7 @@ mod tests {
                     .with_topic("t:2")
                     .with("--if-at", "invalid")
                     .flag("--live")
+                    .with("--begin-at", "earliest")
             )
         );
     }

@@ -302,8 +302,7 @@ fn read_command(skip: &Skip<'_>) -> Option<Command> {
     let command = Command::new("consume", &[&facts.topic])
         .with("--partition", facts.partition.to_string())
         .with("--from", from.to_string())
-        .with("--until", facts.offsets.end.to_string())
-        .with("--isolation", "read-committed");
+        .with("--until", facts.offsets.end.to_string());
     Some(command)
 }
 
@@ -439,7 +438,7 @@ mod tests {
         );
         let read =
             Command::new("consume", &["t"]).with("--partition", "0").with("--from", "2").with("--until", "5");
-        assert_eq!(found[0].read, Some(read.with("--isolation", "read-committed")));
+        assert_eq!(found[0].read, Some(read));
     }
 
     #[test]

@@ -75,12 +75,12 @@ fn lines(text: &str) -> impl Iterator<Item = &str> {
 /// a group is used exactly as it is.
 fn parse_row(group: Option<&str>, topic: &str, partition: &str, offset: &str) -> Result<OffsetRow, String> {
     let partition = partition.trim();
-    let Ok(index @ 0..) = partition.parse::<i32>() else {
+    let Ok(index @ 0..) = without_zero_fraction(partition).parse::<i32>() else {
         return Err(format!("invalid partition number {partition:?}"));
     };
 
     let offset = offset.trim();
-    let Ok(number @ 0..) = offset.parse::<i64>() else {
+    let Ok(number @ 0..) = without_zero_fraction(offset).parse::<i64>() else {
         return Err(format!("invalid offset {offset:?}"));
     };
 
@@ -95,6 +95,16 @@ fn parse_row(group: Option<&str>, topic: &str, partition: &str, offset: &str) ->
         partition: TopicPartition::new(topic, PartitionIndex(index)),
         offset: Offset(number),
     })
+}
+
+/// pandas writes a column of whole numbers as `0.0` if it has a gap. Beyond 2^53 such a number has lost digits.
+fn without_zero_fraction(number: &str) -> &str {
+    const EXACT_DIGITS_MAX: usize = 15;
+    match number.split_once('.') {
+        // `1.000` is a thousand in many countries.
+        Some((whole, "0")) if whole.len() <= EXACT_DIGITS_MAX => whole,
+        _ => number,
+    }
 }
 
 /// Adds the row that a line has yielded, if any. An error gets the number of the line.

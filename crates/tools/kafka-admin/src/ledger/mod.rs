@@ -21,6 +21,7 @@ use milepost_doctor::{CommitFacts, LogFacts};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::offsets_topic::TOPIC;
+use crate::outside::OutsideCommit;
 use crate::reason::Reason;
 use crate::trace::Trace;
 pub(crate) use builder::LedgerBuilder;
@@ -150,7 +151,7 @@ impl Ledger {
     /// Returns the time of the last commit, if a consumer still seems to commit for a group without being its
     /// member.
     #[must_use]
-    pub fn outside_commit(&self, group: &str, now: Timestamp) -> Option<Timestamp> {
+    pub fn outside_commit(&self, group: &str, now: Timestamp) -> Option<OutsideCommit> {
         self.groups.get(group)?.series.going_on(now)
     }
 

@@ -15,8 +15,8 @@ pub enum Removal {
     Compaction,
     /// The records that are older than this age in milliseconds.
     OlderThan(i64),
-    /// A number of records that depends on the size of each partition.
-    BySize,
+    /// Depending on their sizes, all records of a partition but this many at its end.
+    BySize(i64),
     /// Any record.
     Any,
 }
@@ -28,8 +28,7 @@ impl Removal {
         match (self, other) {
             (Self::Compaction, Self::Compaction) => Self::Compaction,
             (Self::OlderThan(left), Self::OlderThan(right)) => Self::OlderThan(left.min(right)),
-            (Self::Any, _) | (_, Self::Any) => Self::Any,
-            (Self::BySize, _) | (_, Self::BySize) => Self::BySize,
+            (Self::BySize(left), Self::BySize(right)) => Self::BySize(left.min(right)),
             _ => Self::Any,
         }
     }
@@ -104,11 +103,13 @@ impl SettingsAfter<'_> {
     }
 
     fn by_size(&self) -> Option<Removal> {
-        let is_unlimited = self.integer("retention.bytes").is_some_and(i64::is_negative);
-        if is_unlimited || !self.may_have_policy("delete") {
+        let limit_bytes = self.integer("retention.bytes").unwrap_or(0);
+        if limit_bytes < 0 || !self.may_have_policy("delete") {
             return None;
         }
-        Some(Removal::BySize)
+        // No record is larger than the largest batch, so this many certainly fit.
+        let batch_bytes_max = self.integer("max.message.bytes").unwrap_or(0);
+        Some(Removal::BySize(limit_bytes.checked_div(batch_bytes_max).unwrap_or(0)))
     }
 
     fn by_compaction(&self) -> Option<Removal> {
@@ -157,7 +158,7 @@ mod tests {
 
     const SETTINGS: &str = "retention.ms=1000 retention.bytes=-1 min.compaction.lag.ms=50 max.compaction.lag.ms=90 \
         delete.retention.ms=50 min.cleanable.dirty.ratio=0.5 segment.ms=50 segment.bytes=50 segment.index.bytes=50 \
-        segment.jitter.ms=5 local.retention.ms=-2 remote.storage.enable=true";
+        segment.jitter.ms=5 max.message.bytes=4 local.retention.ms=-2 remote.storage.enable=true";
 
     /// A name without a value returns to its default.
     fn removal(policy: &str, changes: &str) -> Option<Removal> {
@@ -181,8 +182,8 @@ mod tests {
             ("retention.ms=2000", None, None),
             ("retention.ms=-1", None, None),
             ("retention.ms", Some(Any), None),
-            ("retention.bytes=10", Some(BySize), None),
-            ("retention.ms=10 retention.bytes=10", Some(BySize), None),
+            ("retention.bytes=10", Some(BySize(2)), None),
+            ("retention.ms=10 retention.bytes=10", Some(Any), None),
             ("min.compaction.lag.ms=10", None, Some(Compaction)),
             ("min.compaction.lag.ms=60", None, None),
             ("min.compaction.lag.ms", None, Some(Compaction)),

@@ -65,6 +65,15 @@ pub struct Facts {
     pub logs: Logs,
 }
 
+const NOTHING_TO_SHIFT: &str = "has no committed offset to shift";
+const NOT_IN_SOURCE: &str = "the source has no offset for";
+
+/// Whether a partition is left out only because there is no offset from which its target could follow.
+#[must_use]
+pub fn lacks_origin(why: &Reason) -> bool {
+    why.message.ends_with(NOTHING_TO_SHIFT) || why.message.starts_with(NOT_IN_SOURCE)
+}
+
 /// Plans a reset.
 #[must_use]
 pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> OffsetPlan {
@@ -132,8 +141,7 @@ fn plan_move(
         Destination::End => (commit_at_found(log.end, new_metadata), None),
         Destination::At(offset) => commit_within_log(*offset, &log, new_metadata),
         Destination::Shift(count) => {
-            let from =
-                old.ok_or_else(|| Reason::other(format!("{partition} has no committed offset to shift")))?;
+            let from = old.ok_or_else(|| Reason::other(format!("{partition} {NOTHING_TO_SHIFT}")))?;
             commit_within_log(Offset(from.offset.0.saturating_add(*count)), &log, new_metadata)
         }
         Destination::Found(found) => match found.get(partition) {
@@ -144,9 +152,8 @@ fn plan_move(
             None => return Err(Reason::other(format!("no data about {partition}"))),
         },
         Destination::Given(given, _) | Destination::Foreign(given) => {
-            let given = given
-                .get(partition)
-                .ok_or_else(|| Reason::other(format!("the source has no offset for {partition}")))?;
+            let given =
+                given.get(partition).ok_or_else(|| Reason::other(format!("{NOT_IN_SOURCE} {partition}")))?;
             let (mut new, clamped) = clamp_commit(given, &log);
             // A snapshot or another group gives whole commits, while a file or a replay may name only
             // offsets.

@@ -223,7 +223,8 @@ impl Part<'_> {
 }
 
 /// Whether a step belongs to the chosen event. A recorder can write one command of ours as several events.
-pub(super) fn is_same_change(step: &Step<'_>, chosen: &Step<'_>) -> bool {
+#[must_use]
+pub fn is_same_change(step: &Step<'_>, chosen: &Step<'_>) -> bool {
     let is_same_operation =
         step.is_ours() && chosen.event.operation.is_some_and(|time| step.event.operation == Some(time));
     std::ptr::eq(step.event, chosen.event) || is_same_operation

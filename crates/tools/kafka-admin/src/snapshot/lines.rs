@@ -42,6 +42,8 @@ struct HeaderLine {
     label: Option<String>,
     created_ms: i64,
     cluster_id: Option<String>,
+    /// The number of lines that follow. Some stored files lack it.
+    rows: Option<usize>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -98,6 +100,7 @@ pub fn write(out: &mut dyn Write, snapshot: &Snapshot) -> io::Result<()> {
         label: label.clone(),
         created_ms: created.0,
         cluster_id: cluster_id.clone(),
+        rows: Some(snapshot.rows.len() + snapshot.readers.len()),
     };
     writeln!(out, "{}", serde_json::to_string(&header)?)?;
     for row in &snapshot.rows {
@@ -181,7 +184,7 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
         ));
     }
     let has_readers = header.version == READERS_VERSION;
-    let HeaderLine { name, label, created_ms, cluster_id, .. } = header;
+    let HeaderLine { name, label, created_ms, cluster_id, rows, .. } = header;
     let header = Header { name, label, created: Timestamp(created_ms), cluster_id };
     let mut snapshot = Snapshot { header, ..Snapshot::default() };
 
@@ -197,6 +200,16 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
         if snapshot.rows.len() + snapshot.readers.len() > ROWS_MAX {
             return Err(format!("the file has too many rows; the limit is {ROWS_MAX}"));
         }
+    }
+
+    let row_count = snapshot.rows.len() + snapshot.readers.len() + (values.comments - comments_above);
+    if let Some(stated) = rows
+        && row_count < stated
+    {
+        return Err(format!(
+            "the file has only {row_count} of its {stated} rows, so it is cut short; get a whole copy, \
+             or if you have removed rows on purpose, correct \"rows\" in its header"
+        ));
     }
 
     // A row that was turned into a comment should leave its offset alone, but a restore of the whole group

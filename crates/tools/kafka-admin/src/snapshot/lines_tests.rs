@@ -50,7 +50,7 @@ fn a_snapshot_has_these_lines() {
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(
         lines[0],
-        r#"{"format":"milepost-offsets","version":1,"name":"before","label":"incident 7","created_ms":1700000000001,"cluster_id":"c"}"#
+        r#"{"format":"milepost-offsets","version":1,"name":"before","label":"incident 7","created_ms":1700000000001,"cluster_id":"c","rows":3}"#
     );
     assert_eq!(
         lines[1],
@@ -69,9 +69,22 @@ fn a_snapshot_may_be_indented_and_have_comments() {
     assert_eq!(read(&mut format!("\u{feff}# monday\n{indented}").as_bytes()), Ok(snapshot()));
 
     let lines: Vec<&str> = text.lines().collect();
-    let partial = read(&mut format!("{}\n#{}\n{}\n", lines[0], lines[1], lines[2]).as_bytes()).unwrap();
-    assert_eq!(partial.rows.len(), 1);
-    assert!(partial.whole_groups().is_empty(), "a restore leaves the commented partition alone");
+    let partial =
+        read(&mut format!("{}\n#{}\n{}\n{}\n", lines[0], lines[1], lines[2], lines[3]).as_bytes()).unwrap();
+    assert_eq!(partial.rows.len(), 2);
+    assert!(!partial.whole_groups().contains("billing"), "a restore leaves the commented partition alone");
+}
+
+#[test]
+fn a_file_that_is_cut_after_any_line_is_refused() {
+    let mut out = Vec::new();
+    write(&mut out, &snapshot()).unwrap();
+    let text = String::from_utf8(out).unwrap();
+    let lines: Vec<&str> = text.lines().collect();
+    for count in 1..lines.len() {
+        let error = read(&mut lines[..count].join("\n").as_bytes()).unwrap_err();
+        assert!(error.contains(&format!("only {} of its 3 rows", count - 1)), "{error}");
+    }
 }
 
 #[test]
@@ -82,7 +95,7 @@ fn a_retention_needs_version_4() {
 
     let mut out = Vec::new();
     write(&mut out, &kept).unwrap();
-    assert_eq!(String::from_utf8(out).unwrap(), text);
+    assert_eq!(String::from_utf8(out).unwrap().replace(r#","rows":1"#, ""), text);
 }
 
 #[test]

@@ -6,10 +6,11 @@ use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::delete::{self, DeletePlan};
-use milepost_kafka_admin::snapshot::{Header, Scope};
+use milepost_kafka_admin::snapshot::{Header, Scope, may_hide_topics};
 use milepost_kafka_admin::{Reason, execute, few, gather, shown_name};
 
 use super::outlook::{self, Facts};
+use super::stopped::StoppedGroups;
 use super::{groups, kept};
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_delete::GroupDelete;
@@ -76,11 +77,14 @@ impl GroupDeletion {
 
         for why in plan.groups.iter().filter_map(|planned| planned.not_kept.as_ref()) {
             session.warn(Remark::manual(
-                Code::Irreversible,
+                Code::NoUndo,
                 format!("{why}; its deletion cannot be undone"),
                 "check that nobody needs it",
             ));
         }
+
+        let visible_counts = deleted.iter().map(|name| (name.as_str(), offsets[*name].len())).collect();
+        warn_of_hidden_offsets(session, &mut cluster, &visible_counts)?;
 
         let mut notes = Vec::new();
         for name in holds.keys().filter(|name| offsets.contains_key(*name)) {
@@ -102,6 +106,33 @@ impl GroupDeletion {
             results: Vec::new(),
         })
     }
+}
+
+/// Warns before the deletion of whole groups, if the brokers may have left some of their offsets out of their
+/// answers. `visible_counts` has the number of offsets in the answer for each group.
+pub(super) fn warn_of_hidden_offsets(
+    session: &Session,
+    cluster: &mut Cluster,
+    visible_counts: &BTreeMap<&str, usize>,
+) -> Result<(), Error> {
+    if visible_counts.is_empty() || !may_hide_topics(cluster)? {
+        return Ok(());
+    }
+
+    // Only the log of offsets can show that a group has no others.
+    let mut names: Vec<&str> = visible_counts.keys().copied().collect();
+    let stopped = StoppedGroups::read(session, cluster, &names)?;
+    if stopped.has_all_records {
+        names.retain(|name| stopped.recent.commits(name).count() != visible_counts[name]);
+    }
+    if !names.is_empty() {
+        let message = format!(
+            "{}: the deletion also takes any offsets in topics that you may not describe, and no undo brings those back",
+            few(names)
+        );
+        session.warn(Remark::manual(Code::HiddenOffsets, message, "check that nobody needs them"));
+    }
+    Ok(())
 }
 
 /// Returns the groups of the plan whose offsets a snapshot can save.

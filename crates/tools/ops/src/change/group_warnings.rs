@@ -101,22 +101,25 @@ fn uncertain_copies(plan: &OffsetPlan) -> Vec<Remark> {
     let group = shown_name(&plan.group);
     let mut warnings = Vec::new();
     for (partition, doubt) in &plan.doubts {
-        let (what, remedy) = match doubt {
+        let (code, what, remedy) = match doubt {
             Doubt::OtherRecord => (
+                Code::InexactCopy,
                 "the search did not end at the timestamp of the position; \
                  if this topic begins after that record or has lost it, the group may skip records",
                 "check with group peek, and move it further back with group reset",
             ),
             Doubt::OtherLog => (
+                Code::UncertainCopy,
                 "the offset is from another topic or cluster; if the records have other offsets here, the group may skip some",
                 "group import and group copy translate offsets with --by-record or --by-time",
             ),
             Doubt::NotCopied => (
+                Code::InexactCopy,
                 "no offset is copied for this partition, so the group keeps its own",
                 "set it with group reset if that is wrong",
             ),
         };
-        warnings.push(Remark::manual(Code::UncertainCopy, format!("{group} {partition}: {what}"), remedy));
+        warnings.push(Remark::manual(code, format!("{group} {partition}: {what}"), remedy));
     }
     warnings
 }
@@ -173,11 +176,7 @@ pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
                 "{group} holds records past their retention; those that it skips in {partition} are deleted at the next \
                  check, and no undo brings them back"
             );
-            warnings.push(Remark::manual(
-                Code::Retention,
-                message,
-                "copy them with `milepost consume` first",
-            ));
+            warnings.push(Remark::manual(Code::Expiring, message, "copy them with `milepost consume` first"));
         }
     }
 

@@ -17,12 +17,13 @@ use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot, StoreError};
 use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
+use super::cover::{self, Cover};
 use super::live::LiveMoves;
 use super::outlook::{self, Expiries, Facts};
 use super::request::Live;
 use super::stopped::StoppedGroups;
-use super::{expiry, group_warnings, kept, outside, renewal};
-use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
+use super::{expiry, group_warnings, kept, outside, read_before, renewal};
+use crate::change::steps::{Capture, Document, Effort, Intent, Notice, Passed, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::documents::plan::ClusterName;
@@ -109,11 +110,16 @@ impl GroupChange {
     /// Gathers the facts for the check of each plan, and reports its result.
     fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
         let mut groups = outlook::gather::groups(&self.session, &mut self.cluster, &self.plans)?;
-        let takes_all_topics = intent.topics.is_empty() && is_for_all_topics(intent.kind);
+        let takes_all_topics = intent.options.topics.is_empty() && is_for_all_topics(intent.kind);
         let readings = match &self.source_reading {
             Some(reading) => vec![reading.clone(); groups.len()],
             None => reading::find(&self.session, &mut self.cluster, &groups, takes_all_topics)?,
         };
+
+        let holds = holds(&mut self.cluster).unwrap_or_else(|error| {
+            self.session.note(&format!("cannot tell which groups are protected: {error}"));
+            BTreeMap::new()
+        });
 
         let mut topics_by_plan = Vec::new();
         for ((plan, group), reading) in self.plans.iter_mut().zip(&mut groups).zip(&readings) {
@@ -132,11 +138,20 @@ impl GroupChange {
             topics_by_plan.push(topics);
         }
 
+        let mut undecided = BTreeSet::new();
+        for (index, group) in groups.iter().enumerate() {
+            let plan = &self.plans[index];
+            let topics =
+                cover::whole_topics(intent, plan, group, &topics_by_plan[index], holds.get(&plan.group));
+            if !self.cover(index, &Cover { group, reading: &readings[index], topics, begin: intent.begin })? {
+                undecided.insert(index);
+            }
+        }
+        if !intent.options.is_like_kafka {
+            self.refusals.extend(missing_targets(&self.plans, intent));
+        }
+
         let mut expiries = self.settle(&groups)?;
-        let holds = holds(&mut self.cluster).unwrap_or_else(|error| {
-            self.session.note(&format!("cannot tell which groups are protected: {error}"));
-            BTreeMap::new()
-        });
 
         let mut expiring_until = None;
         if intent.kind == Kind::Reset {
@@ -152,7 +167,7 @@ impl GroupChange {
             facts.reading = &readings[index];
             facts.takes_all_topics = takes_all_topics;
             facts.topics = topics;
-            facts.topics.extend(intent.topics.iter().map(|filter| filter.topic.clone()));
+            facts.topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
             facts.expiring_until = expiring_until.as_ref();
             facts.hold = holds.get(&plan.group);
             facts.expiries = expiries.remove(&plan.group).unwrap_or_default();
@@ -171,12 +186,28 @@ impl GroupChange {
             }
 
             let mut outlook = outlook::check(&facts);
+            if undecided.contains(&index) {
+                // The refusal has named these partitions.
+                outlook.warnings.retain(|warning| warning.code != Code::NoOffset);
+            }
             notes.append(&mut outlook.notes);
             outlook.report(&self.session);
             self.refusals.extend(outlook.refusals);
         }
         self.session.note_few(&notes);
         Ok(())
+    }
+
+    /// Gives the plan with this index its missing offsets. Returns false if the user must choose some.
+    fn cover(&mut self, index: usize, cover: &Cover<'_>) -> Result<bool, Error> {
+        let plan = &mut self.plans[index];
+        let moves_before = plan.moves.clone();
+        let gaps = cover.apply(plan);
+        if plan.moves != moves_before {
+            execute::complete(&mut self.cluster, plan)?;
+        }
+        gaps.report(&self.session, &plan.group, cover.begin);
+        Ok(cover.begin.is_some() || gaps.is_empty())
     }
 
     /// Gives the groups the retention that they had before an operation. The event of another tool has no
@@ -216,7 +247,7 @@ impl GroupChange {
         }
         let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
         let stopped = StoppedGroups::read(&self.session, &mut self.cluster, &names)?;
-        let committing = outside::warn(&self.session, &stopped);
+        let committing = outside::warn(&self.session, self.cluster_id.as_deref(), &stopped);
         for plan in &mut self.plans {
             plan.outside = committing.get(&plan.group).copied().unwrap_or_default();
         }
@@ -386,6 +417,10 @@ impl Steps for GroupChange {
         self.check(intent)
     }
 
+    fn count_passed(&mut self, effort: Effort) -> Result<Option<Passed>, Error> {
+        read_before::count_passed(&self.session, &mut self.cluster, &self.plans, effort).map(Some)
+    }
+
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
         self.live = Some(LiveMoves::plan(&self.session, &mut self.cluster, &mut self.plans, live)?);
         Ok(())
@@ -490,7 +525,6 @@ impl Steps for GroupChange {
         }
         match (state, &report.undo) {
             (State::Unchanged, _) => {
-                report.undo = None;
                 report.resend = None;
                 report.notes.push("nothing was changed".to_owned());
             }
@@ -514,6 +548,24 @@ impl Steps for GroupChange {
             None => report.errors.extend(self.shortfalls()),
         }
     }
+}
+
+/// Refuses a change that could move only a part of its partitions. A renewal or a deletion has no
+/// target, and an undo has nothing to bring back in a topic that was deleted.
+fn missing_targets(plans: &[OffsetPlan], intent: &Intent<'_>) -> Option<Remark> {
+    if matches!(intent.kind, Kind::DeleteOffsets | Kind::Retention) {
+        return None;
+    }
+    let moving = plans.iter().filter(|plan| !plan.is_renewal());
+    let left_out = moving.flat_map(|plan| &plan.left_out);
+    let is_undo = intent.undoes.is_some() || intent.kind == Kind::Undelete;
+    let count = left_out.filter(|left_out| !is_undo || !left_out.why.is_gone()).count();
+    if count == 0 || changed(plans).next().is_none() {
+        return None;
+    }
+    let message =
+        format!("nothing was changed, because the target is missing in {}", counted(count, "partition"));
+    Some(Remark::manual(Code::NoTarget, message, "mend that, or choose the other partitions with --topic"))
 }
 
 /// Whether a change of this kind, without `--topic`, is meant for all that a group reads.

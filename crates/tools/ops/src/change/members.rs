@@ -319,7 +319,8 @@ impl Steps for MembersChange {
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
         self.live = live;
-        self.running()?.announce(&self.session, &BTreeSet::new());
+        self.running()?.announce(&self.session);
+        self.live = live.after_plan();
         Ok(())
     }
 

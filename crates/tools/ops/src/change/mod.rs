@@ -7,6 +7,7 @@
 
 mod collector;
 mod condition;
+mod cover;
 mod deletion;
 mod expiry;
 mod group_warnings;
@@ -22,6 +23,7 @@ mod passed;
 mod plan;
 mod prepared;
 mod protection;
+mod read_before;
 mod readers;
 mod renewal;
 mod replay;

@@ -4,15 +4,25 @@
 use std::collections::BTreeMap;
 
 use milepost_client::groups::{GroupDescription, GroupKind};
-use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::outside::{Outside, OutsideCommit};
 use milepost_kafka_admin::{checkup, few, shown_name};
+use milepost_model::words::format_ms;
+use milepost_model::{Offset, Timestamp};
 
 use super::stopped::StoppedGroups;
+use crate::log::{Log, events};
 use crate::{Code, Remark, Session};
+
+/// How long before its commit an operation may have been logged, on the clock of another machine.
+const OPERATION_LEAD_MS: i64 = 10_000;
 
 /// Warns about each stopped group for which a consumer without membership commits, or may commit. Returns
 /// those groups, by name.
-pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<String, Outside> {
+pub(super) fn warn(
+    session: &Session,
+    cluster_id: Option<&str>,
+    stopped: &StoppedGroups,
+) -> BTreeMap<String, Outside> {
     // The log does not show when the members of other kinds of groups have left.
     let can_be_judged = |group: &GroupDescription| {
         !group.exists() || matches!(group.kind, GroupKind::Classic | GroupKind::Consumer)
@@ -22,16 +32,19 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
     let mut found = BTreeMap::new();
     let mut unknown = Vec::new();
     for (name, group) in descriptions.iter().filter(|(_, group)| can_be_judged(group)) {
-        if let Some(last) = ledger.outside_commit(name, now) {
+        if let Some(series @ OutsideCommit { last, silent_at, since, .. }) = ledger.outside_commit(name, now)
+            && series.remains_without(count_own_commits(session, cluster_id, name, since))
+        {
             // The commit's time is from another clock, and may lie in the future. Its age is then shown as 0.
             let message = format!(
                 "{}: a consumer without membership seems to be committing, last {}s ago; its next commit overwrites this change",
                 shown_name(name),
                 now.0.saturating_sub(last.0).max(0) / 1000
             );
-            let warning = Remark::manual(Code::MayBeOverwritten, message, "stop it first");
-            // A rewind that is overwritten brings back no record.
-            session.warn(Remark { may_lose_records: true, ..warning });
+            let wait = format_ms(silent_at.0.saturating_sub(last.0));
+            let left = format_ms(silent_at.0.saturating_sub(now.0).max(1000));
+            let remedy = format!("stop it and wait {wait}, or only {left} if it has stopped already");
+            session.warn(Remark::manual(Code::MayBeOverwritten, message, remedy));
             found.insert(name.clone(), Outside::Committing(last));
         } else if let Some(why) = unseen
             && group.exists()
@@ -56,10 +69,23 @@ pub(super) fn warn(session: &Session, stopped: &StoppedGroups) -> BTreeMap<Strin
             few(unknown)
         );
         session.warn(Remark::manual(
-            Code::MayBeOverwritten,
+            Code::CommitsUnknown,
             message,
             "if one is, stop it, or it overwrites the change",
         ));
     }
     found
+}
+
+/// Counts the logged operations that have added a commit to a group's series, so that a few changes in a row
+/// do not look like a consumer. A move back adds none.
+fn count_own_commits(session: &Session, cluster_id: Option<&str>, group: &str, since: Timestamp) -> usize {
+    let log = Log::read_or_note(session, Some(since.plus_ms(-OPERATION_LEAD_MS)));
+    let adds_commit = |[from, to]: [Option<Offset>; 2]| to.is_some() && to >= from;
+    events::changed(&log, cluster_id)
+        .filter(|(_, subject)| subject.name == group)
+        .filter(|(_, subject)| {
+            subject.lanes.iter().filter_map(events::offsets).any(|(_, moved)| adds_commit(moved))
+        })
+        .count()
 }

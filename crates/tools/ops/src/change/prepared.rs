@@ -4,6 +4,7 @@
 //! readers that it changes. Its *targets* are a second snapshot with the planned positions, whose restore
 //! finishes an incomplete move.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_history::EventId;
@@ -11,16 +12,16 @@ use milepost_kafka_admin::snapshot::{Header, Snapshot, StoreError, automatic_nam
 use milepost_model::Timestamp;
 use milepost_positions::Address;
 
-use super::Options;
 use super::collector::Collector;
 use super::group_warnings::expects_new_group;
 use super::passed::PassedRecords;
 use super::steps::{Capture, Document, Intent, Notice, PlanDocument, Report, Steps};
 use super::unread::Unread;
+use super::{Begin, Options};
 use crate::documents::plan::PlanFields;
 use crate::forecast::PlanForecast;
 use crate::log::{self, Kind, Operation, Origin, State, Subject, targets_name};
-use crate::{Code, Error, Remark, Session, quote};
+use crate::{Code, Effect, Error, Remark, Session, quote};
 
 /// The longest reason.
 pub const REASON_CHARS_MAX: usize = 1_000;
@@ -34,6 +35,8 @@ pub struct Prepared {
     collector: Arc<Collector>,
     notes: Vec<String>,
     warnings: Vec<Remark>,
+    /// The refusals that the steps have reported while they planned.
+    refused: Vec<Remark>,
     /// The warnings that say only what the user has asked for. Scripts may rely on their codes, so documents
     /// have them.
     expected: Vec<Remark>,
@@ -50,6 +53,9 @@ pub struct Prepared {
     pub open_skip: Option<EventId>,
     /// Whether the timeline has no skipped range among the offsets that the plan passes.
     pub(super) skips_nothing: bool,
+    /// Whether the plan goes forward only to where the readers were before, and no history shows that they
+    /// have skipped records up to there.
+    pub(super) is_return: bool,
     /// How many of the offsets that a reset passes its groups have read before a rewind.
     pub(super) read_count: u64,
 }
@@ -87,6 +93,7 @@ impl Prepared {
             collector,
             notes: Vec::new(),
             warnings: Vec::new(),
+            refused: Vec::new(),
             expected: Vec::new(),
             is_logged: false,
             steps: Box::new(steps),
@@ -94,6 +101,7 @@ impl Prepared {
             passed: None,
             open_skip: None,
             skips_nothing: false,
+            is_return: false,
             read_count: 0,
             finishes: Vec::new(),
         }
@@ -103,17 +111,47 @@ impl Prepared {
     /// later warnings.
     pub(super) fn with_remarks(self, collector: Arc<Collector>) -> Self {
         let is_expected = |warning: &Remark| warning.code == Code::NewGroup && expects_new_group(self.kind);
-        let (expected, warnings) = collector.take_warnings().into_iter().partition(is_expected);
-        Self { notes: collector.end_plan(), warnings, expected, collector, ..self }
+        let mut warnings = collector.take_warnings();
+        let expected = warnings.extract_if(.., |warning| is_expected(warning)).collect();
+        let refused = warnings.extract_if(.., |warning| warning.code.effect() == Effect::Refusal).collect();
+        Self { notes: collector.end_plan(), warnings, refused, expected, collector, ..self }
     }
 
-    /// Checks what the consumers get after the change, and reports that to the session.
-    pub(super) fn review(&mut self) -> Result<(), Error> {
+    /// Checks what the consumers get after the change, and reports that to the session. `implied_begin` is
+    /// where the target itself puts every partition.
+    pub(super) fn review(&mut self, implied_begin: Option<Begin>) -> Result<(), Error> {
+        let options = &self.options;
+        let writes_whole_topics =
+            matches!(self.kind, Kind::Reset | Kind::Create | Kind::Copy | Kind::Import | Kind::Restore);
+        let is_conditional = !options.if_at.is_empty() || options.once_since.is_some();
         self.steps.review(&Intent {
             kind: self.kind,
-            topics: &self.options.topics,
             undoes: self.undoes.as_deref(),
+            covers_topics: writes_whole_topics
+                && !is_conditional
+                && !self.is_undo()
+                && !options.is_like_kafka,
+            begin: options.begin.or(implied_begin),
+            options,
         })
+    }
+
+    /// Whether the change takes back an event or an operation.
+    pub(super) fn is_undo(&self) -> bool {
+        self.undoes.is_some() || self.kind == Kind::Undelete
+    }
+
+    /// An undo must work as it was printed, and is meant to bring records back. So where it interrupts a group
+    /// without a usable offset, it begins at the start.
+    pub(super) fn begin_like_undo(&mut self) {
+        self.options.begin.get_or_insert(Begin::Earliest);
+    }
+
+    /// Allows the change of groups with members, if the options ask for that.
+    pub(super) fn allow_live(&mut self) -> Result<(), Error> {
+        let Some(live) = &mut self.options.live else { return Ok(()) };
+        live.begin = self.options.begin;
+        self.steps.allow_live(*live)
     }
 
     /// Returns the plan as a document.
@@ -175,6 +213,7 @@ impl Prepared {
     /// Returns the reasons for which [`Prepared::apply`] refuses the plan.
     pub fn refusals(&self) -> Vec<Remark> {
         let mut refusals = self.steps.refusals();
+        refusals.extend(Remark::fold(&self.refused));
         // A script starts the consumers after a plan that writes nothing too, and they need their offsets.
         let lacks_offset = self.warnings.iter().any(|warning| warning.code == Code::NoOffset);
         if self.breaks_strict(&self.warnings) && (lacks_offset || !self.is_noop()) {
@@ -185,17 +224,32 @@ impl Prepared {
                 "follow that warning, or leave out --strict",
             ));
         }
+        if refusals.is_empty() {
+            refusals.extend(self.missing_consent());
+        }
         refusals
+    }
+
+    /// Refuses a change that no person confirms, if it has warnings that need consent and lack it.
+    fn missing_consent(&self) -> Option<Remark> {
+        let options = &self.options;
+        if !options.is_unattended || options.is_like_kafka || self.is_noop() {
+            return None;
+        }
+        let needed =
+            self.warnings.iter().filter(|warning| warning.needs_consent()).map(|warning| warning.code);
+        let missing: BTreeSet<Code> = needed.filter(|code| !options.accepted.contains(code)).collect();
+        Remark::not_accepted(missing)
     }
 
     /// Whether `--strict` is given, and one of these warnings is about a possible loss of records.
     fn breaks_strict(&self, warnings: &[Remark]) -> bool {
-        self.options.is_strict && warnings.iter().any(|warning| warning.may_lose_records)
+        self.options.is_strict && warnings.iter().any(Remark::may_lose_records)
     }
 
-    /// The errors that a dry run shares with the change: the refusals, and what the plan leaves out.
+    /// The errors that a dry run shares with the change: what the plan leaves out, and then the refusals.
     pub fn errors(&self) -> Vec<Error> {
-        self.refusals().into_iter().map(Error::Refused).chain(self.steps.shortfalls()).collect()
+        self.steps.shortfalls().into_iter().chain(self.refusals().into_iter().map(Error::Refused)).collect()
     }
 
     /// Returns a note that there is nothing to write, if the reason is that the positions are already as
@@ -242,6 +296,9 @@ impl Prepared {
         let mut report = Report::default();
         let state = if self.is_noop() { State::Done } else { self.run(approval, &mut report, notify)? };
         self.steps.conclude(state, &mut report);
+        if state == State::Unchanged {
+            report.undo = None;
+        }
 
         // A successful undo completes the earlier attempts at it, so the next undo does not take it up again.
         if report.errors.is_empty() {

@@ -16,10 +16,11 @@ use milepost_kafka_admin::{TopicFilter, is_selected};
 use milepost_positions::Consent;
 
 use super::condition::IfAt;
-use crate::Error;
 use crate::select::{Lanes, Selection};
+use crate::{Code, Error};
 
 /// A change.
+#[derive(Clone)]
 pub enum Request {
     /// Move groups or readers.
     Reset(Reset),
@@ -144,6 +145,7 @@ impl Request {
 }
 
 /// New partitions, with offsets for the groups that read their topic.
+#[derive(Clone)]
 pub struct InitOffsets {
     /// The topic.
     pub topic: String,
@@ -154,6 +156,7 @@ pub struct InitOffsets {
 }
 
 /// A change to the protection of a group.
+#[derive(Clone)]
 pub struct Protect {
     /// The group. It need not exist if `topics` names some.
     pub group: String,
@@ -166,6 +169,7 @@ pub struct Protect {
 }
 
 /// A move to a target.
+#[derive(Clone)]
 pub struct Reset {
     /// The groups or readers that move.
     pub selection: Selection,
@@ -181,6 +185,7 @@ pub struct Reset {
 }
 
 /// The offsets of a file.
+#[derive(Clone)]
 pub struct Import {
     /// The content of the file.
     pub file: OffsetFile,
@@ -193,6 +198,7 @@ pub struct Import {
 }
 
 /// Where copied offsets go.
+#[derive(Clone)]
 pub struct Mapping {
     /// Old and new names of topics.
     pub topics: Vec<(String, String)>,
@@ -217,6 +223,13 @@ pub struct Options {
     pub no_keeper: bool,
     /// Whether the plan is applied at once, without a person who reads it.
     pub is_unattended: bool,
+    /// The codes for which an unattended change has consent.
+    pub accepted: Vec<Code>,
+    /// Whether the change behaves as Kafka's tools do: it needs no consent, writes what it can, and gives no
+    /// other partition an offset.
+    pub is_like_kafka: bool,
+    /// Where a group begins in partitions with records and no usable offset.
+    pub begin: Option<Begin>,
     /// Whether a warning of a possible loss refuses the plan, or fails the result.
     pub is_strict: bool,
     /// Whether a reset leaves the partitions alone in which it would pass unread records.
@@ -237,9 +250,21 @@ pub struct Live {
     pub watch: Option<Duration>,
     /// What happens if a member does not come back.
     pub missing_members: MissingMembers,
-    /// Where the group begins in partitions with records and no committed offset. With `None`,
-    /// `auto.offset.reset` decides.
-    pub begin: Option<Begin>,
+    /// A copy of [`Options::begin`].
+    pub(super) begin: Option<Begin>,
+}
+
+impl Live {
+    /// Returns the options of a live move.
+    pub const fn new(watch: Option<Duration>, missing_members: MissingMembers) -> Self {
+        Self { watch, missing_members, begin: None }
+    }
+
+    /// Returns the options for the steps after the plan, which has refused all partitions with records that
+    /// the user has made no choice for. Any other records have arrived since, so the group must read them.
+    pub(super) fn after_plan(self) -> Self {
+        Self { begin: self.begin.or(Some(Begin::Earliest)), ..self }
+    }
 }
 
 /// What to do about members that have not joined again after their removal.
@@ -259,7 +284,7 @@ pub enum MissingMembers {
 pub enum Begin {
     /// At the first record.
     Earliest,
-    /// At the end that the log has before the members are removed.
+    /// At the end that the log has before the change.
     Latest,
 }
 

@@ -5,11 +5,10 @@
 
 use std::path::PathBuf;
 
-use milepost_kafka_admin::TopicFilter;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::Saved;
 
-use super::request::Live;
+use super::request::{Begin, Live, Options};
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::group_protect::GroupProtect;
 use crate::documents::group_retention::GroupRetention;
@@ -122,10 +121,36 @@ pub(super) struct Capture {
 /// What the user has asked for, as far as a plan does not show it.
 pub(super) struct Intent<'a> {
     pub(super) kind: Kind,
-    /// The topics that the user has named.
-    pub(super) topics: &'a [TopicFilter],
     /// The id of the operation or event that the change takes back.
     pub(super) undoes: Option<&'a str>,
+    /// Whether the change must give an offset to every partition of the topics that it names as a whole.
+    pub(super) covers_topics: bool,
+    /// Where a group begins in those of them with records and no usable offset.
+    pub(super) begin: Option<Begin>,
+    pub(super) options: &'a Options,
+}
+
+/// How closely milepost looks at the offsets that a plan passes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effort {
+    /// It asks only a history that is already recorded, because a reset may be urgent.
+    Quick,
+    /// It also reads the logs, to spare the user a refusal.
+    Thorough,
+}
+
+/// The offsets that a plan passes.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Passed {
+    pub(super) count: u64,
+    /// How many of them the groups have read before a rewind.
+    pub(super) read_count: u64,
+    /// How many of them lie on moves that pass only what was read, or no record at all.
+    pub(super) harmless_count: u64,
+    /// How many others lie on moves that return a rewind to its earlier offset, over no skipped record.
+    pub(super) returned_count: u64,
+    /// Whether the plans pass only transaction markers, and offsets whose records are aborted or compacted.
+    pub(super) has_no_records: bool,
 }
 
 /// A planned change. Nothing changes before `pause`, and no planned position before `write`.
@@ -180,6 +205,18 @@ pub(super) trait Steps: Send {
     /// plan.
     fn review(&mut self, _intent: &Intent<'_>) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// Counts the offsets that the plan takes existing positions forward over. Returns `None` if it moves no
+    /// Kafka group.
+    fn count_passed(&mut self, _: Effort) -> Result<Option<Passed>, Error> {
+        Ok(None)
+    }
+
+    /// Whether the plan takes readers in other systems forward only to where the log of operations shows them
+    /// before a rewind.
+    fn returns_readers(&self) -> bool {
+        false
     }
 
     /// Allows the change of Kafka groups that have members, and reports what the members will notice.

@@ -346,7 +346,8 @@ fn a_reader_that_would_skip_is_refused_or_left_alone_on_request() {
 
 #[test]
 fn the_undos_of_a_replay_take_each_other_back_and_say_so() {
-    let bench = Bench::new();
+    let mut bench = Bench::new();
+    bench.options.accepted = vec![crate::Code::RepeatsChange];
     bench.succeed(reset(&["a"], 3));
     for (position, is_repeated) in [(10, false), (3, true), (10, true)] {
         let prepared = plan(&bench.session(), undo("a"), &bench.options).unwrap();
@@ -421,7 +422,8 @@ fn filters_move_readers_only_below_an_address_of_the_request() {
 
 #[test]
 fn an_undo_does_not_skip_what_a_reset_or_an_undo_of_a_restore_has_brought_back() {
-    let bench = Bench::new();
+    let mut bench = Bench::new();
+    bench.options.accepted = vec![crate::Code::SkipsRecords];
     let is_refused =
         || bench.run(undo("a")).is_err_and(|error| error.to_string().contains("skip records again"));
     bench.succeed(reset(&["a"], 50));

@@ -1,4 +1,4 @@
-//! The document of `topic alter --init-offsets`.
+//! The document of `topic alter`.
 
 use serde::Serialize;
 

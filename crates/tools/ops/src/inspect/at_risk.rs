@@ -1,6 +1,6 @@
 //! Finds the groups that have not read the records which a change of their topics may delete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition};
@@ -8,13 +8,15 @@ use milepost_kafka_admin::collect::{self, GROUPS_AT_ONCE};
 use milepost_kafka_admin::{GroupFacts, Lag, PartitionFacts, Reason, Totals};
 use milepost_model::{Offset, Timestamp};
 
+use crate::recorded::reading;
 use crate::select::Selection;
+use crate::{Error, Session};
 
 /// The records of a topic that a change may delete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doomed {
-    /// Any record.
-    All,
+    /// Any record but this many at the end of each partition.
+    AllButLast(i64),
     /// The records before the first one of this time or later.
     Before(Timestamp),
 }
@@ -50,14 +52,23 @@ type FirstKept = BTreeMap<TopicPartition, Offset>;
 ///
 /// # Errors
 /// If the cluster does not answer.
-pub fn find(cluster: &mut Cluster, topics: &[String], doomed: Doomed) -> Result<AtRisk, ClientError> {
+pub fn find(
+    session: &Session,
+    cluster: &mut Cluster,
+    topics: &[String],
+    doomed: Doomed,
+) -> Result<AtRisk, Error> {
     let first_kept = first_kept_offsets(cluster, topics, doomed)?;
     let (names, listing_errors) = Selection::default().names_or_all(cluster)?;
+    let subscriptions = reading::last_subscriptions(session, cluster, &names)?;
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
 
     let mut found = AtRisk { groups: Vec::new(), gap: listing_errors.first().map(Reason::from) };
     for part in names.chunks(GROUPS_AT_ONCE) {
-        for group in collect::groups_in_topics(cluster, part, topics)? {
+        for mut group in collect::groups_in_topics(cluster, part, topics)? {
+            if let Some(subscribed) = subscriptions.get(&group.group) {
+                add_quiet_topics(cluster, &mut group, subscribed, topics)?;
+            }
             found.groups.extend(topics.iter().filter_map(|topic| risk_in_topic(&group, topic, &first_kept)));
             if found.gap.is_none() {
                 found.gap = group.unknown.or(group.description.and_then(Result::err));
@@ -68,17 +79,42 @@ pub fn find(cluster: &mut Cluster, topics: &[String], doomed: Doomed) -> Result<
     Ok(found)
 }
 
+/// Gives a stopped group the partitions of those `topics` to which it has subscribed without a commit.
+fn add_quiet_topics(
+    cluster: &mut Cluster,
+    group: &mut GroupFacts,
+    subscribed: &BTreeSet<String>,
+    topics: &[String],
+) -> Result<(), ClientError> {
+    if group.has_members() || group.unknown.is_some() {
+        return Ok(());
+    }
+    let mut quiet: BTreeSet<String> =
+        topics.iter().filter(|topic| subscribed.contains(*topic)).cloned().collect();
+    for facts in &group.partitions {
+        quiet.remove(&*facts.partition.topic);
+    }
+    group.partitions.extend(collect::without_offsets(cluster, &quiet)?);
+    Ok(())
+}
+
 fn first_kept_offsets(
     cluster: &mut Cluster,
     topics: &[String],
     doomed: Doomed,
 ) -> Result<FirstKept, ClientError> {
-    let Doomed::Before(time) = doomed else { return Ok(FirstKept::new()) };
+    let (moment, kept_count) = match doomed {
+        Doomed::AllButLast(0) => return Ok(FirstKept::new()),
+        Doomed::AllButLast(count) => (Moment::Latest, count),
+        Doomed::Before(time) => (Moment::Time(time), 0),
+    };
     // A partition that cannot be looked up gets no entry, so all of its records count.
     let by_topic = collect::partitions_of(cluster, &topics.iter().cloned().collect())?;
-    let found =
-        offsets::look_up_all(cluster, by_topic.into_values().flatten().flatten(), Moment::Time(time))?;
-    Ok(found.into_iter().filter_map(|(partition, first)| Some((partition, first.ok()??.offset))).collect())
+    let found = offsets::look_up_all(cluster, by_topic.into_values().flatten().flatten(), moment)?;
+    Ok(found
+        .into_iter()
+        .filter_map(|(partition, first)| Some((partition, Offset(first.ok()??.offset.0 - kept_count))))
+        .collect())
 }
 
 /// Returns `None` if the group does not read the topic, or has read all records that are deleted.

@@ -119,7 +119,8 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
             if let Some((offset, difference)) = &unusual {
                 excerpt.include(&mut cluster, &partition, *offset)?;
                 let topic = quote::flag("--topic", &partition.to_string());
-                let flags = format!("{topic} --offset {offset}{}", session.cluster_flags());
+                let flags =
+                    format!("{topic} --offset {offset}{}{}", group.begin_flag(), session.cluster_flags());
                 session.note(&format!(
                     "{partition}: offset {offset} is unusual: {difference}; if the consumer fails on it: {}",
                     quote::command("group skip", [name], &flags)

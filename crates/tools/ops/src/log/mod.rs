@@ -24,6 +24,7 @@ pub(crate) use commits::OwnCommits;
 pub use operation::{GrownTopic, Kind, LaneChange, Operation, Origin, Overwritten, State, Subject};
 
 const EXTENSION: &str = "operation";
+const TARGETS_SUFFIX: &str = ".targets";
 /// The extension of some stored operations of the kind `init-offsets`.
 const GROWTH_EXTENSION: &str = "growth";
 /// The extension of the file in which a skip saves a corrupt batch.
@@ -145,7 +146,12 @@ impl Log {
 /// Returns the name of the snapshot with the targets of a move. That snapshot exists until the move has
 /// finished.
 pub(crate) fn targets_name(id: &str) -> String {
-    format!("{id}.targets")
+    format!("{id}{TARGETS_SUFFIX}")
+}
+
+/// Whether [`targets_name`] gives such names.
+pub(crate) fn is_targets_name(name: &str) -> bool {
+    name.strip_suffix(TARGETS_SUFFIX).is_some_and(|id| automatic_time(id).is_some())
 }
 
 fn path(store: &Store, id: &str) -> Result<PathBuf, StoreError> {

@@ -92,7 +92,7 @@ pub enum Kind {
     Pause,
     /// `group remove-members`
     RemoveMembers,
-    /// `topic alter --init-offsets`
+    /// `topic alter`
     InitOffsets,
 }
 

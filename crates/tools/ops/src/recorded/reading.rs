@@ -1,6 +1,6 @@
 //! Finds out for a plan which partitions its groups read.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster};
 use milepost_history::History;
@@ -28,15 +28,43 @@ pub(crate) fn find(
 
     let mut history = History::default();
     if !names.is_empty() {
-        // A plan needs no history. It names the topics that it covers instead.
-        match load(&session.with_notes().0, cluster, &names) {
-            Ok(loaded) => history = loaded,
-            Err(Error::Stopped) => return Err(Error::Stopped),
-            Err(_) => {}
-        }
+        history = load_if_possible(session, cluster, &names)?;
     }
     let reading = |group| Reading::of_members(group).unwrap_or_else(|| Reading::of_stopped(&history, group));
     Ok(groups.iter().map(reading).collect())
+}
+
+/// Returns the topics to which each of these groups is last known to have subscribed. A stopped group shows
+/// a topic without offsets in no other way.
+pub(crate) fn last_subscriptions(
+    session: &Session,
+    cluster: &mut Cluster,
+    names: &[String],
+) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
+    let mut subscriptions = BTreeMap::new();
+    if names.is_empty() {
+        return Ok(subscriptions);
+    }
+    let history = load_if_possible(session, cluster, &names.iter().cloned().collect())?;
+    for name in names {
+        if let Some(last) = history.subscriptions_of(name).last() {
+            subscriptions.insert(name.clone(), last.topics.iter().map(ToString::to_string).collect());
+        }
+    }
+    Ok(subscriptions)
+}
+
+/// A plan needs no history. It names the topics that it covers instead.
+fn load_if_possible(
+    session: &Session,
+    cluster: &mut Cluster,
+    names: &BTreeSet<String>,
+) -> Result<History, Error> {
+    match load(&session.with_notes().0, cluster, names) {
+        Ok(history) => Ok(history),
+        Err(Error::Stopped) => Err(Error::Stopped),
+        Err(_) => Ok(History::default()),
+    }
 }
 
 /// Reads a recorded history, or else the summaries of `__consumer_offsets`, which the plan needs anyway.

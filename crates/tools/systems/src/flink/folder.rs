@@ -34,6 +34,7 @@ pub(super) struct Checkpoint {
     /// Whether the address names the folder of a job, in which this is the newest complete checkpoint.
     pub(super) is_newest_of_job: bool,
     pub(super) has_legacy_source: bool,
+    pub(super) has_in_flight_data: bool,
     pub(super) sources: Vec<Source>,
 }
 
@@ -136,6 +137,7 @@ fn read_checkpoint(file: &Path) -> Result<Option<Checkpoint>, Problem> {
         modified: attributes.modified().ok(),
         is_newest_of_job: false,
         has_legacy_source: metadata.has_legacy_source,
+        has_in_flight_data: metadata.has_in_flight_data,
         sources,
     }))
 }

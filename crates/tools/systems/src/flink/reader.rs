@@ -27,6 +27,9 @@ pub(super) struct Facts {
     pub(super) checkpoint: i64,
     /// When the metadata file was last written. Copying the file may change that time.
     modified_ms: Option<i64>,
+    /// Whether the job has read records before these offsets that it has not processed.
+    #[serde(default)]
+    has_in_flight_data: bool,
     operator_id: String,
     uid: Option<String>,
     name: Option<String>,
@@ -72,6 +75,7 @@ pub(super) fn build_listing(
     let facts = Facts {
         checkpoint: checkpoint.id,
         modified_ms,
+        has_in_flight_data: checkpoint.has_in_flight_data,
         operator_id: source.id.clone(),
         uid: source.uid.clone(),
         name: source.name.clone(),

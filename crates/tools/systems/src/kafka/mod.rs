@@ -77,6 +77,17 @@ struct Group {
     is_share: bool,
 }
 
+/// Whether a reader with offsets of Kafka has taken records before them that it has not processed, as a Flink
+/// job with unaligned checkpoints does.
+#[must_use]
+pub fn has_in_flight_data(reader: &Reader) -> bool {
+    #[derive(Deserialize)]
+    struct InFlight {
+        has_in_flight_data: bool,
+    }
+    reader.native.get::<InFlight>().is_some_and(|facts| facts.has_in_flight_data)
+}
+
 /// Whether a Kafka group is a share group.
 #[must_use]
 pub fn is_share(group: &Reader) -> bool {

@@ -10,7 +10,7 @@ use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Deletion, Unchanged};
 use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
 use milepost_ops::select::Selection;
-use milepost_ops::{Error, Remark, Session, quote};
+use milepost_ops::{Code, Error, Remark, Session, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
@@ -45,9 +45,13 @@ pub(super) fn plan(
 
     let Ok(Some(prepared)) = prepared else { return Ok((change, None)) };
     let command = change.command.clone();
+    let asked = asked.clone();
     let on_click: Apply = Box::new(move |approval| {
         let mut applied = Change { command, ..Change::default() };
         let result = apply(&subject.session, prepared, approval, &mut applied);
+        if matches!(&result, Err(Error::Refused(refusal)) if refusal.code == Code::Outdated) {
+            applied.outdated = Some(asked);
+        }
         applied.error = result.err().map(|error| error.to_string());
         applied.notes = take_notes(&subject, &applied);
         applied
@@ -229,13 +233,13 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Re
             conditions.split(',').map(str::parse).collect::<Result<_, _>>().map_err(Problem::new)?;
     }
 
+    options.begin = asked.begin.map(|begin| match begin {
+        Begin::Earliest => change::Begin::Earliest,
+        Begin::Latest => change::Begin::Latest,
+    });
     // A skip is always planned as a live move.
     if asked.live || asked.skip.is_some() {
-        let begin = asked.begin.map(|begin| match begin {
-            Begin::Earliest => change::Begin::Earliest,
-            Begin::Latest => change::Begin::Latest,
-        });
-        options.live = Some(change::Live { watch: Some(WATCH), begin, ..change::Live::default() });
+        options.live = Some(change::Live::new(Some(WATCH), change::MissingMembers::default()));
     }
 
     for lane in lanes {

@@ -9,6 +9,7 @@ use milepost_ops::monitor::reader_name;
 use milepost_positions::Address;
 use milepost_systems::SYSTEMS;
 
+use crate::change_request::Begin;
 use crate::model::{Finding, SKIPPED};
 use crate::{ChangeRequest, stable_hash};
 
@@ -150,6 +151,7 @@ fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
             "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
             "--if-at" => request.if_at.clone_from(value),
             "--live" => request.live = true,
+            "--begin-at" if value.as_deref() == Some("earliest") => request.begin = Some(Begin::Earliest),
             // A request without a lane means all topics.
             "--all-topics" => {}
             _ => return None,

@@ -1,6 +1,7 @@
 //! The routes that change something. Each needs the right to move, and is logged with its person.
 
 use hyper::StatusCode;
+use maud::Markup;
 use milepost_ops::change::{Approval, REASON_CHARS_MAX};
 use milepost_ops::log::Origin;
 use serde::Deserialize;
@@ -28,6 +29,11 @@ pub(super) struct AcknowledgeForm {
 
 /// Plans a change and shows the plan. A plan that can be applied is kept until the person clicks.
 pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
+    Ok(visit.view(plan_view(visit, query, None)?))
+}
+
+/// `outdated` says why an earlier plan for the same request was not applied.
+fn plan_view(visit: &Visit<'_>, query: &Query, outdated: Option<String>) -> Result<Markup, Refusal> {
     let Visit { site, collector, frame } = visit;
     let key = visit.reader_for_plan(query)?;
     let asked = query.request();
@@ -43,8 +49,10 @@ pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal
         }
     }
 
+    change.error = change.error.or(outdated);
+
     let (_, place) = visit.place(query)?;
-    Ok(visit.view(views::plan::planned(frame, place, &key, &asked, &change, plan_id.as_deref())))
+    Ok(views::plan::planned(frame, place, &key, &asked, &change, plan_id.as_deref()))
 }
 
 /// Refuses the request if the page is read-only, or if the person may change no reader at all.
@@ -92,6 +100,10 @@ pub(super) fn apply(visit: &Visit<'_>, form: &ApplyForm) -> Result<Response, Ref
     ];
     log_and_refresh(visit, "change", &query, Some(&key), &fields)?;
 
+    if let Some(request) = change.outdated {
+        let view = plan_view(visit, &Query::for_change(&key, request), change.error)?;
+        return Ok(site.html(StatusCode::CONFLICT, view));
+    }
     let status = if change.error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
     let (_, place) = visit.place(&query)?;
     Ok(site.html(status, views::plan::applied(frame, place, &key, &change)))

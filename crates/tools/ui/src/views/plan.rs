@@ -28,7 +28,7 @@ pub(crate) fn planned(
     let terms = place.terms();
     let is_live = request.live || request.skip.is_some();
     let is_final_deletion =
-        request.delete.is_some() && change.warnings.iter().any(|warning| warning.code == Code::Irreversible);
+        request.delete.is_some() && change.warnings.iter().any(|warning| warning.code == Code::NoUndo);
     let content = html! {
         (change_heading(place, Some(key), &plan_title(terms, request)))
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
@@ -116,7 +116,7 @@ fn remedies(terms: &Terms, request: &ChangeRequest, change: &Change) -> Vec<(Str
 
 fn warnings(change: &Change) -> Markup {
     html! {
-        @for warning in &change.warnings { p.notice.bad[warning.may_lose_records] role="alert" { (warning) } }
+        @for warning in &change.warnings { p.notice.bad[warning.may_lose_records()] role="alert" { (warning) } }
     }
 }
 

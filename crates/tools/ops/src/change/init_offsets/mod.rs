@@ -95,8 +95,13 @@ impl TopicGrowth {
             .skip(counts.old)
             .map(|index| TopicPartition::new(name.as_str(), PartitionIndex(index)))
             .collect();
+        let mut subscribers = BTreeSet::new();
+        if counts.added() > 0 {
+            subscribers = survey::find_subscribers(session, &mut cluster, &name)?;
+        }
         let scope = Scope {
             topic: name,
+            subscribers,
             added,
             unconfirmed,
             unfinished_groups: logged.unfinished_groups(),
@@ -147,7 +152,7 @@ impl TopicGrowth {
             let message = format!(
                 "the first records of the new partitions are deleted already, and {names} may have skipped them"
             );
-            self.session.warn(Remark::manual(Code::Retention, message, "get them from their source"));
+            self.session.warn(Remark::manual(Code::Expiring, message, "get them from their source"));
         }
         if let Some(names) = self.survey.names(|start| start.method != Method::Commit) {
             self.session
@@ -196,7 +201,7 @@ impl TopicGrowth {
 
     /// Rewinds the running groups that were not paused during the addition.
     fn rewind_running(&mut self, operation: &mut Operation) {
-        let live = self.scope.live.unwrap_or_default();
+        let live = self.scope.live.unwrap_or_default().after_plan();
         for (number, indexes) in self.waiting_for(Method::LiveMove).chunks(GROUPS_MAX).enumerate() {
             self.log_progress(operation);
             let found = batch::find_running(&mut self.cluster, &mut self.survey.starts, indexes, live);
@@ -337,7 +342,7 @@ impl Steps for TopicGrowth {
     }
 
     fn pause(&mut self, operation: &Operation) -> Result<(), Error> {
-        let live = self.scope.live.unwrap_or_default();
+        let live = self.scope.live.unwrap_or_default().after_plan();
         let indexes = self.waiting_for(Method::Pause);
         let found = batch::find_running(&mut self.cluster, &mut self.survey.starts, &indexes, live);
         self.session.fail(self.survey.starts.iter().filter_map(GroupStart::error).collect::<Vec<_>>())?;

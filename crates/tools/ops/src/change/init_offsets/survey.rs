@@ -17,9 +17,11 @@ use crate::change::stopped::StoppedGroups;
 use crate::change::{expiry, outside};
 use crate::documents::init_offsets::{LeftOutGroup, Method};
 use crate::inspect::streams;
+use crate::recorded::reading;
 use crate::select::Selection;
 use crate::{Code, Error, Remark, Session, quote};
 
+const SHARE: &str = "a share group, which has no committed offsets";
 const STREAMS: &str = "a Kafka Streams application, whose state depends on the number of partitions";
 
 /// What the command is to do.
@@ -32,6 +34,8 @@ pub(super) struct Scope {
     pub(super) unfinished_groups: BTreeSet<String>,
     /// Whether the partitions exist already, and the operation log does not say who has added them.
     pub(super) is_added_by_others: bool,
+    /// The groups whose last known subscription has the topic.
+    pub(super) subscribers: BTreeSet<String>,
     pub(super) excluded: Vec<String>,
     pub(super) live: Option<Live>,
 }
@@ -71,6 +75,7 @@ impl Scope {
             let Some(Ok(description)) = described.get(*name) else { return true };
             let Some(Ok(commits)) = committed.get(*name) else { return true };
             self.unconfirmed.contains_key(*name)
+                || self.subscribers.contains(*name)
                 || description.kind == GroupKind::Share
                 || self.may_subscribe(description)
                 || commits.keys().any(|partition| *partition.topic == *self.topic)
@@ -124,8 +129,23 @@ impl Scope {
     /// unfinished operation began.
     pub(super) fn is_reader(&self, group: &GroupFacts) -> bool {
         let is_unconfirmed = self.unconfirmed.contains_key(&group.group) && group.absence().is_none();
-        is_unconfirmed || group.topics().contains(self.topic.as_str())
+        let is_stopped_subscriber =
+            self.subscribers.contains(&group.group) && !group.has_members() && group.absence().is_none();
+        is_unconfirmed || is_stopped_subscriber || group.topics().contains(self.topic.as_str())
     }
+}
+
+/// Returns the groups whose last known subscription has this topic.
+pub(super) fn find_subscribers(
+    session: &Session,
+    cluster: &mut Cluster,
+    topic: &str,
+) -> Result<BTreeSet<String>, Error> {
+    // The survey reports a broker that does not list its groups.
+    let (names, _) = Selection::default().names_or_all(cluster)?;
+    let mut subscriptions = reading::last_subscriptions(session, cluster, &names)?;
+    subscriptions.retain(|_, topics| topics.contains(topic));
+    Ok(subscriptions.into_keys().collect())
 }
 
 fn has_records(facts: &PartitionFacts) -> bool {
@@ -154,7 +174,8 @@ impl Survey {
         let holds = groups::holds(cluster)?;
         for name in &scope.excluded {
             if !scope.added.is_empty() && !groups.iter().any(|group| group.group == *name) {
-                session.note(&format!("{} is excluded, but does not read {}", shown_name(name), scope.topic));
+                let message = format!("{} is excluded, but does not read {}", shown_name(name), scope.topic);
+                session.warn(Remark::manual(Code::UnmatchedExclusion, message, "check its name"));
             }
         }
 
@@ -220,7 +241,9 @@ impl Survey {
     fn spare(&mut self, session: &Session, name: &str, reason: &str) {
         self.leave_out(name, reason);
         let message = format!("{} gets no offsets, and may skip records", shown_name(name));
-        session.warn(Remark::manual(Code::NoOffset, message, "check where it starts in a new partition"));
+        // The other groups may not read the new partitions at all, or choose their start themselves.
+        let code = if [SHARE, STREAMS].contains(&reason) { Code::Uninitialised } else { Code::NoOffset };
+        session.warn(Remark::manual(code, message, "check where it starts in a new partition"));
     }
 
     /// Refuses the whole change for a group that needs offsets and cannot get them, because nothing removes
@@ -228,14 +251,14 @@ impl Survey {
     fn refuse(&mut self, name: &str, why: &str) {
         self.leave_out(name, "cannot be changed");
         let remedy = format!("to go on without this group, add{}", quote::flag("--exclude-group", name));
-        self.refusals.push(Remark::manual(Code::NoOffset, with_name(name, why), remedy));
+        self.refusals.push(Remark::manual(Code::CannotInitialise, with_name(name, why), remedy));
     }
 
     /// Refuses the whole change for a Kafka Streams application that would not start again.
     fn refuse_for_application(&mut self, name: &str, failure: &str) {
         self.leave_out(name, STREAMS);
         let remedy = format!("to add the partitions anyway, add{}", quote::flag("--exclude-group", name));
-        self.refusals.push(Remark::manual(Code::StreamsState, failure, remedy));
+        self.refusals.push(Remark::manual(Code::BreaksStreams, failure, remedy));
     }
 
     /// Plans the offsets of a group, and checks the permissions. Returns `None` for a Kafka Streams
@@ -266,7 +289,7 @@ impl Survey {
             }
             Some(_) => Method::LiveMove,
         };
-        running.announce_starts(session, &written);
+        running.announce_starts(session);
 
         // A new group looks like one that never commits, and must not lose records. So both get offsets.
         if scope.partitions(group).all(|facts| facts.position.committed().is_none()) {
@@ -294,22 +317,23 @@ impl Survey {
 
         // The remarks of these two steps are about moves. This change brings no expiry nearer.
         let (silent, _) = session.with_notes();
-        let committing = outside::warn(&silent, &stopped);
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        let committing = outside::warn(&silent, cluster_id.as_deref(), &stopped);
         let mut plans: Vec<_> = self.starts.iter().map(|start| start.plan.clone()).collect();
         expiry::settle(&silent, cluster, &stopped, &mut plans, groups, expiry::Choice::Automatic)?;
 
         for (start, plan) in self.starts.iter_mut().zip(plans) {
             start.plan = plan;
-            let runs = match committing.get(start.name()) {
-                Some(Outside::Committing(_)) => "seems to run",
-                Some(Outside::Unknown) => "may run",
+            let (code, runs) = match committing.get(start.name()) {
+                Some(Outside::Committing(_)) => (Code::Uninitialised, "seems to run"),
+                Some(Outside::Unknown) => (Code::NoOffset, "may run"),
                 _ => continue,
             };
             let message = format!(
                 "{}: a consumer without membership {runs}, and ignores the offset if it finds a new partition first",
                 shown_name(start.name())
             );
-            session.warn(Remark::manual(Code::NoOffset, message, "stop it for this change"));
+            session.warn(Remark::manual(code, message, "stop it for this change"));
         }
         Ok(())
     }
@@ -318,7 +342,7 @@ impl Survey {
 /// Returns why milepost must not commit for a group.
 fn reason_to_spare(scope: &Scope, group: &GroupFacts) -> Option<&'static str> {
     if group.is_share() {
-        Some("a share group, which has no committed offsets")
+        Some(SHARE)
     } else if group.is_streams() {
         Some(STREAMS)
     } else if group.elsewhere().is_some() {

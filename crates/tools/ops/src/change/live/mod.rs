@@ -11,7 +11,7 @@
 //!    until all members are back.
 //! 3. **Rebase.** The group has committed while a person read the plan, so the plan gets the present offsets.
 //!    The targets stay, unless the group has passed a forward target by itself. An offset that has gone back
-//!    refuses the change, which could skip more than shown.
+//!    refuses the change, which could skip more than shown. So does one that other members have moved forward.
 //! 4. **Write.** After the snapshot is saved, the guest commits.
 //! 5. **Resume.** The guest leaves. After a rewind it first stays for a moment, to catch programs that commit
 //!    offsets of their own.
@@ -55,7 +55,7 @@ use milepost_client::{Cluster, TopicPartition};
 use milepost_kafka_admin::execute::Outcome;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, live};
-use milepost_kafka_admin::{Reason, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, gather, shown_name};
 use milepost_model::words::format_duration;
 
 use super::request::Live;
@@ -107,6 +107,8 @@ pub(super) struct LiveMoves {
     groups: BTreeMap<usize, Group>,
     /// `None` until the pause begins.
     ends: Option<SavedEnds>,
+    /// Whether the groups were found once, so that a person may have read the plan since.
+    is_planned: bool,
 }
 
 impl LiveMoves {
@@ -117,8 +119,11 @@ impl LiveMoves {
         plans: &mut [OffsetPlan],
         live: Live,
     ) -> Result<Self, Error> {
-        let mut moves = Self { session: session.clone(), live, groups: BTreeMap::new(), ends: None };
+        let mut moves =
+            Self { session: session.clone(), live, groups: BTreeMap::new(), ends: None, is_planned: false };
         moves.find_running(cluster, plans)?;
+        moves.live = live.after_plan();
+        moves.is_planned = true;
         Ok(moves)
     }
 
@@ -129,7 +134,7 @@ impl LiveMoves {
         running: impl Iterator<Item = RunningGroup>,
     ) -> Self {
         let groups = running.map(Group::new).enumerate().collect();
-        Self { session: session.clone(), live, groups, ends: None }
+        Self { session: session.clone(), live, groups, ends: None, is_planned: true }
     }
 
     pub(super) fn lacks_member_of(&self, index: usize) -> bool {
@@ -165,6 +170,10 @@ impl LiveMoves {
             let written = plan.written().map(|planned| planned.partition.clone()).collect();
             let found_now = RunningGroup::find(cluster, &facts, &written, self.live.begin)?;
             let is_announced = found_before.contains_key(&index);
+            if self.is_planned {
+                let earlier = found_before.get(&index).map(|group| &group.running);
+                refuse_other_move(plan, &facts, earlier, found_now.as_ref())?;
+            }
             let running = match (found_now, found_before.remove(&index)) {
                 (Some(running), _) => running,
                 // A consumer in a crash loop may be away just now, so the group still counts as running.
@@ -191,7 +200,7 @@ impl LiveMoves {
             }
 
             if !is_announced {
-                running.announce(&self.session, &written);
+                running.announce(&self.session);
             }
             self.groups.insert(index, Group::new(running));
             if self.groups.len() > GROUPS_MAX {
@@ -416,19 +425,50 @@ fn leave_out_deletions(plan: &mut OffsetPlan) {
 /// Refuses a group whose real position a pause cannot change: one that is stored elsewhere, or that a
 /// non-member commits.
 fn refuse_unreachable(plan: &OffsetPlan) -> Result<(), Error> {
-    let (code, what, remedy) = match (plan.elsewhere(), plan.outside) {
-        (Some(elsewhere), _) => {
-            (Code::PositionElsewhere, "a position outside Kafka", elsewhere.how_to_move().to_string())
-        }
+    let (what, remedy) = match (plan.elsewhere(), plan.outside) {
+        (Some(elsewhere), _) => ("a position outside Kafka", elsewhere.how_to_move().to_string()),
         (None, Outside::Committing(_)) => (
-            Code::MayBeOverwritten,
             "a consumer without membership, such as a Flink job",
             "stop it, and use `milepost group reset` without --live".to_owned(),
         ),
         (None, Outside::NotSeen | Outside::Unknown | Outside::Withheld) => return Ok(()),
     };
     let message = format!("{}: a live move does not reach {what}", shown_name(&plan.group));
-    Err(Error::Refused(Remark::manual(code, message, remedy)))
+    Err(Error::Refused(Remark::manual(Code::NotLive, message, remedy)))
+}
+
+/// Refuses a plan whose group has gone forward, unless the same members have run all the time. Any tool that
+/// moves a group must first stop or remove its members.
+fn refuse_other_move(
+    plan: &OffsetPlan,
+    facts: &GroupFacts,
+    earlier: Option<&RunningGroup>,
+    now: Option<&RunningGroup>,
+) -> Result<(), Error> {
+    if let (Some(earlier), Some(now)) = (earlier, now)
+        && !now.has_other_members_than(earlier)
+    {
+        return Ok(());
+    }
+    // These plans follow the group, or leave it alone if it has moved.
+    if plan.is_in_place || plan.is_conditional {
+        return Ok(());
+    }
+
+    let committed = gather::committed(facts);
+    for planned in plan.written() {
+        let Some(current) = committed.get(&planned.partition) else { continue };
+        if planned.old.as_ref().is_none_or(|old| old.offset < current.offset) {
+            let message = format!(
+                "nothing was changed: {} {} has moved to {} since the plan, and the members have changed",
+                shown_name(&plan.group),
+                planned.partition,
+                current.offset
+            );
+            return Err(Error::Refused(Remark::manual(Code::Outdated, message, "make a new plan")));
+        }
+    }
+    Ok(())
 }
 
 /// Gives a plan the offsets that its group has now. It fails if one of them has gone back or was deleted.

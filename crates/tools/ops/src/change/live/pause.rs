@@ -63,9 +63,9 @@ impl Pause {
         policy: MissingMembers,
     ) -> Result<Option<String>, Error> {
         self.check(cluster)?;
-        self.pin(cluster, &running.pinned, &mut running.exposed)?;
+        self.pin(cluster, &running.pinned.clone(), running)?;
         let missing = self.wait_by_policy(cluster, running, policy)?;
-        self.pin(cluster, &running.chosen, &mut running.exposed)?;
+        self.pin(cluster, &running.chosen.clone(), running)?;
         Ok(missing)
     }
 
@@ -104,7 +104,7 @@ impl Pause {
                     "{group}: no offset was moved, because {missing} did not come back within {}; until it does, another member may work beside it",
                     format_duration(limit)
                 );
-                Err(Error::Refused(Remark::new(Code::MemberMissing, message, Remedy::AssumeDead)))
+                Err(Error::Refused(Remark::new(Code::MemberBusy, message, Remedy::AssumeDead)))
             }
         }
     }
@@ -141,20 +141,21 @@ impl Pause {
         }
     }
 
-    /// Commits these offsets where the group still has none, and takes their partitions out of `exposed`.
+    /// Commits these offsets where the group has committed nothing since, so that they are exposed no more.
     fn pin(
         &self,
         cluster: &mut Cluster,
         offsets: &BTreeMap<TopicPartition, Offset>,
-        exposed: &mut BTreeMap<TopicPartition, Offset>,
+        running: &mut RunningGroup,
     ) -> Result<(), Error> {
         if offsets.is_empty() {
             return Ok(());
         }
         let now = committed(cluster, &self.group)?;
-        let starts = offsets.iter().filter(|(partition, _)| !now.contains_key(partition));
+        let starts =
+            offsets.iter().filter(|(partition, _)| now.get(partition) == running.committed.get(partition));
         self.commit_starts(cluster, starts.map(|(partition, offset)| (partition.clone(), *offset)))?;
-        exposed.retain(|partition, _| !offsets.contains_key(partition));
+        running.exposed.retain(|partition, _| !offsets.contains_key(partition));
         Ok(())
     }
 

@@ -6,15 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use milepost_client::groups::{GroupDescription, GroupKind, describe_one};
+use milepost_client::groups::{Committed, GroupDescription, GroupKind, describe_one};
 use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, counted, shown_name};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, counted, gather, shown_name};
 use milepost_model::Offset;
 
-use crate::change::outlook::{self, Facts, Interruption};
+use crate::change::cover::Gaps;
 use crate::change::request::Begin;
-use crate::log::Kind;
 use crate::{Error, Session};
 
 /// The assignor of Kafka Streams, whose threads die of an empty assignment.
@@ -44,8 +43,10 @@ pub(in crate::change) struct RunningGroup {
     /// The exposed partitions for which the user has chosen a position. The guest commits it when the members
     /// are back.
     pub(super) chosen: BTreeMap<TopicPartition, Offset>,
+    gaps: Gaps,
     begin: Option<Begin>,
-    facts: GroupFacts,
+    /// The offsets of the group when it was found.
+    pub(super) committed: BTreeMap<TopicPartition, Committed>,
 }
 
 impl RunningGroup {
@@ -70,6 +71,7 @@ impl RunningGroup {
         let mut exposed = BTreeMap::new();
         let mut pinned = BTreeMap::new();
         let mut chosen = BTreeMap::new();
+        let mut gaps = Gaps::default();
         for PartitionFacts { partition, position, log, .. } in &facts.partitions {
             // If the subscriptions are unknown, the group may read any topic.
             let is_read = subscribed.as_ref().is_none_or(|topics| topics.contains(&*partition.topic));
@@ -93,13 +95,16 @@ impl RunningGroup {
             }
             exposed.insert(partition.clone(), end);
 
-            // Only a guest commits a start, and only where neither the group nor the change has an offset.
-            if position.next().is_some() || protocol.is_none() || written.contains(partition) {
+            // Only a guest commits a start, and only where the change has no offset.
+            if protocol.is_none() || written.contains(partition) {
                 continue;
             }
             if start == end {
                 pinned.insert(partition.clone(), start);
-            } else if let Some(begin) = begin {
+                continue;
+            }
+            gaps.add(partition, log);
+            if let Some(begin) = begin {
                 chosen.insert(partition.clone(), if begin == Begin::Earliest { start } else { end });
             }
         }
@@ -120,51 +125,39 @@ impl RunningGroup {
             exposed,
             pinned,
             chosen,
+            gaps,
             begin,
-            facts: facts.clone(),
+            committed: gather::committed(facts),
         }))
     }
 
-    /// Tells the user what the consumers will notice, and warns of partitions in which the pause may cost
-    /// records.
-    pub(in crate::change) fn announce(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
+    /// Tells the user what the consumers will notice, and where they start afterwards.
+    pub(in crate::change) fn announce(&self, session: &Session) {
         let group = shown_name(&self.group);
         session.note(&format!(
             "{group}: milepost interrupts {}; uncommitted work repeats in all partitions",
             counted(self.description.members.len(), "member")
         ));
         session.detail("they finish the records that they have polled, and a commit or poll may fail");
-        self.announce_starts(session, written);
+        self.announce_starts(session);
     }
 
-    /// Says where the group starts after the pause in the partitions without a usable offset.
-    pub(in crate::change) fn announce_starts(&self, session: &Session, written: &BTreeSet<TopicPartition>) {
-        let group = shown_name(&self.group);
-        if !self.pinned.is_empty() {
-            session.note(&format!(
-                "{group}: milepost commits the start of {} without an offset, so that no new record there is skipped",
-                counted(self.pinned.len(), "empty partition")
-            ));
-        }
-        if !self.chosen.is_empty() {
-            let effect = if self.begin == Some(Begin::Earliest) { "reads" } else { "never reads" };
-            let partitions = counted(self.chosen.len(), "partition");
-            let chosen =
-                self.facts.partitions.iter().filter(|facts| self.chosen.contains_key(&facts.partition));
-            let records =
-                counted(chosen.filter_map(PartitionFacts::waiting).fold(0, i64::saturating_add), "record");
-            session.note(&format!(
-                "{group}: beside the plan's total, the group gets its first offset in {partitions}, and {effect} the {records} there"
-            ));
-        }
+    /// Says where the group starts after the pause in the partitions with records and no usable offset, or
+    /// refuses the change if the user has not chosen that.
+    pub(in crate::change) fn announce_starts(&self, session: &Session) {
+        self.gaps.report(session, &self.group, self.begin);
+    }
 
-        let mut facts = Facts::new(Kind::Pause, &self.facts, session.cluster_flags());
-        facts.topics = self.exposed.keys().map(|partition| partition.topic.to_string()).collect();
-        facts.interruption = Some(Interruption {
-            committed: written.iter().chain(self.pinned.keys()).chain(self.chosen.keys()).cloned().collect(),
-            can_choose_begin: self.protocol.is_some() && self.begin.is_none(),
-        });
-        outlook::check(&facts).report(session);
+    /// Whether the group may have been interrupted since an `earlier` look, as by another live move.
+    pub(super) fn has_other_members_than(&self, earlier: &Self) -> bool {
+        if self.description.kind == GroupKind::Consumer {
+            return self.description.epochs.map(|epochs| epochs.group)
+                != earlier.description.epochs.map(|epochs| epochs.group);
+        }
+        let ids = |group: &Self| -> BTreeSet<String> {
+            group.description.members.iter().map(|member| member.member_id.clone()).collect()
+        };
+        ids(self) != ids(earlier)
     }
 
     /// Lets a cooperative rebalance end. A librdkafka consumer that is removed during one stalls for its

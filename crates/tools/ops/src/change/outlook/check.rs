@@ -13,7 +13,7 @@ use milepost_kafka_admin::{LogFacts, PartitionFacts, Position, counted, few, sho
 use milepost_model::Offset;
 use milepost_model::words::format_ms;
 
-use super::facts::{Facts, Interruption};
+use super::facts::Facts;
 use crate::change::group_warnings;
 use crate::change::kept::FOREVER_MS;
 use crate::change::unread::with_others;
@@ -180,6 +180,7 @@ fn shortened_retention(facts: &Facts<'_>) -> Option<Remark> {
     let shortened = facts.shortened.as_ref()?;
     let soon = shortened.now.plus_ms(AT_ONCE_MS);
     let expiring_count = shortened.expiries.iter().filter(|expiry| **expiry <= soon).count();
+    let code = if expiring_count > 0 { Code::Retention } else { Code::Expiring };
     let danger = if expiring_count > 0 {
         format!("this retention lets {} expire at once", counted(expiring_count, "committed offset"))
     } else if shortened.is_complete {
@@ -192,10 +193,10 @@ fn shortened_retention(facts: &Facts<'_>) -> Option<Remark> {
     let group = shown_name(&facts.group.group);
     if facts.kind == Kind::Protect {
         let message = format!("{group}: its offsets get their earlier retention back: {danger}");
-        return Some(Remark::manual(Code::Retention, message, "set a longer retention first"));
+        return Some(Remark::manual(code, message, "set a longer retention first"));
     }
     let remedy = "choose a longer retention if it needs them";
-    Some(Remark::manual(Code::Retention, format!("{group}: {danger}"), remedy))
+    Some(Remark::manual(code, format!("{group}: {danger}"), remedy))
 }
 
 /// Warns if a reset gives an existing group its first offset in a partition, after the start of the log. A
@@ -237,7 +238,7 @@ fn check_deleted_group(facts: &Facts<'_>, starts: &[Start<'_>], outlook: &mut Ou
     if facts.is_kept {
         let message =
             format!("{group}: somebody keeps this group with a retention of its own, and its lag is {lag}");
-        outlook.warnings.push(Remark::manual(Code::Retention, message, "check that no consumer returns"));
+        outlook.warnings.push(Remark::manual(Code::Expiring, message, "check that no consumer returns"));
     } else if waiting > 0 {
         outlook.notes.push(format!("{group}: its lag is {lag}"));
     }
@@ -268,9 +269,6 @@ fn deleted_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
 fn left_to_policy<'a>(facts: &Facts<'_>, starts: &'a [Start<'a>]) -> Vec<&'a Start<'a>> {
     let unusable =
         starts.iter().filter(|start| !start.is_usable() && start.planned.is_none() && !start.is_deleted);
-    if let Some(interruption) = &facts.interruption {
-        return unusable.filter(|start| !interruption.committed.contains(&start.before.partition)).collect();
-    }
 
     // Members that nobody interrupts keep their positions, and a deletion claims nothing about other
     // partitions.
@@ -296,10 +294,6 @@ fn left_to_policy<'a>(facts: &Facts<'_>, starts: &'a [Start<'a>]) -> Vec<&'a Sta
 /// there.
 fn check_missing_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], outlook: &mut Outlook) {
     let mut missing = left_to_policy(facts, starts);
-    if let Some(interruption) = &facts.interruption {
-        outlook.warnings.extend(missing_after_interruption(facts, interruption, &missing));
-        return;
-    }
 
     // A retention also claims to keep the group's place for the records that are still to come.
     let is_promise = facts.kind == Kind::Retention && facts.promised_ms.is_some();
@@ -330,19 +324,6 @@ fn check_missing_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], o
     } else {
         outlook.notes.push(remark.to_string());
     }
-}
-
-fn missing_after_interruption(
-    facts: &Facts<'_>,
-    interruption: &Interruption,
-    missing: &[&Start<'_>],
-) -> Option<Remark> {
-    let message = no_usable_offset(facts, &place(missing)?, "the records that wait or arrive");
-    if interruption.can_choose_begin && missing.iter().all(|start| start.offset().is_none()) {
-        return Some(Remark::new(Code::NoOffset, message, Remedy::BeginAt));
-    }
-    let remedy = "give it an offset there with `milepost group reset --if-at invalid --live`";
-    Some(Remark::manual(Code::NoOffset, message, remedy))
 }
 
 fn no_usable_offset(facts: &Facts<'_>, place: &str, records: &str) -> String {
@@ -379,7 +360,7 @@ fn reset_to_earliest(facts: &Facts<'_>, topic: &str, starts: &[&Start<'_>]) -> S
     let has_failures = facts.plan.is_some_and(|plan| !plan.left_out.is_empty());
     let listed = topic_filter(topic, starts);
     let filter = if starts.len() > PARTITIONS_SHOWN_MAX && !has_failures { topic } else { &listed };
-    let live = if facts.group.has_members() { " --live" } else { "" };
+    let live = facts.group.live_flags();
     let flags = format!("{} --if-at invalid{live}{}", quote::flag("--topic", filter), facts.cluster_flags);
     quote::command("group reset", [facts.group.group.as_str(), "earliest"], &flags)
 }
@@ -395,7 +376,7 @@ fn expiring_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
     let message = format!("{}: {what}; start a member, or then run", shown_name(name));
     let flags = format!(" --all-topics --keep-metadata --renew{}", facts.cluster_flags);
     let renewal = quote::command("group reset", [name, "+0"], &flags);
-    Some(Remark::new(Code::Retention, message, Remedy::Command(renewal)))
+    Some(Remark::new(Code::Expiring, message, Remedy::Command(renewal)))
 }
 
 fn near_expiry(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<String> {
@@ -435,7 +416,7 @@ fn expiring_targets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
          the group then skips all that waits there",
         shown_name(&facts.group.group)
     );
-    Some(Remark::manual(Code::Retention, message, "raise retention.ms first, or choose a later target"))
+    Some(Remark::manual(Code::Expiring, message, "raise retention.ms first, or choose a later target"))
 }
 
 /// Checks whether the topic deletes the group's next record before the promised time is over.
@@ -459,7 +440,7 @@ fn check_expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], 
     let enough_ms = if needed_ms >= FOREVER_MS { -1 } else { (needed_ms / DAY_MS + 2) * DAY_MS };
     let flags = format!(" --set retention.ms={enough_ms}{}", facts.cluster_flags);
     let command = quote::command("topic config", [topic], &flags);
-    let remark = Remark::new(Code::Retention, message, Remedy::Command(command));
+    let remark = Remark::new(Code::Expiring, message, Remedy::Command(command));
 
     // With Kafka's defaults, every renewal outlasts the waiting records. So it warns only of a near loss.
     if facts.kind == Kind::Retention || left_ms < promised_ms / NEAR_PART {

@@ -25,7 +25,6 @@ pub(in crate::change) struct Facts<'a> {
     pub(in crate::change) reading: &'a Reading,
     /// What the server keeps for the group, if the group is protected.
     pub(in crate::change) hold: Option<&'a Hold>,
-    pub(in crate::change) interruption: Option<Interruption>,
     pub(in crate::change) expiries: Expiries,
     /// `None` unless the change shortens the retention of the group's offsets.
     pub(in crate::change) shortened: Option<Shortened>,
@@ -41,14 +40,6 @@ pub(in crate::change) struct Facts<'a> {
     pub(in crate::change) producer: Option<String>,
     /// The flags with which a printed command reaches the cluster.
     pub(in crate::change) cluster_flags: String,
-}
-
-/// The removal of a group's members, after which they start from the committed offsets.
-pub(in crate::change) struct Interruption {
-    /// The partitions that get an offset before the members read again.
-    pub(in crate::change) committed: BTreeSet<TopicPartition>,
-    /// Whether the user can still choose where the group begins in partitions without an offset.
-    pub(in crate::change) can_choose_begin: bool,
 }
 
 /// When the offsets of a stopped group expire after a change.
@@ -85,7 +76,6 @@ impl<'a> Facts<'a> {
             takes_all_topics: false,
             reading: &Reading::Unknown,
             hold: None,
-            interruption: None,
             expiries: Expiries::default(),
             shortened: None,
             is_kept: false,

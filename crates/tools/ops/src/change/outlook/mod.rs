@@ -10,4 +10,4 @@ pub(super) mod gather;
 mod tests;
 
 pub(super) use check::check;
-pub(super) use facts::{Expiries, Facts, Interruption};
+pub(super) use facts::{Expiries, Facts};

@@ -134,7 +134,7 @@ fn the_command_for_many_partitions_leaves_out_one_that_has_failed() {
 
 #[test]
 fn an_unchanged_offset_with_waiting_records_must_not_expire_soon() {
-    for (offset, expiry_ms, expected) in [(5, 24, vec![Code::Retention]), (5, 25, vec![]), (10, 24, vec![])] {
+    for (offset, expiry_ms, expected) in [(5, 24, vec![Code::Expiring]), (5, 25, vec![]), (10, 24, vec![])] {
         let group = group(&[Some(5), Some(offset)], "");
         let plan = move_first_partition(&group, 3);
         let times = [(partition(1), Timestamp(expiry_ms))].into();
@@ -160,7 +160,7 @@ fn a_rewind_must_not_end_at_a_record_that_is_about_to_expire() {
     let group = group(&[Some(10)], "");
     let mut plan = move_first_partition(&group, 2);
     let until = [("t".to_owned(), Timestamp(50))].into();
-    for (written_ms, expected) in [(50, vec![Code::Retention]), (51, vec![])] {
+    for (written_ms, expected) in [(50, vec![Code::Expiring]), (51, vec![])] {
         plan.moves[0].span.from = Some(Timestamp(written_ms));
         assert_eq!(
             codes(&Facts { expiring_until: Some(&until), ..facts(Kind::Reset, &group, &plan) }),
@@ -172,7 +172,7 @@ fn a_rewind_must_not_end_at_a_record_that_is_about_to_expire() {
 #[test]
 fn records_must_last_as_long_as_the_promise() {
     let group = group(&[Some(10)], "");
-    for (retention_ms, expected) in [(99, vec![Code::Retention]), (100, vec![])] {
+    for (retention_ms, expected) in [(99, vec![Code::Expiring]), (100, vec![])] {
         let mut facts = Facts::new(Kind::Retention, &group, String::new());
         facts.promised_ms = Some(100);
         facts.record_retentions_ms.insert("t".to_owned(), retention_ms);

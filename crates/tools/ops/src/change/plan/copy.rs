@@ -13,7 +13,7 @@ use milepost_kafka_admin::snapshot::may_hide_topics;
 use milepost_kafka_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_positions::{Activity, Effort, Known};
-use milepost_systems::kafka::logs;
+use milepost_systems::kafka::{self, logs};
 
 use super::{by_record, check_new_name, copy_reader};
 use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
@@ -22,7 +22,7 @@ use crate::change::{Mapping, Options, Prepared, condition, kept};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller, check_groups, kafka_groups};
 use crate::recorded::reading;
-use crate::{Error, Session, select};
+use crate::{Code, Error, Remark, Session, select};
 
 /// The offsets of the source of a copy.
 #[derive(Default)]
@@ -230,6 +230,16 @@ fn read_reader_offsets(pipeline: &Pipeline) -> Result<SourceOffsets, Error> {
     for (_, reader) in poll.readers() {
         if let Activity::Active(who) = &reader.activity {
             session.note(&format!("{address}: {who}, so the copy may be outdated at once"));
+        }
+        if kafka::has_in_flight_data(reader) {
+            let message = format!(
+                "{address} has in-flight records, which the job has read but not processed, so the group skips them"
+            );
+            session.warn(Remark::manual(
+                Code::InFlightData,
+                message,
+                "copy a savepoint or an aligned checkpoint",
+            ));
         }
         for lane in &reader.lanes {
             let partition = match logs::partition_of(&lane.name) {

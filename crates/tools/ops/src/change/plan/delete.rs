@@ -10,7 +10,7 @@ use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 
 use super::filtered::{self, Wants};
 use crate::addresses::has_stored_offsets;
-use crate::change::deletion::GroupDeletion;
+use crate::change::deletion::{GroupDeletion, warn_of_hidden_offsets};
 use crate::change::groups::GroupChange;
 use crate::change::keepers::KeeperRelease;
 use crate::change::readers::ReaderChange;
@@ -84,6 +84,9 @@ pub(super) fn plan_offsets(
         session.note(
             "brokers usually refuse to delete offsets of topics that do not exist; if this fails, use --rebuild",
         );
+    }
+    if deletion == Deletion::WithGroup {
+        warn_of_hidden_offsets(session, &mut cluster, &[(name, gather::committed(&group).len())].into())?;
     }
 
     let change = GroupChange::new(session, cluster, vec![plan])?;

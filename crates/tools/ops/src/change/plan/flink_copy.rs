@@ -46,7 +46,7 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
             shown_name(group)
         );
         let remedy = "a plain consumer with assign() follows the reset; start a Flink job without its checkpoint or savepoint";
-        session.warn(Remark::manual(Code::PositionElsewhere, message, remedy));
+        session.warn(Remark::manual(Code::MayKeepPosition, message, remedy));
     }
     Ok(())
 }

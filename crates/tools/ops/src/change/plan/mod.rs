@@ -6,7 +6,9 @@ mod copy_reader;
 mod delete;
 mod filtered;
 mod flink_copy;
+mod forward;
 mod import;
+mod later_change;
 mod reset;
 mod restore;
 mod restore_choice;
@@ -23,14 +25,17 @@ use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
+use milepost_model::Timestamp;
 use milepost_model::words::format_duration;
+
+use forward::Forward;
 
 use super::collector::Collector;
 use super::init_offsets::TopicGrowth;
 use super::members::MembersChange;
 use super::protection::ProtectionChange;
 use super::replay::Replay;
-use crate::change::{MissingMembers, Options, Prepared, Request, Reset};
+use crate::change::{Begin, MissingMembers, Options, Prepared, Request, Reset};
 use crate::log::{self, Kind};
 use crate::{Code, Error, Remark, Remedy, Session, pattern, quote};
 
@@ -59,6 +64,9 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     if request.is_always_live() {
         options.live.get_or_insert_default();
     }
+    if let Some(live) = &mut options.live {
+        live.begin = options.begin;
+    }
     // The log of operations finds its files by the times in their ids, and allows only for this long a wait
     // after such a time.
     if let Some(MissingMembers::WaitFor(limit)) = options.live.map(|live| live.missing_members)
@@ -78,24 +86,33 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         ));
     }
     warn_of_mistakes(session, &request);
-    let skip_remedy = skip_remedy(session, &request);
+    let forward = Forward::from_request(session, &request);
+    let implied_begin = if options.only_back { None } else { implied_begin(&request) };
     // The renewer has judged the group itself, and nobody reads its plan.
     let needs_review = !matches!(request, Request::Renew { .. });
 
     let mut prepared = plan_by_kind(session, request, &options)?;
+    if prepared.is_undo() {
+        prepared.begin_like_undo();
+    }
     if needs_review {
-        prepared.review()?;
+        prepared.review(implied_begin)?;
     }
-    if let Some(live) = options.live {
-        prepared.steps.allow_live(live)?;
-    }
-    if let Some(remedy) = skip_remedy
-        && let Some(unread) = prepared.unread()
-    {
-        let message = format!("the move SKIPS {} in {}", unread.amount, unread.place);
-        session.warn(Remark::new(Code::SkipsRecords, message, remedy));
+    prepared.allow_live()?;
+    if let Some(forward) = forward {
+        forward.warn(session, &mut prepared)?;
     }
     Ok(prepared)
+}
+
+/// Returns where the target of a reset puts a partition, if that does not depend on the partition.
+fn implied_begin(request: &Request) -> Option<Begin> {
+    let Request::Reset(reset) = request else { return None };
+    match Target::parse(&reset.target, Timestamp::default()) {
+        Ok(Target::Earliest) => Some(Begin::Earliest),
+        Ok(Target::Latest) => Some(Begin::Latest),
+        _ => None,
+    }
 }
 
 /// Warns of a request that may reach other groups, or connect in another way, than its author means.
@@ -112,24 +129,6 @@ fn warn_of_mistakes(session: &Session, request: &Request) {
     }
 
     session.warn_of_unread_security();
-}
-
-/// Returns the remedy for the warning that a plan passes unread records. Returns `None` if the request needs
-/// no such warning, because it asks for the skip, or because its plan has warnings of its own.
-fn skip_remedy(session: &Session, request: &Request) -> Option<Remedy> {
-    match request {
-        Request::Reset(reset)
-            if matches!(Target::parse(&reset.target, session.clock.now()), Ok(Target::Latest)) =>
-        {
-            None
-        }
-        Request::Reset(_) => Some(Remedy::OnlyBack),
-        Request::Copy { .. }
-        | Request::Import(_)
-        | Request::Restore { .. }
-        | Request::RestoreGroup { .. } => Some(Remedy::Manual("check that nobody needs them".to_owned())),
-        _ => None,
-    }
 }
 
 fn plan_by_kind(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{Fate, is_repartition_topic};
+use milepost_history::is_repartition_topic;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::reset::Metadata;
-use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift, Unchanged, create};
-use milepost_kafka_admin::recorded::count;
+use milepost_kafka_admin::plan::{OffsetPlan, Shift, Unchanged, create};
 use milepost_kafka_admin::snapshot::may_hide_topics;
 use milepost_kafka_admin::{Cause, GroupFacts, Position, Target, TopicFilter, few, gather};
 use milepost_model::Timestamp;
@@ -23,7 +22,7 @@ use crate::pipeline::{Pipeline, check_groups};
 use crate::select::{self, Selection};
 use crate::targets::groups::{Wanted, had_no_offsets, too_late};
 use crate::targets::offsets::Source;
-use crate::{Error, Session, recorded, targets};
+use crate::{Error, Session, targets};
 
 /// Plans `group reset`: as a move of readers in other systems, or as a change of Kafka groups.
 pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
@@ -43,43 +42,8 @@ pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Resul
     options.check_for_groups()?;
     let target = Target::parse(&reset.target, session.clock.now())?;
     let (session, selection) = reset.selection.resolve_groups(session)?;
-    let mut change = plan_for_groups(&session, &selection, &target, reset, options)?;
-    let read_count = count_read_before(&mut change)?;
-    let mut prepared = Prepared::new(&session, options, Kind::Reset, change);
-    prepared.read_count = read_count;
-    Ok(prepared)
-}
-
-/// Counts the offsets that the plans pass, and that their groups have read before a rewind. A reset may be
-/// urgent, so this asks only a history that is already recorded.
-fn count_read_before(change: &mut GroupChange) -> Result<u64, Error> {
-    let GroupChange { session, cluster, plans, .. } = change;
-    let is_forward = |planned: &Move| matches!(planned.shift(), Shift::Skips(1..));
-    let forward: Vec<_> = plans.iter().filter(|plan| plan.moves.iter().any(is_forward)).collect();
-    if forward.is_empty() {
-        return Ok(0);
-    }
-
-    let groups = Some(forward.iter().map(|plan| plan.group.clone()).collect());
-    let wanted = recorded::Wanted { groups, ..recorded::Wanted::default() };
-    // A reset needs no history, so it says nothing about one that is missing or damaged.
-    let history = match recorded::load(&session.with_notes().0, cluster, &wanted) {
-        Ok(found) => found.history,
-        Err(Error::Stopped) => return Err(Error::Stopped),
-        Err(_) => return Ok(0),
-    };
-
-    let mut read_count = 0;
-    for plan in forward {
-        let timelines = history.timelines(&plan.group);
-        for Move { partition, old, new, log, .. } in plan.moves.iter().filter(|planned| is_forward(planned)) {
-            if let (Some(old), Some(log), Some(timeline)) = (old, log, timelines.get(partition)) {
-                let passed = old.offset.max(log.start.offset)..new.offset;
-                read_count += count(&timeline.ranges().select(&passed, |fate| fate == Fate::Read));
-            }
-        }
-    }
-    Ok(read_count)
+    let change = plan_for_groups(&session, &selection, &target, reset, options)?;
+    Ok(Prepared::new(&session, options, Kind::Reset, change))
 }
 
 /// Plans the reset of readers in other systems than Kafka.

@@ -7,21 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::{Cluster, TopicPartition};
+use milepost_history::History;
 use milepost_kafka_admin::plan::{OffsetPlan, restore};
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
 use milepost_positions::{Address, Target};
 use milepost_systems::kafka::logs::partition_lane_name;
 
+use super::later_change;
 use super::restore_choice::{Chosen, choose};
-use super::way_back;
+use super::way_back::{self, Passes};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::{Options, Prepared};
 use crate::log::{self, Kind, LaneChange, Log, Operation, State, events};
 use crate::pipeline::{KafkaGroups, Pipeline};
-use crate::{Error, Session, snapshots};
+use crate::{Error, Remark, Session, snapshots};
 
 /// Plans the restore of the snapshot `name`: for the groups and readers in `names`, or for all that it has.
 pub(super) fn plan(
@@ -33,8 +35,8 @@ pub(super) fn plan(
     let snapshot = session.store()?.load(name)?;
     let change = match choose(session, &snapshot, names)? {
         Chosen::Groups(KafkaGroups { session, names }) => {
-            let (change, skips_nothing) = plan_for_groups(&session, &snapshot, &names, options)?;
-            return into_prepared(&session, name, options, change, skips_nothing);
+            let (change, passes) = plan_for_groups(&session, &snapshot, &names, options)?;
+            return into_prepared(&session, name, options, change, passes);
         }
         Chosen::Readers(readers) => {
             let addresses: Vec<Address> = readers.iter().map(|saved| saved.address.clone()).collect();
@@ -43,7 +45,7 @@ pub(super) fn plan(
             ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?
         }
     };
-    into_prepared(session, name, options, change, false)
+    into_prepared(session, name, options, change, Passes::Unread)
 }
 
 /// Plans the restore of one group in the session's cluster from the snapshot `name`.
@@ -54,8 +56,8 @@ pub(super) fn plan_group(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let snapshot = session.store()?.load(name)?;
-    let (change, skips_nothing) = plan_for_groups(session, &snapshot, &[group], options)?;
-    into_prepared(session, name, options, change, skips_nothing)
+    let (change, passes) = plan_for_groups(session, &snapshot, &[group], options)?;
+    into_prepared(session, name, options, change, passes)
 }
 
 /// Wraps the steps of a restore. If an operation has saved the snapshot `name`, the restore is logged as its
@@ -65,24 +67,25 @@ fn into_prepared(
     name: &str,
     options: &Options,
     steps: impl Steps + 'static,
-    skips_nothing: bool,
+    passes: Passes,
 ) -> Result<Prepared, Error> {
     let mut prepared = Prepared::new(session, options, Kind::Restore, steps);
-    prepared.skips_nothing = skips_nothing;
+    prepared.skips_nothing = passes == Passes::NothingUnread;
+    prepared.is_return = passes != Passes::Unread;
     if log::has(&session.store()?, name) {
         prepared.undoes = Some(name.to_owned());
     }
     Ok(prepared)
 }
 
-/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. Also returns whether the
-/// plan is known to pass no skipped record.
+/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. Also returns what the plan
+/// passes if it goes forward.
 pub(super) fn plan_for_groups(
     session: &Session,
     snapshot: &Snapshot,
     names: &[String],
     options: &Options,
-) -> Result<(GroupChange, bool), Error> {
+) -> Result<(GroupChange, Passes), Error> {
     options.check_for_groups()?;
     let mut cluster = session.connect_reusing_metadata()?;
     let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
@@ -156,12 +159,30 @@ pub(super) fn plan_for_groups(
 
     let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::all_partitions).collect();
     TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
-    let mut skips_nothing = false;
-    if let Some(operation) = operation_of(log.as_ref(), &header.name) {
+    let mut passes = Passes::Unread;
+    if let Some(log) = &log
+        && let Some(operation) = operation_of(Some(log), &header.name)
+    {
         take_back(session, &mut cluster, &mut plans, operation)?;
-        skips_nothing = way_back::skips_nothing(session, &mut cluster, &plans, operation)?;
+        let history = way_back::history_for(session, &mut cluster, &plans)?;
+        passes = way_back::passes(session, history.as_ref(), &plans, operation);
+        for plan in plans.iter().filter(|plan| !plan.is_noop()) {
+            let logged = later_change::in_log(log, header.cluster_id.as_deref(), plan, operation);
+            if let Some(warning) = logged.or_else(|| recorded_after(history.as_ref()?, plan, operation)) {
+                session.warn(warning);
+            }
+        }
     }
-    Ok((GroupChange::new(session, cluster, plans)?, skips_nothing))
+    Ok((GroupChange::new(session, cluster, plans)?, passes))
+}
+
+/// Warns of a change after an operation that only the history has, such as one on another machine.
+fn recorded_after(history: &History, plan: &OffsetPlan, operation: &Operation) -> Option<Remark> {
+    let moves = way_back::moves_of(operation, &plan.group);
+    // The clocks of this machine and the broker may differ, so the offsets identify the operation.
+    later_change::in_history(&history.timelines(&plan.group), plan, |partition, step| {
+        moves.get(partition) == Some(&[step.from, step.to])
+    })
 }
 
 fn operation_of<'a>(log: Option<&'a Log>, snapshot: &str) -> Option<&'a Operation> {
@@ -191,6 +212,9 @@ fn take_back(
         let topics = read_topics.remove(&plan.group).unwrap_or_default();
         let firsts = &by_group[&plan.group];
         way_back::spare_first_offsets(session, cluster, plan, firsts, Some(operation.kind), &topics)?;
+        if let Some(warning) = later_change::in_first_offsets(plan, firsts) {
+            session.warn(warning);
+        }
         if matches!(operation.kind, Kind::Delete | Kind::DeleteOffsets) {
             way_back::warn_of_ended_replay(
                 session,

@@ -238,14 +238,14 @@ fn collect_good(
         offsets.end.plus(-1)
     );
     let remedy = if passed.has_open_transaction {
-        "a transaction is open among them, so read them with `milepost consume --isolation read-committed` when it has ended"
+        "a transaction is open among them, so read them with `milepost consume` when it has ended"
     } else if is_compacted(session, cluster, &partition.topic)? {
         "milepost only saves them, because in this compacted topic old values would replace newer ones"
     } else {
         passed.resend_partition = Some(partition.partition);
         "the result has a command that sends them to a topic; run it only once"
     };
-    session.warn(Remark::manual(Code::SkipsRecords, message, remedy));
+    session.warn(Remark::manual(Code::NamedSkip, message, remedy));
     Ok(())
 }
 

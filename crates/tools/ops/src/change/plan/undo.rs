@@ -25,13 +25,14 @@ use milepost_history::{Event, EventId, EventKind, Evidence, Step};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::recorded::choice;
-use milepost_kafka_admin::recorded::scope::Scope;
+use milepost_kafka_admin::recorded::scope::{Scope, is_same_change};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{removed, words};
 use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, counted, gather, shown_name};
 
 use milepost_systems::kafka::logs::partition_of;
 
+use super::later_change;
 use super::reset::spare_repartition_topics;
 use super::undo_doubt::{GroupPast, refuse_after_unfinished_change};
 use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
@@ -77,14 +78,14 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     let id_text = id.map(|id| id.to_string());
     let (event, unfinished_attempts) = readers::to_undo(session, address, id_text.as_deref())?;
     let cause = event.operation.as_ref();
-    warn_of_second_undo(session, &address.to_string(), cause, cause.and_then(change_undone_by));
+    warn_of_second_undo(session, &address.to_string(), cause, cause.and_then(change_undone_by), id);
     if let Some(operation) = &event.operation
         && operation.kind == Kind::Skip
         && passed::was_deleted(session, operation)
     {
         let remedy = format!("{}.records beside the snapshots has a copy", operation.id);
         session.warn(Remark::manual(
-            Code::Irreversible,
+            Code::NoUndo,
             "no undo brings back a message that the skip has deleted",
             remedy,
         ));
@@ -96,7 +97,8 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     // A script may skip records again only if it names the event, and no command of ours has moved the reader
     // since.
     let is_deliberate = id.is_some() && !event.is_superseded;
-    if options.is_unattended && !is_deliberate && change.steps().any(|step| event.is_skipped_again(step)) {
+    let skips_again = change.steps().any(|step| event.is_skipped_again(step));
+    if options.is_unattended && !is_deliberate && skips_again {
         let remedy =
             if event.is_superseded { Remedy::Manual(CONFIRM.to_owned()) } else { Remedy::Event(event.id) };
         let message = format!("{address}: nothing was changed, because the undo may skip records again");
@@ -106,7 +108,8 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     if let Some(unread) = prepared.unread() {
         let message = format!("the undo SKIPS {} in {}", unread.amount, unread.place);
-        session.warn(Remark::manual(Code::SkipsRecords, message, CHECK));
+        let code = if skips_again { Code::SkipsRecords } else { Code::EndsReplay };
+        session.warn(Remark::manual(code, message, CHECK));
     }
     prepared.undoes = Some(event.operation.map_or(event.id, |operation| operation.id));
     prepared.finishes = unfinished_attempts;
@@ -183,6 +186,7 @@ fn plan_for_group(
     }
     past.check_vanished_offsets(&chosen, &plan, id.is_some())?;
     past.check_later_steps(&chosen, &plan, id.is_some())?;
+    report_later_change(&past, &chosen, &plan);
 
     let undone = past.undone_by(&chosen);
     let effects = undo::effects(&past.timelines, &chosen, &plan, undone.is_some() || causes.is_undo(event));
@@ -197,7 +201,7 @@ fn plan_for_group(
     let open_skip = if id.is_none() { report_open_skip(&past, &chosen, &plan) } else { None };
     if !plan.is_noop() {
         let repeated = undone.map(words::headline).or_else(|| cause.and_then(change_undone_by));
-        warn_of_second_undo(session, &shown_name(name), cause, repeated);
+        warn_of_second_undo(session, &shown_name(name), cause, repeated, id);
     }
     let may_end_replay = matches!(event.kind, EventKind::Deletion | EventKind::Removal);
     if may_end_replay {
@@ -215,7 +219,7 @@ fn plan_for_group(
     Ok(prepared)
 }
 
-/// Refuses to take back `topic alter --init-offsets`. The partitions stay, so the group needs its offsets
+/// Refuses to take back `topic alter`. The partitions stay, so the group needs its offsets
 /// there.
 fn refuse_new_partitions(group: &str, cause: Option<&Operation>) -> Result<(), Error> {
     let Some(topic) = cause.and_then(|operation| operation.topic.as_ref()) else { return Ok(()) };
@@ -295,7 +299,7 @@ fn load_history(
 
 fn offer_reset_to_time(session: &Session, group: &GroupFacts) {
     let live = if group.has_members() { " --live" } else { "" };
-    let flags = format!(" --topic TOPIC{live}{}", session.cluster_flags());
+    let flags = format!(" --topic TOPIC{live}{}{}", group.begin_flag(), session.cluster_flags());
     session.note(&format!(
         "{}: to read again from a time before the first missed record, such as 2026-01-27T09:00Z, run: {}",
         shown_name(&group.group),
@@ -313,6 +317,22 @@ fn partitions_in_doubt(operation: &Operation, group: &str) -> BTreeSet<TopicPart
     lanes.filter_map(|change| partition_of(&change.lane)).collect()
 }
 
+/// Warns if the undo takes back a later change too. For a loss that is still open, that is only a note,
+/// because the undo is its only repair, and brings back the records of later skips with it.
+fn report_later_change(past: &GroupPast<'_>, chosen: &Step<'_>, plan: &OffsetPlan) {
+    let GroupPast { session, found, timelines, .. } = past;
+    let is_undone = |_: &TopicPartition, step: &Step<'_>| is_same_change(step, chosen);
+    let Some(warning) = later_change::in_history(timelines, plan, is_undone) else { return };
+
+    let open_skips = found.history.unconfirmed_skips(session.clock.now());
+    let is_open_skip = open_skips.iter().any(|skip| skip.event.id() == chosen.event.id());
+    if is_open_skip || (chosen.event.kind.is_removal() && !chosen.is_ours()) {
+        session.note(&warning.message);
+    } else {
+        session.warn(warning);
+    }
+}
+
 /// Reports what the plan means for the consumers.
 fn report_effects(session: &Session, effects: &Effects) {
     let replays = if effects.replays.len() <= REPLAYS_SHOWN_MAX { &effects.replays[..] } else { &[] };
@@ -323,9 +343,10 @@ fn report_effects(session: &Session, effects: &Effects) {
         session.detail(sentence);
     }
 
+    let skip_code = if effects.skipped_again > 0 { Code::SkipsRecords } else { Code::EndsReplay };
     let warnings = [
-        (Code::Retention, &effects.gone, "the plan does not count these, so get them from their source"),
-        (Code::SkipsRecords, &effects.skips, CHECK),
+        (Code::Expiring, &effects.gone, "the plan does not count these, so get them from their source"),
+        (skip_code, &effects.skips, CHECK),
     ];
     for (code, messages, remedy) in warnings {
         for message in messages {

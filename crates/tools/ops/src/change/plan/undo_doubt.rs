@@ -210,7 +210,7 @@ impl<'a> GroupPast<'a> {
     /// Says that the group may have been moved forward, with the command that goes back.
     fn way_back(&self, moved: &history::Move) -> Option<String> {
         let (start, end) = moved.offsets().filter(|(start, end)| start < end)?;
-        let live = if self.group.has_members() { " --live" } else { "" };
+        let live = self.group.live_flags();
         let topic = quote::flag("--topic", &moved.place.to_string());
         let flags = format!("{topic} --if-at {end}{live}{}", self.session.cluster_flags());
         let command = quote::command("group reset", [self.group.group.as_str(), &start.to_string()], &flags);

@@ -86,7 +86,7 @@ pub(super) fn plan(
         session.warn(Remark::manual(Code::SkipsRecords, message, way_back::CHECK));
     }
 
-    warn_of_second_undo(session, &shown, Some(last), change_undone_by(last));
+    warn_of_second_undo(session, &shown, Some(last), change_undone_by(last), id);
 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.undoes = Some(last.id.clone());

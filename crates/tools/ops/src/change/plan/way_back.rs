@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_history::{EventId, Fate, History};
 use milepost_kafka_admin::collect::{Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Shift, Span};
 use milepost_kafka_admin::recorded::undo::{self, Risks};
@@ -111,17 +112,20 @@ pub(super) fn change_undone_by(operation: &Operation) -> Option<String> {
 
 /// Warns a user who retries an undo, or expects a second one to go further back, of the `repeated` change.
 /// `cause` is the operation that is taken back. Without one, only the offsets look like those of an undo.
+/// `id` is the event that the user has named.
 pub(super) fn warn_of_second_undo(
     session: &Session,
     name: &str,
     cause: Option<&Operation>,
     repeated: Option<String>,
+    id: Option<EventId>,
 ) {
     let Some(change) = repeated else { return };
     let undone = if cause.is_some() { "an undo" } else { "an undo or another return to earlier offsets" };
     let message = format!("{name}: this takes back {undone}, and so repeats {change}");
     let remedy = "to go further back, choose an earlier event with --event";
-    session.warn(Remark::manual(Code::RepeatsChange, message, remedy));
+    let code = if id.is_some() { Code::NamedRepeat } else { Code::RepeatsChange };
+    session.warn(Remark::manual(code, message, remedy));
 }
 
 /// Warns if the undo of a deletion ends a replay, because people delete offsets in order to fill a sink
@@ -143,50 +147,88 @@ pub(super) fn warn_of_ended_replay(session: &Session, group: &GroupFacts, plan: 
             shown_name(&plan.group),
             counted(passed, "record")
         );
-        session.warn(Remark::manual(Code::SkipsRecords, message, CHECK));
+        session.warn(Remark::manual(Code::EndsReplay, message, CHECK));
     }
 }
 
-/// Whether these plans go forward only where `operation` has gone back, and pass only what was read.
-pub(super) fn skips_nothing(
+/// What the restore of an operation's snapshot passes.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Passes {
+    /// It goes forward only where the operation has gone back, and only over what was read.
+    NothingUnread,
+    /// No history shows what has become of some records.
+    Unchecked,
+    /// The groups have skipped some of the records, or have never come to them.
+    Unread,
+}
+
+/// Loads the history of the groups that these plans change. A restore must work without one.
+pub(super) fn history_for(
     session: &Session,
     cluster: &mut Cluster,
     plans: &[OffsetPlan],
-    operation: &Operation,
-) -> Result<bool, Error> {
-    let is_forward = |planned: &&Move| matches!(planned.shift(), Shift::Skips(1..));
-    let plans: Vec<_> =
-        plans.iter().filter(|plan| plan.moves.iter().any(|planned| is_forward(&planned))).collect();
-    // An undo has gone back for records that somebody has missed.
-    if plans.is_empty() || operation.is_undo() {
-        return Ok(plans.is_empty());
+) -> Result<Option<History>, Error> {
+    let changed = plans.iter().filter(|plan| !plan.is_noop());
+    let groups: BTreeSet<String> = changed.map(|plan| plan.group.clone()).collect();
+    if groups.is_empty() {
+        return Ok(None);
     }
-    let groups = Some(plans.iter().map(|plan| plan.group.clone()).collect());
-    let wanted = Wanted { groups, offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() };
-    let history = match recorded::load(session, cluster, &wanted) {
-        Ok(found) => found.history,
-        // A restore must work without a history, and then keeps its warning.
+    let has_forward_move = plans.iter().flat_map(|plan| &plan.moves).any(is_forward);
+    // A move back loses nothing, so it says nothing about a history that is missing.
+    let session = if has_forward_move { session.clone() } else { session.with_notes().0 };
+    let wanted = Wanted { groups: Some(groups), offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() };
+    match recorded::load(&session, cluster, &wanted) {
+        Ok(found) => Ok(Some(found.history)),
         Err(Error::Failed(why)) => {
             session.note(&why);
-            return Ok(false);
+            Ok(None)
         }
-        Err(other) => return Err(other),
-    };
+        Err(other) => Err(other),
+    }
+}
 
+fn is_forward(planned: &Move) -> bool {
+    matches!(planned.shift(), Shift::Skips(1..))
+}
+
+/// Judges the moves forward of the plans that take back `operation`.
+pub(super) fn passes(
+    session: &Session,
+    history: Option<&History>,
+    plans: &[OffsetPlan],
+    operation: &Operation,
+) -> Passes {
+    let plans: Vec<_> = plans.iter().filter(|plan| plan.moves.iter().any(is_forward)).collect();
+    if plans.is_empty() {
+        return Passes::NothingUnread;
+    }
+    // An undo has gone back for records that somebody has missed.
+    if operation.is_undo() {
+        return Passes::Unread;
+    }
+    let Some(history) = history else { return Passes::Unchecked };
+
+    let mut worst = Passes::NothingUnread;
     let mut skips = Vec::new();
     for plan in plans {
         let moves = moves_of(operation, &plan.group);
         let mut timelines = history.timelines(&plan.group);
         let mut unknown_count = 0;
-        for Move { partition, old, new, .. } in plan.moves.iter().filter(is_forward) {
-            let (Some(old), Some(timeline)) = (old, timelines.get_mut(partition)) else {
-                return Ok(false);
+        for Move { partition, old, new, .. } in plan.moves.iter().filter(|planned| is_forward(planned)) {
+            let (Some(old), Some(timeline), None) = (old, timelines.get_mut(partition), &plan.share) else {
+                worst = worst.max(Passes::Unchecked);
+                continue;
             };
-            let is_within_rewind = matches!(moves.get(partition), Some([_, Some(to)]) if *to <= old.offset);
             timeline.read_to(old.offset);
             let passed = old.offset..new.offset;
-            if plan.share.is_some() || !is_within_rewind {
-                return Ok(false);
+            if !timeline.ranges().select(&passed, Fate::is_missed).is_empty() {
+                worst = Passes::Unread;
+            }
+
+            let is_within_rewind = matches!(moves.get(partition), Some([_, Some(to)]) if *to <= old.offset);
+            if !is_within_rewind {
+                worst = worst.max(Passes::Unchecked);
+                continue;
             }
             let risks = Risks::new(timeline.ranges(), partition, &passed);
             skips.extend(risks.warning);
@@ -195,5 +237,5 @@ pub(super) fn skips_nothing(
         session.note_few(undo::unknown_in_words(&plan.group, unknown_count).as_slice());
     }
     session.note_few(&skips);
-    Ok(skips.is_empty())
+    if skips.is_empty() { worst } else { worst.max(Passes::Unchecked) }
 }

@@ -15,11 +15,12 @@ mod reader_move;
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::{Cause, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper};
 
+use crate::change::read_before;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::change::{Options, keepers};
 use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::Moves;
-use crate::log::{LaneChange, State, Subject};
+use crate::log::{LaneChange, Log, State, Subject};
 use crate::pipeline::Pipeline;
 use crate::{Code, Error, Remark, Remedy};
 use reader_move::Move;
@@ -144,6 +145,14 @@ impl Steps for ReaderChange {
             .filter(|planned| !planned.plan.is_noop())
             .map(|planned| self.subject(planned))
             .collect()
+    }
+
+    fn returns_readers(&self) -> bool {
+        let log = Log::read_or_note(&self.pipeline.session, None);
+        self.subjects().iter().all(|subject| {
+            let mut forward = subject.lanes.iter().filter(|planned| planned.skips_to.is_some());
+            forward.all(|planned| read_before::was_reached_by_reader(&log, &subject.name, planned))
+        })
     }
 
     fn clusters(&self) -> Vec<ClusterName> {

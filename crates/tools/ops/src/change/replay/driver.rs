@@ -321,7 +321,7 @@ impl<'a> ReplayDriver<'a> {
         let (session, collector) = Collector::wrap(self.session);
         let mut change = GroupChange::empty(&session, self.session.connect()?)?;
         change.add(plan)?;
-        let live = self.options.live.unwrap_or_default();
+        let live = self.options.live.unwrap_or_default().after_plan();
         change.allow_live(if is_last { live } else { unwatched(live) })?;
 
         // The remarks of this plan are not shown, because the plan of the rewind has made them all.

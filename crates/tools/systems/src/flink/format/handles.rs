@@ -198,10 +198,11 @@ pub(super) fn skip_keyed_state(input: &mut Input<'_>, depth: u32) -> Result<(), 
     Ok(())
 }
 
-/// Passes over a list of handles with the buffers of an unaligned checkpoint. `version` is the version of the
-/// metadata.
-pub(super) fn skip_channel_states(input: &mut Input<'_>, version: i32) -> Result<(), Fault> {
-    for _ in 0..input.count()? {
+/// Passes over a list of handles with the buffers of an unaligned checkpoint, and returns whether it has any.
+/// `version` is the version of the metadata.
+pub(super) fn skip_channel_states(input: &mut Input<'_>, version: i32) -> Result<bool, Fault> {
+    let count = input.count()?;
+    for _ in 0..count {
         // Before version 6, a handle has no byte for its kind, and is always for one channel.
         let kind = if version < 6 { 1 } else { input.byte()? };
         match kind {
@@ -221,5 +222,5 @@ pub(super) fn skip_channel_states(input: &mut Input<'_>, version: i32) -> Result
             _ => return Err(Fault::Unknown("kind of channel state handle", kind)),
         }
     }
-    Ok(())
+    Ok(count > 0)
 }

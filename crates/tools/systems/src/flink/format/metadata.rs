@@ -18,6 +18,8 @@ pub struct Metadata<'a> {
     pub id: i64,
     /// Whether the job has a `FlinkKafkaConsumer`.
     pub has_legacy_source: bool,
+    /// Whether it has records that were between two operators, as an unaligned checkpoint may.
+    pub has_in_flight_data: bool,
     /// The operators that are sources of any kind.
     pub(super) sources: Vec<Operator<'a>>,
 }
@@ -65,7 +67,8 @@ impl<'a> Metadata<'a> {
             input.bytes()?;
         }
 
-        let mut metadata = Self { id, has_legacy_source: false, sources: Vec::new() };
+        let mut metadata =
+            Self { id, has_legacy_source: false, has_in_flight_data: false, sources: Vec::new() };
         for _ in 0..input.count()? {
             metadata.read_operator(input, version)?;
         }
@@ -109,13 +112,12 @@ impl<'a> Metadata<'a> {
                 }
             }
 
-            // The rest is not needed: raw operator state, managed and raw keyed state, and the buffers of
-            // inputs and of outputs.
+            // Raw operator state, managed and raw keyed state, and the buffers of inputs and of outputs follow.
             handles::read_operator_state(input)?;
             handles::skip_keyed_state(input, 0)?;
             handles::skip_keyed_state(input, 0)?;
-            handles::skip_channel_states(input, version)?;
-            handles::skip_channel_states(input, version)?;
+            self.has_in_flight_data |= handles::skip_channel_states(input, version)?;
+            self.has_in_flight_data |= handles::skip_channel_states(input, version)?;
         }
 
         if !operator.readers.is_empty() {

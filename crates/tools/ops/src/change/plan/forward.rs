@@ -1,0 +1,101 @@
+//! Warns of a plan that passes unread records. Its code says whether the arguments name that loss.
+
+use milepost_kafka_admin::Target;
+use milepost_positions::Address;
+
+use super::way_back::CHECK;
+use crate::change::steps::{Effort, Passed};
+use crate::change::{Prepared, Request};
+use crate::log::is_targets_name;
+use crate::{Code, Error, Remark, Remedy, Session};
+
+/// What the arguments of a request say about its moves forward.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Arguments {
+    /// They name the loss.
+    NameLoss,
+    /// They name saved offsets, which may be the group's own from before a rewind.
+    NameSavedOffsets,
+    /// They name a time or another group, which meets an earlier offset only by chance.
+    NameNeither,
+}
+
+/// What a request says about moves forward.
+pub(super) struct Forward {
+    arguments: Arguments,
+    remedy: Remedy,
+}
+
+impl Forward {
+    /// Returns `None` if the request needs no such warning, because its target is the end, or because its plan
+    /// has warnings of its own.
+    pub(super) fn from_request(session: &Session, request: &Request) -> Option<Self> {
+        let arguments = match request {
+            Request::Reset(reset) => {
+                let arguments = match Target::parse(&reset.target, session.clock.now()) {
+                    Ok(Target::Latest) => return None,
+                    // Any other text is a place in the notation of another system.
+                    Ok(Target::Earliest | Target::At(_) | Target::Shift(_)) | Err(_) => Arguments::NameLoss,
+                    Ok(Target::Since(_)) if reset.target.eq_ignore_ascii_case("@now") => Arguments::NameLoss,
+                    Ok(Target::Since(_) | Target::Group(_)) => Arguments::NameNeither,
+                    Ok(Target::Position(_) | Target::File(_) | Target::Snapshot(_)) => {
+                        Arguments::NameSavedOffsets
+                    }
+                };
+                return Some(Self { arguments, remedy: Remedy::OnlyBack });
+            }
+            // The restore of targets finishes a move that had its consent.
+            Request::Restore { snapshot, .. } | Request::RestoreGroup { snapshot, .. }
+                if is_targets_name(snapshot) =>
+            {
+                Arguments::NameLoss
+            }
+            Request::Restore { .. } | Request::RestoreGroup { .. } | Request::Import(_) => {
+                Arguments::NameSavedOffsets
+            }
+            Request::Copy { from, to, .. } if is_same_group_in_zookeeper(from, to) => Arguments::NameLoss,
+            Request::Copy { .. } => Arguments::NameNeither,
+            _ => return None,
+        };
+        Some(Self { arguments, remedy: Remedy::Manual(CHECK.to_owned()) })
+    }
+
+    pub(super) fn warn(self, session: &Session, prepared: &mut Prepared) -> Result<(), Error> {
+        if prepared.unread().is_none() {
+            return Ok(());
+        }
+        let effort = if self.arguments == Arguments::NameLoss { Effort::Quick } else { Effort::Thorough };
+        // An undo has asked the history already.
+        let passed = if prepared.is_undo() { None } else { prepared.steps.count_passed(effort)? };
+        if let Some(passed) = passed {
+            prepared.read_count = passed.read_count;
+            prepared.skips_nothing = passed.has_no_records;
+        }
+
+        let Some(unread) = prepared.unread() else { return Ok(()) };
+        let message = format!("the move SKIPS {} in {}", unread.amount, unread.place);
+        session.warn(Remark::new(self.code(prepared, passed), message, self.remedy));
+        Ok(())
+    }
+
+    fn code(&self, prepared: &Prepared, passed: Option<Passed>) -> Code {
+        let may_return = match self.arguments {
+            Arguments::NameLoss => return Code::NamedSkip,
+            Arguments::NameSavedOffsets => true,
+            Arguments::NameNeither => false,
+        };
+        let is_harmless = match passed {
+            Some(passed) if passed.count == 0 => return Code::FirstOffset,
+            Some(passed) if may_return => passed.harmless_count + passed.returned_count >= passed.count,
+            Some(passed) => passed.harmless_count >= passed.count,
+            None => prepared.is_return || (may_return && prepared.steps.returns_readers()),
+        };
+        if is_harmless { Code::EndsReplay } else { Code::SkipsRecords }
+    }
+}
+
+/// Whether a copy takes a group's own offsets from ZooKeeper, so that it passes what its old consumers have read.
+fn is_same_group_in_zookeeper(from: &str, to: &str) -> bool {
+    let (Ok(source), Ok(target)) = (Address::parse(from), Address::parse(to)) else { return false };
+    Address::scheme_of(from).as_deref() == Some("zookeeper") && source.name() == target.name()
+}

@@ -1,0 +1,127 @@
+//! The one table of the codes of remarks, with the effect of each on a change.
+//!
+//! A code needs consent if the change itself causes a loss that its arguments do not name, will be
+//! overwritten, or has a selection that looks mistaken. A danger that the change does not create, what could
+//! not be checked, and whatever arises after the write are notes.
+
+use std::str::FromStr;
+
+use serde::Serialize;
+
+/// What a remark does to its change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effect {
+    /// The change goes on.
+    Note,
+    /// The change goes on, unless `--strict` is given, because records, positions or state may be lost.
+    NoteOfLoss,
+    /// A person must confirm the plan, or a script must accept the code.
+    Consent,
+    /// The change is not made.
+    Refusal,
+}
+
+macro_rules! codes {
+    ($($variant:ident, $name:literal, $effect:ident, $meaning:literal;)*) => {
+        /// The kinds of warnings and refusals.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
+        pub enum Code {
+            $(#[doc = $meaning] #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Code {
+            /// All codes, in the order of the table.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            /// The name in JSON and after `--accept`.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+
+            /// What a remark of this kind does to its change.
+            pub const fn effect(self) -> Effect {
+                match self { $(Self::$variant => Effect::$effect,)* }
+            }
+
+            /// The sentence for the book.
+            pub const fn meaning(self) -> &'static str {
+                match self { $(Self::$variant => $meaning,)* }
+            }
+        }
+    };
+}
+
+codes! {
+    Running, "running", Refusal, "A program reads.";
+    Unknown, "unknown", Refusal, "A position, or whether a program reads, is not known.";
+    BeyondEnd, "beyond-end", Refusal, "The target is beyond the end.";
+    Recreates, "recreates", Refusal, "The reader must be recreated.";
+    NoRoom, "no-room", Refusal, "The system has no room for the keepers.";
+    Irreversible, "irreversible", Refusal, "Nothing could take the change back.";
+    SkipsAgain, "skips-again", Refusal, "An undo would skip records again.";
+    OpenTransaction, "open-transaction", Refusal, "The group waits for an open transaction, which a skip does not end.";
+    NoTarget, "no-target", Refusal, "The target cannot be found in some partition.";
+    NeedsBegin, "needs-begin", Refusal, "A partition with records would have no usable offset, and `--begin-at` is missing.";
+    NotLive, "not-live", Refusal, "A live move cannot reach the consumer.";
+    MemberBusy, "member-busy", Refusal, "A member has not come back within `--wait-for-members`.";
+    Outdated, "outdated", Refusal, "Somebody may have moved the group since the plan.";
+    CannotInitialise, "cannot-initialise", Refusal, "A group cannot get offsets in the new partitions.";
+    BreaksStreams, "breaks-streams", Refusal, "A Kafka Streams application would not start with more partitions.";
+    NotAccepted, "not-accepted", Refusal, "A warning needs consent, and `--accept` does not name its code.";
+    Strict, "strict", Refusal, "`--strict` has met a warning of a possible loss.";
+
+    NewGroup, "new-group", Note, "The group does not exist.";
+    MembersUnknown, "members-unknown", Note, "It is not known whether the group has members.";
+    MayKeepPosition, "may-keep-position", Note, "The group never had members, so its reader may keep its own position.";
+    CommitsUnknown, "commits-unknown", Note, "It is not known whether a consumer without membership commits.";
+    ExpiryUnknown, "expiry-unknown", Note, "It is not known when the offsets expire.";
+    RepeatsFinished, "repeats-finished", Note, "Finished or acknowledged records come again.";
+    OutOfOrder, "out-of-order", Note, "Old records come after newer ones.";
+    BadRecord, "bad-record", Note, "The records include one that `group skip` has named.";
+    OtherCommand, "other-command", Note, "Another command has taken over the group.";
+    OutsideLog, "outside-log", Note, "The target is outside the log.";
+
+    StreamsState, "streams-state", NoteOfLoss, "The state of Kafka Streams does not move.";
+    NearSetting, "near-setting", NoteOfLoss, "A setting is nearly one for the connection.";
+    NoUndo, "no-undo", NoteOfLoss, "No undo brings back what is deleted.";
+    InexactCopy, "inexact-copy", NoteOfLoss, "A copy by time has not found the very record, or the source has no offset in a partition.";
+    HistoryGap, "history-gap", NoteOfLoss, "The history may lack the position of the target's time.";
+    UncertainEvent, "uncertain-event", NoteOfLoss, "An undo may take back another event than the one that has skipped records.";
+    FirstOffset, "first-offset", NoteOfLoss, "The first offset of a partition lies after records that the group may not have read.";
+    Expiring, "expiring", NoteOfLoss, "Retention has deleted records, or may delete records or offsets.";
+    NoOffset, "no-offset", NoteOfLoss, "A partition has no usable offset, so `auto.offset.reset` applies.";
+    RecordsArrived, "records-arrived", NoteOfLoss, "Records have arrived in such a partition during a pause.";
+    MemberMissing, "member-missing", NoteOfLoss, "A member has not come back, and may still be working.";
+    LateCommit, "late-commit", NoteOfLoss, "A late commit may have overwritten a rewind.";
+    MembersGone, "members-gone", NoteOfLoss, "The group has no members any more.";
+    CorruptBatch, "corrupt-batch", NoteOfLoss, "A skip passes a whole corrupt batch.";
+    NamedSkip, "named-skip", NoteOfLoss, "The move passes unread records, as `N`, `+N`, `@now` or `group skip` demands.";
+    EndsReplay, "ends-replay", NoteOfLoss, "The move returns to an earlier offset, over records that the history does not show as skipped.";
+    NamedRepeat, "named-repeat", NoteOfLoss, "The event of `--event` is an undo, so its undo makes an earlier change again.";
+
+    PositionElsewhere, "position-elsewhere", Consent, "The consumers keep their positions somewhere else, so the change does not reach them.";
+    MayBeOverwritten, "may-be-overwritten", Consent, "A consumer without membership is committing, and overwrites the change.";
+    ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell.";
+    UnmatchedExclusion, "unmatched-exclusion", Consent, "An exclusion matches no group.";
+    UncertainCopy, "uncertain-copy", Consent, "An offset from another topic or cluster is not translated, and may mean another record.";
+    InFlightData, "in-flight-data", Consent, "A Flink state has records that the job has read but not processed, and a copy skips them.";
+    Retention, "retention", Consent, "The new retention or protection deletes unread records or offsets.";
+    Uninitialised, "uninitialised", Consent, "A reader of the topic cannot be started at the beginning of the new partitions.";
+    HiddenOffsets, "hidden-offsets", Consent, "A deletion also takes the offsets of topics that you may not describe, which no snapshot saves.";
+    LaterChange, "later-change", Consent, "An undo also takes back a later change.";
+    RepeatsChange, "repeats-change", Consent, "An undo takes back an undo, and so makes an earlier change again.";
+    SkipsRecords, "skips-records", Consent, "The move takes an offset forward over unread records, and its arguments do not name that loss.";
+}
+
+/// Parses a code that needs consent.
+impl FromStr for Code {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let acceptable = || Self::ALL.iter().copied().filter(|code| code.effect() == Effect::Consent);
+        acceptable().find(|code| code.name() == text).ok_or_else(|| {
+            let names: Vec<&str> = acceptable().map(Self::name).collect();
+            format!("expected a code that needs consent: {}", names.join(", "))
+        })
+    }
+}
