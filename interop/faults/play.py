@@ -30,6 +30,8 @@ from harness.cluster import NAMES
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import Milepost
 
+# An owner verifies its store every two seconds.
+VERIFICATION_SECONDS = 3
 SETTINGS = {
     "milepost.checkpoint.journal.bytes": 1 << 20,
     "offsets.topic.segment.bytes": 1 << 20,
@@ -182,6 +184,8 @@ class Play:
                 if self.takeovers() == takeovers and self.load.commit(client.attempt):
                     self.store.go_back()
                     self.losses["steps back of the store"] += 1
+                    # If no request has met the stopped store, only the owner's timer notices, and it commits until then.
+                    time.sleep(VERIFICATION_SECONDS)
                     wait_until(lambda: self.load.commit(client.attempt), "the owner does not repair the store")
 
     @contextlib.contextmanager

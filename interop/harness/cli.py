@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 import tempfile
+import time
 
 from harness.patience import PATIENCE_SECONDS
 from harness.screen import Screen
@@ -92,6 +93,16 @@ class Cli:
             timeout=PATIENCE_SECONDS,
         )
         return Ran(ended.returncode, ended.stdout, ended.stderr)
+
+    def run_after_outside_commits(self, *arguments: str) -> Ran:
+        """Runs a change, and waits as its refusal says if a consumer with `assign()` has stopped only just now."""
+        ran: Ran = self.run(*arguments)
+        wait = re.search(r"or only (\d+)(s|m) if it has stopped already", ran.err)
+        if ran.code == 0 or not wait:
+            return ran
+        time.sleep(int(wait[1]) * (60 if wait[2] == "m" else 1) + 1)
+        ran = self.run(*arguments)
+        return ran
 
     def start(self, *arguments):
         process = subprocess.Popen(

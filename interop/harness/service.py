@@ -99,4 +99,4 @@ class Service:
         return [finding for finding in found if (finding["rule"], finding["group"]) == (rule, self.name)]
 
     def apply(self, fix: str) -> None:
-        self.cli.run(*shlex.split(fix)[1:], "--yes").ok()
+        self.cli.run_after_outside_commits(*shlex.split(fix)[1:], "--yes").ok()

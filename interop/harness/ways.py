@@ -21,6 +21,8 @@ class Request:
     event: str | None = None
     lane: str | None = None
     reason: str | None = None
+    # A person who confirms a plan needs no such code.
+    accept: str | None = None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -77,7 +79,7 @@ class ByName(Way):
             words = ["undo", self.operand, *(["--event", request.event] if request.event else [])]
         words = ["group", *words, *self.flags, *(["--reason", request.reason] if request.reason else [])]
         if not meanwhile:
-            ran = self.cli.run(*words, "--yes")
+            ran = self.cli.run(*words, "--yes", *(["--accept", request.accept] if request.accept else []))
             return Outcome(ran.code == 0, ran.out, ran.err)
         screen = self.cli.screen(*words, width=300, height=40)
         screen.until("Type yes to confirm:")

@@ -152,6 +152,6 @@ def test_a_clean_up_needs_the_log_and_the_right_to_delete(kafka, reader, written
     text = (GUIDES / "clean-up.md").read_text()
     assert "to read `__consumer_offsets`" in text and "*Delete* on the group" in text
     assert "__consumer_offsets" in refusal(reader, "milepost group list --unused-for 1s")
-    assert "GROUP_AUTHORIZATION_FAILED" in refusal(reader, "milepost group delete billing --yes")
+    assert "GROUP_AUTHORIZATION_FAILED" in refusal(reader, "milepost group delete billing --yes --accept hidden-offsets")
     kafka.log_in(reader.environment, "cleaner")
     routine.test_clean_up(reader)

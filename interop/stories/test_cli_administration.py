@@ -215,7 +215,7 @@ def test_doctor_fixes_a_setting_with_milepost(pytestconfig: pytest.Config, kafka
 
     run(admin, f"topic create {name}").ok()
     change(admin, f"group create {name} earliest --topic {name}")
-    change(admin, "topic config __consumer_offsets --set cleanup.policy=compact,delete")
+    change(admin, "topic config __consumer_offsets --set cleanup.policy=compact,delete --accept retention")
     [fix] = fixes()
     assert fix == "milepost topic config __consumer_offsets --set cleanup.policy=compact"
     change(admin, fix.removeprefix("milepost "))

@@ -85,7 +85,7 @@ def test_every_target_is_where_kafkas_tool_would_go(cli, shell, topic, kept):
     ]
     for target, scenario in pairs:
         rows = shell(TOOL, "--reset-offsets", "--group", topic, "--topic", f"{topic}:0", *scenario, "--dry-run").rows
-        ran = cli.run("group", "reset", topic, target, "--all", "--dry-run", "--format", "json").json()
+        ran = cli.run("group", "reset", topic, target, "--topic", f"{topic}:0", "--dry-run", "--format", "json").json()
         [one] = ran["groups"][0]["partitions"]
         assert str(one["new_offset"]) == rows[0][3], (target, rows, ran)
     assert committed(cli, topic)[(topic, 0)][0] == 5, "nothing was written"
@@ -100,8 +100,8 @@ def test_undo_brings_everything_back(cli, topic, kept):
     row = json.loads(exported[1])
     row["metadata"] = "state of a parallel consumer"
     file = kept / "with-metadata.jsonl"
-    file.write_text("\n".join([exported[0], json.dumps(row)]) + "\n")
-    cli.run("group", "import", str(file), "--yes").ok()
+    file.write_text("\n".join([exported[0], json.dumps(row), exported[2]]) + "\n")
+    cli.run("group", "import", str(file), "--topic", f"{topic}:0", "--yes").ok()
     before = committed(cli, topic)
     [(offset, epoch, metadata)] = before.values()
     assert (offset, metadata) == (4, row["metadata"]) and epoch is not None

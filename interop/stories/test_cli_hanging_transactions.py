@@ -83,3 +83,23 @@ def test_a_user_who_cannot_see_a_running_transaction_does_not_abort_it(new_serve
         assert txn.ask(connection, txn.end(producer, "commit", 3))[0][0] == wire.NO_ERROR
     assert cli.run("consume", "orders", "--isolation", "read-committed", "--count", "1").lines() == ["open"]
     cli.end()
+
+
+def test_a_transaction_that_an_acl_hides_is_not_aborted(kafka_server, pytestconfig):
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    server = kafka_server(settings={"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"})
+    cli = Cli(pytestconfig.getoption("--cli"), server)
+    cli.run("topic", "create", "orders", "-p", "1").ok()
+    producer = Producer({"bootstrap.servers": server.bootstrap, "transactional.id": "ledger-1"})
+    producer.init_transactions(PATIENCE_SECONDS)
+    producer.begin_transaction()
+    producer.produce("orders", "open")
+    assert producer.flush(PATIENCE_SECONDS) == 0
+
+    cli.run("acl", "create", "--allow", "ANONYMOUS", "--transactional-id", "*", "--operation", "All", "--yes").ok()
+    cli.run("acl", "create", "--deny", "ANONYMOUS", "--transactional-id", "ledger-1", "--operation", "Describe", "--yes").ok()
+    ran = cli.run("cluster", "abort-hanging", "--topic", "orders", "--idle-for", "0s", "--yes")
+    assert ran.code == 1 and 'an ACL denies for "ledger-1"' in ran.err, ran
+    producer.commit_transaction(PATIENCE_SECONDS)
+    assert cli.run("consume", "orders", "--count", "1").lines() == ["open"]
+    cli.end()

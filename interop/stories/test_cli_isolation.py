@@ -44,8 +44,8 @@ def test_what_was_committed_is_read_and_nothing_else(cli, server, name):
     cli.run("produce", name, stdin="plain\n").ok()
 
     everything = ["kept-1", "kept-2", "aborted-1", "aborted-2", "open", "kept-3", "plain"]
-    assert consumed() == everything
-    assert consumed("--isolation", "read-committed") == ["kept-1", "kept-2"]
+    assert consumed("--isolation", "read-uncommitted") == everything
+    assert consumed() == ["kept-1", "kept-2"]
     cli.run("group", "create", name, "4", "--topic", name, "--yes").ok()
     assert peeked(cli, name) == {
         "kept-2": None, "aborted-1": "aborted", "aborted-2": "aborted", "open": "open", "kept-3": "open", "plain": "open"

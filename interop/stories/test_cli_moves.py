@@ -115,7 +115,7 @@ def test_an_offset_from_another_log_is_not_verified(cli, server, name, way, tmp_
         "reset": (name, f"file:{export}", "--topic", mirror),
     }[way]
     assert cli.run("group", way, *words, "--dry-run", "--format", "json").json()["groups"][0]["may_skip"]
-    ran = cli.run("group", way, *words, "--yes")
+    ran = cli.run("group", way, *words, "--yes", "--accept", "uncertain-copy")
     assert "verified" not in ran.ok() and "from another topic or cluster" in ran.err, ran
     judge(check, server, name, mirror, skips=40)
 
@@ -266,7 +266,7 @@ def test_a_move_under_a_committing_consumer_is_not_verified(cli, server, name):
     commit()
     assert warning in cli.run("group", "reset", f"kafka://{server.bootstrap}/{name}", "earliest", "--all-topics", "--dry-run").err
     commit()
-    ran = cli.run(*reset, "--yes")
+    ran = cli.run(*reset, "--yes", "--accept", "may-be-overwritten")
     assert warning in ran.err, ran
     assert "verified" not in ran.ok(), ran
     commit()
@@ -293,7 +293,7 @@ def test_a_plan_tells_if_commits_from_outside_cannot_be_seen(new_server, pytestc
     cli.run("acl", "create", "--allow", "other", "--topic", "__consumer_offsets", "--operation", "All", "--yes").ok()
     reset = ("group", "reset", "billing", "earliest", "--topic", "orders")
     plan = cli.run(*reset, "--dry-run", "--format", "json").json()
-    assert plan["groups"][0]["outside_commit_unknown"] and "may-be-overwritten" in [warning["code"] for warning in plan["warnings"]]
+    assert plan["groups"][0]["outside_commit_unknown"] and "commits-unknown" in [warning["code"] for warning in plan["warnings"]]
     ran = cli.run(*reset, "--yes")
     assert ("cannot check whether a consumer without membership is committing" in ran.err) == (not had_members), ran
     assert "verified" in ran.ok() and "AUTHORIZATION" not in ran.err, ran

@@ -45,7 +45,7 @@ def test_the_groups_with_unread_records_are_listed_before_records_are_destroyed(
         everything = {"new": ["1", "-", "100"], "far": ["0", "90", "90"], "near": ["0", "5", "5"]}
         assert groups_at_risk(lower(f"retention.ms={HOUR_MS}")) == {"new": ["1", "-", "60"], "far": ["0", "90", "50"]}
         assert "no group that you may describe loses" in lower(f"retention.ms={4 * HOUR_MS}").err
-        assert groups_at_risk(lower("retention.bytes=1")) == {group: [*row[:2], "unknown"] for group, row in everything.items()}
+        assert groups_at_risk(lower("retention.bytes=1")) == everything
         assert "group" not in lower("retention.ms=-1").err
 
         planned = cli.run("topic", "delete", name, "--dry-run")
@@ -79,9 +79,9 @@ def test_partitions_are_added_and_never_removed(cli, name):
     cli.run("topic", "create", name, "-p", "2").ok()
     alter = lambda count, flag: cli.run("topic", "alter", name, "-p", str(count), flag)
     partitions = lambda: len(cli.run("topic", "describe", name, "--format", "json").json()[0]["partitions"])
-    assert alter(6, "--dry-run").ok() == f"{name} would have 6 partitions (now: 2)\n"
+    assert alter(6, "--dry-run").lines()[-1] == f"{name} would have 6 partitions (now: 2)"
     assert partitions() == 2
-    assert alter(6, "--yes").ok() == f"{name} now has 6 partitions (before: 2)\n"
+    assert alter(6, "--yes").lines()[-1] == f"{name} now has 6 partitions (before: 2)"
     assert partitions() == 6
     assert cli.run("produce", name, "-p", "5", stdin="a\n").ok() == "acknowledged 1\n"
     refused = alter(4, "--yes")

@@ -178,8 +178,8 @@ def reset_of_stopped_group(request, kind):
     service.run()
     fix = fix_of(service, "skipped-records")
     if kind == "assign":
-        # Nothing shows yet that the consumer has stopped, so `--strict` refuses.
-        refused = service.cli.run("group", "undo", service.name, "--yes", "--strict")
+        # Nothing shows yet that the consumer has stopped, so the undo must wait.
+        refused = service.cli.run("group", "undo", service.name, "--yes")
         assert refused.code == 1 and "seems to be committing" in refused.err, refused
         service.apply(f"milepost group undo {service.name}")
         assert service.offsets() == [5, 16]

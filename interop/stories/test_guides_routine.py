@@ -216,7 +216,7 @@ def test_alerts(reader, cli):
 
 @pytest.mark.skipif(shutil.which("jq") is None, reason="no jq on this machine")
 def test_scripts(reader):
-    # The reference shows a reset that `--strict` refuses.
+    # The reference shows a reset that is refused for lack of consent.
     assert reader.follow(DOCS / "cli" / "groups-move.md") == 2
     assert gets(reader.server, "billing") == UNREAD
 

@@ -127,8 +127,8 @@ def test_produce_judges_an_old_timestamp_by_the_stated_retention(scene):
 
     scene.hide_settings()
     assert "cannot check" in scene.cli.run(*produce, stdin=line).err
-    assert "can delete it at once" in scene.cli.run(*produce, "--profile", "prod", stdin=line).err
-    assert wire.end_offset(scene.connection, TOPIC) == 3
+    assert "would delete the record at once" in scene.cli.run(*produce, "--profile", "prod", stdin=line).err
+    assert wire.end_offset(scene.connection, TOPIC) == 2
 
 
 def test_deletions_that_agree_give_a_warning_before_the_loss(scene):

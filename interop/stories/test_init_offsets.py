@@ -266,9 +266,9 @@ def test_streams_is_named_and_left_alone(scene):
     scene.ask(wire.commit, "a", {("t", 0): (0, STREAMS_METADATA)})
     [left_out] = scene.alter("--dry-run", "--format", "json").json()["left_out"]
     assert left_out["group"] == "a" and "Kafka Streams" in left_out["reason"]
-    assert scene.alter("--yes", "--strict").code == 1
+    assert scene.alter("--yes").code == 1
     assert scene.count() == 1
-    assert "a gets no offsets" in scene.alter("--yes").err
+    assert "a gets no offsets" in scene.alter("--yes", "--accept", "uninitialised").err
     assert scene.offsets() == [None, 0]
 
 
@@ -281,7 +281,8 @@ def test_a_consumer_without_membership_gets_the_offset_and_a_warning(scene):
         return "a: a consumer without membership" in scene.alter("--dry-run").err
 
     wait_until(is_suspected, pause_seconds=1)
-    scene.alter("--yes").ok()
+    assert scene.alter("--yes").code == 1
+    scene.alter("--yes", "--accept", "uninitialised").ok()
     assert scene.offsets() == [0, 0]
 
 

@@ -4,7 +4,6 @@ import html
 import json
 import pathlib
 import re
-import shlex
 import signal
 import subprocess
 import sys
@@ -342,7 +341,7 @@ def test_a_topic_that_a_deployment_adds_in_a_pause_is_read_from_its_start(group)
 def test_held_needs_a_commit(group):
     stuck(group)
     group.blocked.add(11)
-    assert "11, written and assigned, no commit yet: still at 11" in group.move("skip", "--topic", group.name, "--offset", "10").ok()
+    assert "11, written and assigned, no commit yet: still at 11" in group.run("skip", "--topic", group.name, "--offset", "10", "--watch", "1s", "--yes").ok()
     group.blocked = {15}
     group.reach(15)
     group.blocked.add(12)
@@ -427,22 +426,17 @@ def test_a_pause_says_when_it_has_lost_its_connection(group):
 
 
 @pytest.mark.parametrize("group", [8], indirect=True)
-@pytest.mark.parametrize("flags", [(), ("--begin-at", "latest")])
-def test_records_that_arrive_where_a_group_has_no_offset_are_not_lost(group, flags):
+@pytest.mark.parametrize("begin", ["earliest", "latest"])
+def test_records_that_arrive_where_a_group_has_no_offset_are_not_lost(group, begin):
     group.write(3)
     group.check.processed(group.numbers(range(3)))
     group.consume(policy="latest")
     wait_until(lambda: any(one["assigned"] for one in group.members()))
-    pause = group.cli.start("group", "pause", group.name, "--for", "1h", "--yes", *flags)
+    pause = group.cli.start("group", "pause", group.name, "--for", "1h", "--yes", "--begin-at", begin)
     wait_for_note(pause, "paused for")
     group.write(2)
-    ended = pause.stop()
-    command = re.search(r"read them with: milepost (.*)", ended.err)
-    assert ended.code == 0 and bool(command) != bool(flags), ended
-    if command:
-        wait_until(lambda: any(one["assigned"] for one in group.members()))
-        group.cli.run(*shlex.split(command[1]), "--watch", "0s", "--yes").ok()
-    group.judge()
+    pause.stop().ok()
+    group.judge(replays=group.numbers(range(3)) if begin == "earliest" else 0)
 
 
 @pytest.mark.own_binary
@@ -510,12 +504,12 @@ def test_a_replay_reads_only_the_skipped_records(group):
     skip_twice(group)
     assert sorted(map(int, group.cli.run("consume", "--skipped", group.name).lines())) == sorted(group.check.skipped())
     assert set(map(int, group.cli.run("consume", group.name, "--from", "3", "--until", "-74").lines())) == group.numbers(range(3, 6))
-    replayed = group.move("replay")
+    replayed = group.run("replay", "--watch", "1s", "--yes")
     assert replayed.code == 0 and "same key" in replayed.err and "is back at its position" in replayed.err, replayed
     # A move interrupts the other partition too, between a record and its commit.
     group.judge(replays=UpTo(4))
     assert "skipped-records" not in rules(group)
-    assert "no skipped records" in group.move("replay").err
+    assert "no skipped records" in group.run("replay", "--watch", "1s", "--yes").err
 
 
 @pytest.mark.parametrize("is_interrupted", [True, False])

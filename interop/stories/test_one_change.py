@@ -142,7 +142,7 @@ def test_a_repeated_undo_says_that_it_takes_back_an_undo(way: Way, group: Group)
     way.change(to="2")
     way.change()
     assert group.offsets() == START
-    again = way.change()
+    again = way.change(accept="repeats-change")
     group.judge([2, 2], again)
     assert SECOND_UNDO in again.notes
 
@@ -154,7 +154,7 @@ def test_a_repeated_undo_skips_again_only_with_its_event(way: Way, group: Group)
         refused = way.attempt(Request())
         assert not refused.is_ok and "--event" in refused.notes, refused
     assert group.offsets() == START
-    again = way.change(event=way.events()[-1])
+    again = way.change(event=way.events()[-1], accept="skips-records")
     group.judge([8, 8], again)
     assert SECOND_UNDO in again.notes
 
@@ -310,7 +310,10 @@ def test_a_repeated_undo_in_nats_follows_the_rule_of_groups(cli: Cli, consumers:
     if verb == "skips":
         assert again.code != 0 and "--event" in again.err and pending([consumer]) == [6], again
         events = cli.run("group", "history", consumer.address, "--format", "json").json()["events"]
-        again = cli.run(*undo, "--event", events[-1]["id"])
+        again = cli.run(*undo, "--event", events[-1]["id"], "--accept", "skips-records")
+    else:
+        assert again.code == 1 and "--accept repeats-change" in again.err, again
+        again = cli.run(*undo, "--accept", "repeats-change")
 
     def read_on() -> None:
         check.wrote(consumer.publish(1))

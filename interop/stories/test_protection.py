@@ -46,8 +46,8 @@ def test_only_the_protected_group_gets_every_record(own: tuple[Any, Cli]) -> Non
     assert f"holds up to {WAITING} unread records" in cli.run("group", "describe", "safe").err
     assert [one["rule"] for one in safe.doctor()["findings"] if one["severity"] != "notice"] == []
     for scene, skips in [(safe, 0), (other, 2 * WAITING)]:
-        warning = cli.run("topic", "alter", scene.name, "--partitions", "2", "--yes").err
-        assert (f"notice it: {scene.name}" in warning) == ("--init-offsets" in warning) == bool(skips)
+        warning = cli.run("topic", "alter", scene.name, "--partitions", "2", "--no-init-offsets", "--yes").err
+        assert (f"notice it: {scene.name}" in warning) == bool(skips)
         scene.write(WAITING, 1)
         scene.check.judge(lambda scene=scene: scene.run(partitions=2), skips=skips)
 
@@ -73,7 +73,7 @@ def test_a_loss_in_a_partition_without_an_offset_is_announced_and_reported(own: 
     scene, cli = Scene(*own, "g"), own[1]
     scene.run()
     cli.run("group", "protect", "g", "--max-bytes", "1").ok()
-    cli.run("topic", "alter", "g", "--partitions", "2", "--yes").ok()
+    cli.run("topic", "alter", "g", "--partitions", "2", "--no-init-offsets", "--yes").ok()
     scene.write(WAITING, 1)
     assert f"skips {WAITING} records there" in cli.run("group", "reset", "g", "latest", "--topic", "g", "--dry-run").err
     assert f"skips up to {WAITING} records" in cli.run("group", "protect", "g", "--off", "--dry-run").err

@@ -139,6 +139,9 @@ def test_a_healthy_group_gets_few_words_and_no_warning(cluster: tuple[Server, di
         text = "\n".join(line.partition(" ")[2] for line in lines)
         # A client without leader epochs gets a notice.
         assert code == ("exit 10" if "without-epochs: doctor" in title else "exit 0"), title
+        # Kafka does not tell a consumer whether its group has offsets in topics that it may not describe.
+        if title.startswith("consumer") and "group delete" in title:
+            text = re.sub(r".*WARNING: .* topics that you may not describe.*", "", text)
         assert not re.search(r"(?i:warning:)|\[[A-Z_]+\]", text), (title, text)
         limits = [limit for pattern, limit in WORDS_MAX.items() if re.search(pattern, title)]
         assert not limits or len(text.split()) <= limits[0], (title, len(text.split()))
@@ -159,5 +162,5 @@ def test_an_undo_warns_once_of_deleted_records(new_server, pytestconfig):
     ran = cli.run("group", "undo", "billing", "--dry-run")
     assert "no undo brings back 5 records" in ran.err and "outside the log" not in ran.err, ran
     plan = cli.run("group", "undo", "billing", "--dry-run", "--format", "json").json()
-    assert {"outside-log", "retention"} <= {warning["code"] for warning in plan["warnings"]}
+    assert {"outside-log", "expiring"} <= {warning["code"] for warning in plan["warnings"]}
     cli.end()

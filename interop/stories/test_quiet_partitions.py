@@ -210,13 +210,12 @@ def precautions(scene):
     scene.write(20, scene.places)
 
     copy = f"{scene.group}-copy"
-    commands = [("copy", scene.group, copy)]
+    refused = scene.run("group", "copy", scene.group, copy, "--yes")
+    assert refused.code != 0 and scene.retries in refused.err, refused
     if scene.user == "admin":
-        commands.append(("retention", scene.group, "1d"))
-    for command in commands:
-        refused = scene.run("group", *command, "--strict", "--yes")
+        refused = scene.run("group", "retention", scene.group, "1d", "--strict", "--yes")
         assert refused.code != 0 and scene.retries in refused.err, refused
-        warnings = scene.run("group", *command, "--dry-run", "--format=json").json()["warnings"]
+        warnings = scene.run("group", "retention", scene.group, "1d", "--dry-run", "--format=json").json()["warnings"]
         assert [warning["code"] for warning in warnings if warning["may_lose_records"]] == ["no-offset"]
 
     scene.follow_doctor()

@@ -73,6 +73,7 @@ CHANGES = {
         group reset named 5 -t orders:0 --yes --format json
         group reset named 1 -t orders:0 --yes --format json
         group snapshot restore $LAST --yes
+        group snapshot restore $LAST --yes --accept skips-records
     """,
     "unsaved": """
         group reset unsaved 1 -t orders --yes --no-snapshot --keep-metadata --format csv

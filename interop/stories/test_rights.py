@@ -76,16 +76,16 @@ COMMANDS = {
     "group reset": ("group reset {user} earliest --all-topics --yes", succeeds),
     "group create": (f"group create {{user}}-new earliest --topic {ORDERS} --yes", succeeds),
     "group copy": ("group copy {user} {user}-new --yes", succeeds),
-    "group delete": ("group delete {user} --yes --format json", lambda ran: group_of(ran).get("offsets") == 2),
+    "group delete": ("group delete {user} --yes --accept hidden-offsets --format json", lambda ran: group_of(ran).get("offsets") == 2),
     "group delete-offsets": (f"group delete-offsets {{user}} --topic {ORDERS} --yes", succeeds),
-    "group delete-offsets --rebuild": (f"group delete-offsets {{user}} --topic {ORDERS} --rebuild --yes", succeeds),
+    "group delete-offsets --rebuild": (f"group delete-offsets {{user}} --topic {ORDERS} --rebuild --yes --accept hidden-offsets", succeeds),
     "group undelete": ("group undelete {user} --yes", succeeds),
     "group snapshot create": (
         "group snapshot create {user} --name {user}",
         names(ORDERS),
         "group snapshot show {user} --format json",
     ),
-    "group snapshot restore": ("group snapshot restore before {user} --yes", succeeds),
+    "group snapshot restore": ("group snapshot restore before {user} --begin-at earliest --yes", succeeds),
     "group export": ("group export {user}", names(ORDERS)),
     "group import": ("group import - --yes", succeeds),
     "offsets dump": ("offsets dump --group {user}", names(ORDERS)),
@@ -94,8 +94,8 @@ COMMANDS = {
     "topic create": (f"topic create {PREFIX}{{user}}-new", succeeds),
     "topic list": ("topic list", names(ORDERS)),
     "topic describe": (f"topic describe {ORDERS}", succeeds),
-    "topic alter": (f"topic alter {PREFIX}{{user}} --partitions 2 --yes", succeeds),
-    "topic alter --init-offsets": (f"topic alter {PREFIX}{{user}} --partitions 2 --init-offsets --yes", names("verified for 1 group")),
+    "topic alter --no-init-offsets": (f"topic alter {PREFIX}{{user}} --partitions 2 --no-init-offsets --yes", succeeds),
+    "topic alter": (f"topic alter {PREFIX}{{user}} --partitions 2 --yes", names("verified for 1 group")),
     "topic delete": (f"topic delete {PREFIX}{{user}} --yes", succeeds),
     "produce": (f"produce {PREFIX}{{user}}", succeeds),
     "consume": (f"consume {ORDERS} --count 1", succeeds),
@@ -180,13 +180,13 @@ def prepare(cli, server, users):
         cli.run("topic", "create", topic).ok()
         cli.run("produce", topic, stdin="one\ntwo\nthree\n").ok()
     for user in users:
-        if user.command in ("topic alter", "topic alter --init-offsets", "topic delete", "produce"):
+        if user.command in ("topic alter", "topic alter --no-init-offsets", "topic delete", "produce"):
             cli.run("topic", "create", f"{PREFIX}{user.name}").ok()
-    write = lambda *offsets: cli.run("group", "import", "-", "--yes", "--no-snapshot", stdin="".join(offsets)).ok()
+    write = lambda *offsets: cli.run("group", "import", "-", "--yes", "--no-snapshot", "--accept", "skips-records", stdin="".join(offsets)).ok()
     write(rows(users, ORDERS, 1))
     cli.run("group", "snapshot", "create", "--all", "--name", "before").ok()
     write(rows(users, ORDERS, 2), rows(users, AUDIT, 1))
-    write(*(rows([user], f"{PREFIX}{user.name}", 0) for user in users if user.command == "topic alter --init-offsets"))
+    write(*(rows([user], f"{PREFIX}{user.name}", 0) for user in users if user.command == "topic alter"))
     deleted = [user.name for user in users if user.command == "group undelete"]
     # Another tool deletes them, because milepost finds its own deletions without `__consumer_offsets`.
     with server.connect() as connection:

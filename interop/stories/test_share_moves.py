@@ -123,7 +123,7 @@ def a_snapshot_restores_a_deleted_group(queue, folder):
     # Releases up to 0.1.3 saved such a group without partitions.
     [file] = folder.glob("saved.*")
     header, row, _ = map(json.loads, file.read_text().splitlines())
-    old = [header | {"version": 1, "name": "old"}, row | {"topic": None, "partition": None, "offset": None}]
+    old = [header | {"version": 1, "name": "old", "rows": None}, row | {"topic": None, "partition": None, "offset": None}]
     file.with_stem("old").write_text("\n".join(map(json.dumps, old)))
     assert "has no start offsets" in cli.run("group", "snapshot", "restore", "old", "--yes").err and None not in queue.starts()
 

@@ -231,7 +231,7 @@ def test_our_server_notices_skips_and_its_fixes_bring_the_records_back(own: tupl
 
     def repair(scene: Scene) -> None:
         for found in scene.skips()[-1:]:
-            scene.cli.run(*found["fix"].split()[1:], "--yes").ok()
+            scene.cli.run_after_outside_commits(*found["fix"].split()[1:], "--yes").ok()
         gone = 5 if scene.name == "overtaken" else 0
         scene.check.judge(lambda: scene.run(partitions=1 + ("partition" in scene.name)), skips=gone, replays=UpTo(READ))
         assert gone or scene.skips() == []

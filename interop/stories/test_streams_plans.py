@@ -76,14 +76,14 @@ def test_the_plan_for_more_partitions_says_that_the_application_will_fail(applic
         return application.cli.run("topic", "alter", application.input, "--partitions", "4", *flags)
 
     warning = "it will fail until it is reset"
-    plain = alter("--dry-run")
-    assert plain.code == 0 and warning in plain.err and "--init-offsets prevents" not in plain.err, plain
-    refused = alter("--init-offsets", "--live", "--yes")
+    plain = alter("--no-init-offsets", "--dry-run")
+    assert plain.code == 0 and warning in plain.err, plain
+    refused = alter("--live", "--yes")
     assert refused.code == 1 and warning in refused.err and f"--exclude-group {application.name}" in refused.err, refused
     assert application.ask(wire_admin.partition_count, application.input)[1] == 1
     assert warning not in application.cli.run("topic", "alter", application.output, "--partitions", "4", "--dry-run").err
 
-    accepted = alter("--init-offsets", "--yes", "--exclude-group", application.name)
+    accepted = alter("--yes", "--exclude-group", application.name)
     assert accepted.code == 0 and warning in accepted.err, accepted
     instance = application.start("earliest")
     try:

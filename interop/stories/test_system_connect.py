@@ -31,7 +31,7 @@ def findings(cli: Cli, *addresses: str) -> dict[str, dict[str, Any]]:
 
 def move(cli: Cli, address: str, target: str) -> list[str]:
     """Returns the arguments of the undo."""
-    return shlex.split(cli.run("group", "reset", address, target, "--yes", "--format", "json").json()["undo"])[1:]
+    return shlex.split(cli.run("group", "reset", address, target, "--yes", "--accept", "skips-records", "--format", "json").json()["undo"])[1:]
 
 
 def logins(cli: Cli, worker: Worker) -> None:

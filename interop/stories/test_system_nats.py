@@ -93,7 +93,7 @@ def test_targets_count_the_messages_of_a_filter(cli: Cli, js: Client) -> None:
     consumer.produce(8, "axbx")
     # The consumer has the odd numbers.
     for target, floor in [("+3", 5), ("-2", 2), (f"@{between}", 8), ("latest", 16), ("earliest", 0), ("+1", 1)]:
-        move(cli, consumer, target)
+        move(cli, consumer, target, "--accept", "skips-records")
         assert consumer.info()["ack_floor"]["stream_seq"] == floor, target
     assert consumer.consume(2) == [3, 5]
 

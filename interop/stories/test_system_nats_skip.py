@@ -131,7 +131,7 @@ def test_a_peek_delivers_nothing(cli, js):
     stuck = Stuck(cli, js, left_open=(6, 8))
     before = stuck.consumer.info() | {"ts": None}
     rows = stuck.run("peek", "--after", "4", "--format", "csv", "--columns", "offset,place").lines()
-    assert rows[1:] == ["4,read", "5,read", "6,next", "7,delivered", "8,delivered", "9,ahead"]
+    assert rows[1:] == ["4,before", "5,before", "6,next", "7,delivered", "8,delivered", "9,ahead"]
     assert len(stuck.run("peek", "--before", "100", "--after", "0", "--format", "json").json()["records"]) == 5
     assert stuck.consumer.info() | {"ts": None} == before and cli.run("group", "peek", stuck.consumer.absent).code == 1
     stuck.judge()
