@@ -17,7 +17,7 @@ from confluent_kafka import Producer
 
 from harness import database, wire
 from harness.cluster import Cluster, Operator
-from harness.failovers import Databases, Failovers
+from harness.failovers import Databases, Failovers, query
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import free_port
 from harness.steady import Steady
@@ -182,6 +182,31 @@ def test_an_s3_server_that_refuses_large_objects_costs_no_owner_and_no_record(py
     # The producer is not idempotent by default, so each of its attempts may have been stored.
     assert set(stored(cluster, name)) == set(values)
     assert operator.status()["epoch"] == epoch
+
+
+def test_a_database_that_is_set_read_only_gets_no_record_until_that_ends(start, stack, name):
+    cluster = start(Databases(open_folder(stack)))
+    operator, store = cluster.operator, cluster.databases.primary
+    create_topics(cluster, name)
+    producer, results = Producer({"bootstrap.servers": operator.everywhere.bootstrap, "enable.idempotence": True}), []
+
+    def produce(value):
+        producer.produce(name, value, on_delivery=lambda error, _: results.append(error))
+
+    def set_read_only(value):
+        query(store, f"alter system set default_transaction_read_only = {value}", "select pg_reload_conf()")
+
+    produce("before")
+    assert producer.flush(PATIENCE_SECONDS) == 0
+    set_read_only("on")
+    wait_until(lambda: query(store, "show default_transaction_read_only") == "on")
+    produce("meanwhile")
+    assert "read-only" in wait_until(lambda: operator.status()["store_error"], "the store did not fail")
+    assert producer.flush(0) == 1
+
+    set_read_only("off")
+    assert producer.flush(PATIENCE_SECONDS) == 0 and results == [None, None]
+    assert stored(cluster, name) == ["before", "meanwhile"]
 
 
 def test_every_server_says_why_the_cluster_has_no_owner(start, stack, name):

@@ -25,7 +25,6 @@ const SET_UP: &str = "select
     case current_setting('synchronous_commit') when 'remote_apply' then 'remote_apply' else 'on' end, false),
   set_config('client_min_messages', 'warning', false),
   set_config('default_transaction_isolation', 'read committed', false),
-  set_config('default_transaction_read_only', 'off', false),
   set_config('statement_timeout', '0', false),
   set_config('lock_timeout', '0', false),
   current_setting('fsync') = 'on' as is_durable,
