@@ -52,6 +52,7 @@ REFUSED = {
     "a class would decide who gets in": (
         r"(sasl\.server\.callback\.handler|sasl\.oauthbearer\.jwt\.validator|ssl\.engine\.factory)\.class=java.*"
     ),
+    "a class would decide what a client may do": r"((alter\.config|create\.topic)\.policy\.class\.name|principal\.builder\.class)=java.*",
     "no topic could be created": r"default\.replication\.factor=(0|-.)",
     "no member could join: the minimum would exceed the maximum": (
         r"group\.(max\.session\.timeout\.ms=-?.|min\.session\.timeout\.ms=2147483647)"

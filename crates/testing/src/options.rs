@@ -51,10 +51,13 @@ impl Options {
             ));
         }
 
-        // Test mode's own user is a super user, beside those that the test names.
-        let other_users = self.setting("super.users").map(|users| format!(";{users}")).unwrap_or_default();
-        let own =
-            [format!("listeners=127.0.0.1:{port}"), format!("super.users=User:{INSPECTOR}{other_users}")];
+        let mut own = vec![format!("listeners=127.0.0.1:{port}")];
+        if self.setting("authorizer.class.name").is_some_and(|class| !class.is_empty()) {
+            // Test mode's own user is a super user, beside those that the test names.
+            let other_users =
+                self.setting("super.users").map(|users| format!(";{users}")).unwrap_or_default();
+            own.push(format!("super.users=User:{INSPECTOR}{other_users}"));
+        }
 
         // Many suites were written for three brokers, so the settings of a cluster and any replication factor
         // are accepted.

@@ -26,6 +26,7 @@ mod load;
 mod logs;
 mod lookup;
 mod memory;
+mod misspelling;
 mod monitoring;
 mod own_settings;
 mod partition;

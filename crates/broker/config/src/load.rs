@@ -6,7 +6,7 @@
 //! can name everything that must change.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use milepost_properties::{PROVIDERS, Providers, has_placeholder, input, is_provider_setting};
 
@@ -17,14 +17,16 @@ use super::error::{ConfigError, HIDDEN};
 use super::jaas_file::JAAS_FILE;
 use super::kind::Kind;
 use super::listener_settings::{LISTENER_SETTINGS, PREFIX, scoped_name};
+use super::listener_values::words;
 use super::listeners::{LISTENERS, derived, known_names};
 use super::lookup::broker_setting;
 use super::memory;
+use super::misspelling::intended_name;
 use super::reported::{Given, ReportedSetting, reported_setting};
 use super::setting::Setting;
 use super::settings::BROKER_SETTINGS;
 use super::typed::BrokerSettings;
-use super::unserved::{UNSERVED_SETTINGS, Unserved, unserved};
+use super::unserved::{UNSERVED_SETTINGS, unserved};
 use super::value::{Source, Values, plain_scope};
 
 /// Gathers values from all sources.
@@ -33,6 +35,8 @@ pub struct Loader {
     values: Values,
     /// Values that follow from other settings, in the order of those settings' names.
     indirect: BTreeMap<(&'static str, Source), (&'static Setting, String)>,
+    /// The values of `log.dir` and `log.dirs`. The last entry counts, because Kafka prefers `log.dirs`.
+    data_folders: BTreeMap<(&'static str, Source), String>,
     /// The settings of single providers, and their sources.
     provider_settings: BTreeMap<String, (String, Source)>,
     /// Reported settings whose values have placeholders, with the value and the place.
@@ -73,11 +77,11 @@ impl Loader {
     }
 
     /// Takes the settings in the file of a Kafka broker (`server.properties`). As in Kafka, unknown ones have
-    /// no effect.
+    /// no effect, unless they are near a known one.
     ///
     /// # Errors
-    /// [`ConfigError`] for an invalid value, or one that requires something that this server does not
-    /// support.
+    /// [`ConfigError`] for a misspelled name, an invalid value, or one that requires something that this
+    /// server does not support.
     pub fn properties(
         &mut self,
         path: &Path,
@@ -90,9 +94,12 @@ impl Loader {
             // A key or a password that was wrapped onto lines of its own must not reach the log.
             let is_stray = !name.contains('.') || value.is_empty();
             match self.set(&name, value, Source::File, &place) {
-                Err(ConfigError::Unknown { .. }) if is_stray => strays += 1,
-                Err(unknown @ ConfigError::Unknown { .. }) => {
-                    self.notices.push(format!("ignoring {unknown}"));
+                Err(unknown @ ConfigError::Unknown { .. }) if intended_name(&name).is_none() => {
+                    if is_stray {
+                        strays += 1;
+                    } else {
+                        self.notices.push(format!("ignoring {unknown}"));
+                    }
                 }
                 result => errors.extend(result.err()),
             }
@@ -129,12 +136,11 @@ impl Loader {
     }
 
     /// Takes the variables that Kafka's container images read: `KAFKA_GROUP_MAX_SIZE=100`,
-    /// `KAFKA_CFG_GROUP_MAX_SIZE=100` and the like. All variables that name no setting are ignored, with one
-    /// notice: the images have others, such as `KAFKA_HEAP_OPTS`.
+    /// `KAFKA_CFG_GROUP_MAX_SIZE=100` and the like. Variables that are not near the name of a setting are
+    /// ignored, with one notice: the images have others, such as `KAFKA_HEAP_OPTS`.
     ///
     /// # Errors
-    /// [`ConfigError`] for an invalid value, or one that requires something that this server does not
-    /// support.
+    /// As [`Loader::properties`].
     pub fn kafka_environment(
         &mut self,
         variables: impl Iterator<Item = (String, String)>,
@@ -153,7 +159,7 @@ impl Loader {
             };
             let place = format!("from the environment variable {variable}");
             match self.set(&name, value, Source::Environment, &place) {
-                Err(ConfigError::Unknown { .. }) => ignored.push(variable),
+                Err(ConfigError::Unknown { .. }) if intended_name(&name).is_none() => ignored.push(variable),
                 result => errors.extend(result.err()),
             }
         }
@@ -286,6 +292,9 @@ impl Loader {
         for ((_, source), (setting, value)) in std::mem::take(&mut self.indirect).into_iter().rev() {
             self.values.set_indirectly(setting, value, source);
         }
+        if let Some((_, folders)) = self.data_folders.pop_last() {
+            self.values.data_folders = words(&folders).map(PathBuf::from).collect();
+        }
         if self.is_in_image
             && let Some(listeners) = derived(&self.values)
         {
@@ -332,7 +341,7 @@ impl Loader {
         if let Some(entry) = unserved(bare_name) {
             let name = name.to_owned();
             let place = place.to_owned();
-            if entry.treatment == Unserved::Refused && !value.trim().is_empty() {
+            if entry.refuses(&value) {
                 return Err(ConfigError::Refused { name, place, why: entry.why });
             }
             self.notices.push(format!("{name} ({place}) has no effect: {}", entry.why));
@@ -341,7 +350,7 @@ impl Loader {
         let setting = find(scope, bare_name).ok_or_else(|| ConfigError::Unknown {
             name: name.to_owned(),
             place: place.to_owned(),
-            nearest: nearest(bare_name),
+            nearest: intended_name(name).or_else(|| nearest(bare_name)),
         })?;
         let value = if has_placeholder(&value) { Some(value) } else { self.usable(name, setting, &value)? };
         match value {
@@ -370,6 +379,7 @@ impl Loader {
                 })?;
                 self.indirect.extend(value.map(|value| ((name, source), (setting, value))));
             }
+            Given::DataFolders => _ = self.data_folders.insert((name, source), value.to_owned()),
             Given::WithoutEffect(why) => self.notices.push(format!("{name} ({place}) has no effect: {why}")),
         }
         Ok(())

@@ -56,8 +56,8 @@ pub const REPORTED_SETTINGS: &[ReportedSetting] = &[
     reported("broker.rack", Kind::Text, Origin::Never, "In a cluster, the flag --rack names the rack."),
     reported("compression.type", Kind::Text, Origin::Always("producer"), "The default for topics."),
     reported("log.cleaner.enable", Kind::Boolean, Origin::Always("true"), "Logs are compacted."),
-    reported("log.dir", Kind::Text, Origin::DataFolder, "The data folder (--data-dir)."),
-    reported("log.dirs", Kind::Text, Origin::DataFolder, "The data folder (--data-dir)."),
+    reported("log.dir", Kind::Text, Origin::DataFolder, "The data folder, unless --data-dir names another."),
+    reported("log.dirs", Kind::Text, Origin::DataFolder, "The data folder, unless --data-dir names another."),
     reported(
         "log.retention.hours",
         INT,
@@ -112,6 +112,8 @@ pub const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub(super) enum Given {
     /// Another setting gets this value, unless it has one itself.
     Sets(&'static str, String),
+    /// The value has the data folder.
+    DataFolders,
     /// Nothing, for this reason.
     WithoutEffect(&'static str),
 }
@@ -137,7 +139,8 @@ impl ReportedSetting {
                 Ok(Given::Sets(name, ms.to_string()))
             }
             Origin::Only(only) if stored_value(value).trim() != only => Err(self.documentation.to_owned()),
-            Origin::DataFolder | Origin::Always(_) | Origin::Only(_) | Origin::Never => {
+            Origin::DataFolder => Ok(Given::DataFolders),
+            Origin::Always(_) | Origin::Only(_) | Origin::Never => {
                 Ok(Given::WithoutEffect(self.documentation))
             }
         }

@@ -7,7 +7,7 @@ use super::setting::{Setting, joined, setting};
 use super::transaction_settings::TRANSACTION_SETTINGS;
 
 /// The only authorizer, under the name of Kafka's.
-const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+pub(super) const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// Every broker setting, sorted by name.
 pub const BROKER_SETTINGS: &[Setting] =
@@ -456,7 +456,7 @@ const LATER: &[Setting] = &[
         "super.users",
         Kind::Text,
         "",
-        "With an authorizer: principals that can do everything, separated by semicolons, such as User:admin;User:ops.",
+        "Principals that can do everything, separated by semicolons, such as User:admin;User:ops. This needs an authorizer.",
     ),
 ];
 

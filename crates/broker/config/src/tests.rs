@@ -105,7 +105,8 @@ fn the_settings_of_a_kafka_broker_start_this_server_too() {
     assert_eq!((settings.node_id, settings.num_partitions, settings.listeners.len()), (7, 3, 1));
     assert_eq!(settings.values.get(broker_setting("log.retention.ms")).0, "172800000");
     let has_notice = |name: &str| settings.notices.iter().any(|notice| notice.starts_with(name));
-    for name in ["log.dirs", "num.io.threads", "inter.broker.listener.name", "not listening on CONTROLLER"] {
+    assert_eq!(settings.values.data_folders(), [Path::new("/tmp/kraft-combined-logs")]);
+    for name in ["num.io.threads", "inter.broker.listener.name", "not listening on CONTROLLER"] {
         assert!(has_notice(name), "{name}: {:?}", settings.notices);
     }
 }
@@ -151,6 +152,42 @@ fn the_variables_of_kafkas_images_are_settings_and_others_are_ignored_with_one_n
     );
     assert!(load(&[("KAFKA_NUM_PARTITIONS", "many")]).is_err());
     assert_eq!(kafka_name("KAFKA_LISTENER_NAME_A___B__C_SSL").unwrap(), "listener.name.a-b_c.ssl");
+}
+
+#[test]
+fn a_setting_that_would_open_or_empty_the_server_is_refused_from_any_source() {
+    for (name, value, words) in [
+        ("log.retention.days", "90", "did you mean \"log.retention.ms\"?"),
+        ("authorizer.class", "a.B", "did you mean \"authorizer.class.name\"?"),
+        ("super.users", "User:admin", "without an authorizer every client can do everything"),
+        ("create.topic.policy.class.name", "a.B", "does not load Java classes"),
+        ("alter.config.policy.class.name", "a.B", "does not load Java classes"),
+        ("principal.builder.class", "a.B", "does not load Java classes"),
+    ] {
+        let variable = |prefix: &str| format!("{prefix}_{}", name.to_uppercase().replace('.', "_"));
+        let sources: [&dyn Fn(&mut Loader) -> Result<(), ConfigError>; 4] = [
+            &|loader| loader.properties(Path::new("server.properties"), variables(&[(name, value)])),
+            &|loader| loader.kafka_environment(variables(&[(&variable("KAFKA"), value)])),
+            &|loader| loader.environment(variables(&[(&variable("MILEPOST"), value)])),
+            &|loader| loader.flag(&format!("{name}={value}")),
+        ];
+        for read in sources {
+            let mut loader = Loader::default();
+            let step = read(&mut loader);
+            let why = loader.finish_after([step]).unwrap_err().to_string();
+            assert!(why.contains(words), "{name}: {why}");
+        }
+    }
+
+    let kafkas_builder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+    assert!(load(&[&format!("principal.builder.class={kafkas_builder}")]).is_ok());
+}
+
+#[test]
+fn log_dirs_wins_over_log_dir_as_in_kafka() {
+    let settings = load(&["log.dirs=/a, /b", "log.dir=/c"]).unwrap();
+    assert_eq!(settings.values.data_folders(), [Path::new("/a"), Path::new("/b")]);
+    assert_eq!(load(&["log.dir=/c"]).unwrap().values.data_folders(), [Path::new("/c")]);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use super::listeners::{Listener, Listeners};
 use super::lookup::broker_setting;
 use super::memory::MemoryLimits;
 use super::monitoring::MonitoringSettings;
+use super::settings::STANDARD_AUTHORIZER;
 use super::value::{Source, StoreMemory, Values};
 use crate::planted_bug::Planted;
 use crate::random::Random;
@@ -265,10 +266,22 @@ fn authorizer(text: impl Fn(&str) -> String) -> Result<Option<Authorizer>, Confi
     let without_acl = if is_open { WithoutAcl::Allowed } else { WithoutAcl::Denied };
     let authorizer = Authorizer::new(&super_users, without_acl).map_err(|error| ConfigError::Value {
         name: "super.users".to_owned(),
-        value: super_users,
+        value: super_users.clone(),
         why: error.to_string(),
     })?;
-    Ok((!text("authorizer.class.name").is_empty()).then_some(authorizer))
+    if !text("authorizer.class.name").is_empty() {
+        return Ok(Some(authorizer));
+    }
+    if super_users.is_empty() {
+        return Ok(None);
+    }
+    Err(ConfigError::Value {
+        name: "authorizer.class.name".to_owned(),
+        value: String::new(),
+        why: format!(
+            "super.users is set, but without an authorizer every client can do everything; use {STANDARD_AUTHORIZER}, or remove super.users"
+        ),
+    })
 }
 
 /// Each setting of consumer groups lies within its own bounds, and a member says several times a session that

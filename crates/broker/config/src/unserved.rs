@@ -1,5 +1,5 @@
-//! Settings of Kafka that this server does not use. It refuses those without which connections would be less
-//! secure. It accepts the others, and logs that they have no effect.
+//! Settings of Kafka that this server does not use. It refuses those without which clients could do more
+//! than they may. It accepts the others, and logs that they have no effect.
 
 /// How the server treats such a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +21,17 @@ pub struct UnservedSetting {
     pub why: &'static str,
 }
 
+/// Kafka's default of `principal.builder.class`. The server builds principals in the same way.
+const DEFAULT_PRINCIPAL_BUILDER: &str =
+    "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+
+impl UnservedSetting {
+    /// Whether the server must not start with this value.
+    pub(super) fn refuses(&self, value: &str) -> bool {
+        self.treatment == Unserved::Refused && !["", DEFAULT_PRINCIPAL_BUILDER].contains(&value.trim())
+    }
+}
+
 const fn refused(name: &'static str, why: &'static str) -> UnservedSetting {
     UnservedSetting { name, treatment: Unserved::Refused, why }
 }
@@ -33,6 +44,7 @@ const BETWEEN_BROKERS: &str = "it applies to connections between Kafka's brokers
 const NO_CLASSES: &str = "the server does not load Java classes, so their rules do not apply";
 const NO_CONTROLLERS: &str =
     "there are no controllers; the servers of a cluster find each other in the store";
+const NO_POLICIES: &str = "the server does not load Java classes; restrict clients with ACLs";
 const NO_TIERS: &str = "tiered storage is not supported";
 const OWN_METRICS: &str = "the server has metrics for Prometheus; see --metrics";
 const TUNING: &str = "it tunes Kafka's implementation";
@@ -43,7 +55,7 @@ const SYSTEM_DECIDES: &str = "the operating system decides";
 /// All of them, sorted by name.
 pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
     without_effect("add.partitions.to.txn.", TUNING),
-    without_effect("alter.config.policy.class.name", NO_CLASSES),
+    refused("alter.config.policy.class.name", NO_POLICIES),
     without_effect("alter.log.dirs.", NO_REPLICATION),
     without_effect("auto.leader.rebalance.enable", "the owner of the journal leads all partitions"),
     without_effect("background.threads", SINGLE_THREAD),
@@ -59,7 +71,7 @@ pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
     without_effect("controller.quota.", NO_CONTROLLERS),
     without_effect("controller.socket.timeout.ms", NO_CONTROLLERS),
     without_effect("cordoned.log.dirs", NO_REPLICATION),
-    without_effect("create.topic.policy.class.name", NO_CLASSES),
+    refused("create.topic.policy.class.name", NO_POLICIES),
     without_effect("delegation.token.", "delegation tokens are not supported"),
     without_effect("delete.records.purgatory.purge.interval.requests", TUNING),
     without_effect("early.start.listeners", TUNING),
@@ -112,7 +124,7 @@ pub const UNSERVED_SETTINGS: &[UnservedSetting] = &[
         "offsets.commit.required.acks",
         "removed in Kafka 4.0; a commit is acknowledged when it is durable",
     ),
-    without_effect(
+    refused(
         "principal.builder.class",
         "the server does not load Java classes; a principal has its SASL name, or that from ssl.principal.mapping.rules",
     ),

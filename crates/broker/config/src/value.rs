@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::PathBuf;
 
 use milepost_properties::{Providers, has_placeholder};
 
@@ -51,6 +52,8 @@ pub struct Values {
     pub(super) machine_bytes: Option<usize>,
     /// What the shared store needs; `None` for a single server.
     pub(super) store: Option<StoreMemory>,
+    /// The folders in `log.dirs`, or else in `log.dir`.
+    pub(super) data_folders: Vec<PathBuf>,
     /// The providers of placeholders.
     pub(super) providers: Providers,
     /// The settings that had a placeholder in their value for all listeners.
@@ -98,6 +101,12 @@ impl Values {
         let changed = self.changed.get(setting.name).and_then(|changes| changes.first());
         let changed = changed.map(|(value, source)| (value.as_str(), *source));
         changed.or_else(|| self.in_scope(setting, "")).unwrap_or((setting.default, Source::Default))
+    }
+
+    /// The folders in `log.dirs`, or else in `log.dir`; empty if neither is set.
+    #[must_use]
+    pub fn data_folders(&self) -> &[PathBuf] {
+        &self.data_folders
     }
 
     /// Whether anything was changed since the server was started.

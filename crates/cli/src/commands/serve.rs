@@ -26,6 +26,7 @@ use crate::paths::folder;
 use crate::{exit_code, failure, output};
 
 mod cluster;
+mod data_dir;
 mod lines;
 
 /// The environment variable of `--add-scram`.
@@ -42,9 +43,9 @@ const MONITORING: &str = "Monitoring options";
 #[derive(Debug, Args)]
 #[command(after_long_help = essentials())]
 pub(crate) struct Serve {
-    /// Folder for all data; created if it does not exist
-    #[arg(long, value_name = "DIR", value_parser = folder(), default_value = "./milepost-data")]
-    data_dir: PathBuf,
+    /// Folder for all data [default: log.dirs, or ./milepost-data]
+    #[arg(long, value_name = "DIR", value_parser = folder())]
+    data_dir: Option<PathBuf>,
     /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:9092]
     ///
     /// To listen on several addresses, use the setting `listeners` instead of --listen. As soon as the server
@@ -60,7 +61,7 @@ pub(crate) struct Serve {
     /// Read settings from a TOML file, or the properties of a Kafka broker
     ///
     /// The settings in the --config file have the same names as in Kafka. Environment variables and --set
-    /// override the file. If a properties file has settings that the server does not know, it ignores them
+    /// override the file. If a properties file has a name that is not near a known one, the server ignores it
     /// and logs a warning.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -72,8 +73,8 @@ pub(crate) struct Serve {
     /// Read settings from the variables KAFKA_* of Kafka's images
     ///
     /// With --kafka-environment, you configure the server like a Kafka container: `KAFKA_NUM_PARTITIONS` or
-    /// `KAFKA_CFG_NUM_PARTITIONS` sets num.partitions. Unknown variables cause only a warning. The server
-    /// also prints the startup message that Testcontainers waits for. milepost's container image sets this
+    /// `KAFKA_CFG_NUM_PARTITIONS` sets num.partitions. Variables that are not near the name of a setting
+    /// cause only a warning. The server also prints the startup message that Testcontainers waits for. milepost's container image sets this
     /// flag.
     #[arg(long, hide_short_help = true)]
     kafka_environment: bool,
@@ -224,9 +225,10 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
         tracing::warn!("{notice}");
     }
 
+    let data_dir = data_dir::choose(serve, settings.values.data_folders())?;
     let folder = DataFolder {
         flush: storage::FlushMode::Auto,
-        path: serve.data_dir.clone(),
+        path: data_dir.clone(),
         durability: serve.durability.into(),
         accept_loss: serve.accept_loss,
     };
@@ -250,22 +252,22 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     let clock = SystemClock::default();
     let log_settings = milepost_config::log_settings(&settings);
     if let Some(store) = &serve.cluster.store {
-        let Some((open, place)) = cluster::join(serve, store, &mut bound, &mut settings)? else {
+        let Some((open, place)) = cluster::join(serve, store, &data_dir, &mut bound, &mut settings)? else {
             tracing::info!("stopped before the server joined its cluster");
             return Ok(());
         };
         let log_settings = milepost_config::cluster_log_settings(&settings, store);
         let node = Node::new(settings, log_settings, Box::new(SystemRandom));
-        announce(&bound, serve, Some(&place), page.as_ref())?;
+        announce(&bound, serve, &data_dir, Some(&place), page.as_ref())?;
         return serve_node(bound, node, clock, open);
     }
 
     let in_folder =
-        |error: &dyn std::fmt::Display| Failure::Start(format!("{}: {error}", serve.data_dir.display()));
+        |error: &dyn std::fmt::Display| Failure::Start(format!("{}: {error}", data_dir.display()));
     let open: OpenEngine = Arc::new(move || storage::open(&folder));
     let engine = open().map_err(|error| {
-        if is_brokers_folder(&serve.data_dir) {
-            let flags = quote::flag("--from", &serve.data_dir.to_string_lossy()) + " --data-dir NEW-FOLDER";
+        if is_brokers_folder(&data_dir) {
+            let flags = quote::flag("--from", &data_dir.to_string_lossy()) + " --data-dir NEW-FOLDER";
             let import = quote::command("import", [], &flags);
             return in_folder(&format!(
                 "{error}. This is the folder of a Kafka broker; to import it: {import}"
@@ -276,7 +278,7 @@ fn serve_until_stopped(serve: &Serve) -> Result<(), Failure> {
     let (node, report) = Node::start(engine, settings, log_settings, Box::new(SystemRandom), clock.now())
         .map_err(|error| in_folder(&error))?;
     milepost_node::report_recovery(&report);
-    announce(&bound, serve, None, page.as_ref())?;
+    announce(&bound, serve, &data_dir, None, page.as_ref())?;
     serve_node(bound, node, clock, open)
 }
 
@@ -431,6 +433,7 @@ fn listen_addresses(listeners: &[Listener]) -> String {
 fn announce(
     bound: &Bound,
     serve: &Serve,
+    data_dir: &Path,
     store: Option<&str>,
     page: Option<&UiProcess>,
 ) -> Result<(), Failure> {
@@ -442,7 +445,7 @@ fn announce(
     let kafka = if serve.kafka_environment { format!("\n{KAFKA_IS_READY}") } else { String::new() };
     let data = match (store, &serve.cluster.node) {
         (Some(store), Some(node)) => format!("store={store} node={node}"),
-        _ => format!("data={} durability={durability}", serve.data_dir.display()),
+        _ => format!("data={} durability={durability}", data_dir.display()),
     };
     let page = UiProcess::words(page);
     let mut out = std::io::stdout().lock();

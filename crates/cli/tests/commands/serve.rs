@@ -1,6 +1,8 @@
-//! `milepost serve`: its flags for monitoring, and its end before it is ready.
+//! `milepost serve`: its data folder, its flags for monitoring, and its end before it is ready.
 
+use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::commands::exporter::series;
@@ -12,6 +14,38 @@ fn a_wrong_port_for_metrics_is_refused() {
     let ran = run_alone(&["serve", "--metrics", "http://localhost"], folder.path());
     assert_eq!(ran.code, 2, "{ran:?}");
     assert!(ran.stderr.contains("HOST:PORT"), "{ran:?}");
+}
+
+/// Starts a server in a folder without `--data-dir`, and kills it. Returns its ready line, or else its error.
+fn first_words(folder: &Path, flags: &[&str]) -> String {
+    let mut server = Command::new(PROGRAM)
+        .args(["serve", "--listen", "127.0.0.1:0", "--log", "error"])
+        .args(flags)
+        .current_dir(folder)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut ready = String::new();
+    BufReader::new(server.stdout.take().unwrap()).read_line(&mut ready).unwrap();
+    server.kill().unwrap();
+    ready + &String::from_utf8(server.wait_with_output().unwrap().stderr).unwrap()
+}
+
+#[test]
+fn log_dirs_chooses_the_data_folder_unless_that_leaves_data_behind() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = |flags: &[&str]| first_words(folder.path(), flags);
+    std::fs::write(folder.path().join("server.properties"), "log.dirs=volume\n").unwrap();
+
+    assert!(start(&["--config", "server.properties"]).contains(" data=volume "));
+    assert!(!folder.path().join("milepost-data").exists());
+    assert!(start(&["--set", "log.dirs=new,volume"]).contains("log.dirs chooses new, but volume has data"));
+
+    assert!(start(&[]).contains(" data=./milepost-data "));
+    assert!(start(&["--config", "server.properties"]).contains("but ./milepost-data has data"));
+    assert!(start(&["--set", "log.dirs=milepost-data"]).contains(" data=milepost-data "));
+    assert!(start(&["--config", "server.properties", "--data-dir", "other"]).contains(" data=other "));
 }
 
 #[test]

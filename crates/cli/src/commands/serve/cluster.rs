@@ -1,5 +1,6 @@
 //! `serve --store`: a server of a cluster, whose data is in a shared store.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,6 +74,7 @@ fn name(text: &str) -> Result<String, String> {
 pub(super) fn join(
     serve: &Serve,
     store: &str,
+    cache_folder: &Path,
     bound: &mut Bound,
     settings: &mut BrokerSettings,
 ) -> Result<Option<(OpenEngine, String)>, Failure> {
@@ -119,7 +121,7 @@ pub(super) fn join(
             .or(first_host)
             .unwrap_or_default(),
         addresses,
-        cache_folder: serve.data_dir.clone(),
+        cache_folder: cache_folder.to_owned(),
         volumes,
     };
     let join = move || Cluster::join(Arc::new(move || remote.connect()), joined);

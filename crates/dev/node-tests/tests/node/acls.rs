@@ -268,7 +268,7 @@ fn rules_need_rights_on_the_cluster() {
 
 #[test]
 fn a_server_without_an_authorizer_has_no_rules() {
-    let mut broker = Broker::start(&["super.users=User:root"]);
+    let mut broker = Broker::start(&[]);
     assert_eq!(create(&mut broker, vec![rule()]), [ErrorCode::SecurityDisabled]);
     let frame = broker.ask(3, &DeleteAclsRequest { filters: vec![delete_filter()] });
     let response: DeleteAclsResponse<'_> = frame.read();
