@@ -217,7 +217,7 @@ def test_a_backup_under_load_is_restored_to_a_new_cluster(stores, tmp_path):
 
 def test_an_imported_cluster_records_its_history_at_once(stores):
     (single, _), address = crashed_server(stores), stores.new()
-    assert stores.run("import", "--from", single.data, "--store", address, "--format", "json").json()["format_level"] == 7
+    assert stores.run("import", "--from", single.data, "--store", address, "--format", "json").json()["format_level"] == 8
     server = stores.serve(address)
 
     def run(*arguments):
@@ -229,7 +229,7 @@ def test_an_imported_cluster_records_its_history_at_once(stores):
     history = run("group", "history", "new", "--format", "json").json()
     assert (history["sources"][0], history["is_current"]) == ("the server", True)
     assert [event["kind"] for event in history["events"]] == ["start", "deletion"]
-    assert run("cluster", "status", "--format", "json").json()["format_level"] == 7
+    assert run("cluster", "status", "--format", "json").json()["format_level"] == 8
 
 
 @pytest.mark.parametrize("stores", ["postgres"], indirect=True)
@@ -242,7 +242,7 @@ def test_a_database_without_a_standby_is_reported_and_its_password_is_not(stores
     bootstrap = ("--bootstrap", f"127.0.0.1:{server.port}")
     assert "warning: the database has no synchronous standby" in stores.run("cluster", "status", *bootstrap).ok()
     status = stores.run("cluster", "status", "--format", "json", *bootstrap).json()
-    assert (status["store_synchronous_standby"], status["format_level"]) == (False, 7)
+    assert (status["store_synchronous_standby"], status["format_level"]) == (False, 8)
     assert "store-without-standby" in stores.run("doctor", "--history", "0", *bootstrap).out
     psql = ("psql", "--dbname", plain, "--command", "drop table milepost_objects")
     assert stores.server.spawn(*psql).wait() == 0

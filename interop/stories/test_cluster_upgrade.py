@@ -122,7 +122,9 @@ def test_a_rolling_upgrade_and_a_way_back_lose_no_record(pytestconfig, new_serve
         operator.wait_for_warm()
         orders.go_on()
         assert versions_and_level() == (1, 7)
-        assert operator.run("upgrade", "--yes").ok() == "the cluster has format level 7 already\n"
+        operator.run("upgrade", "--yes").ok()
+        assert versions_and_level() == (1, 8)
+        hand_over("b")
 
         orders.check()
         with cluster.servers["a"].connect() as connection:

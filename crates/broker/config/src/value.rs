@@ -79,10 +79,10 @@ impl Values {
         }
     }
 
-    /// Replaces the value that the server was started with.
-    pub(super) fn replace(&mut self, setting: &'static Setting, value: &str) {
+    /// Replaces the value that the server was started with, or removes it.
+    pub(super) fn replace(&mut self, setting: &'static Setting, value: Option<&str>) {
         self.set.remove(setting.name);
-        if value != setting.default {
+        if let Some(value) = value {
             self.set(setting, "", value.to_owned(), Source::File);
         }
     }

@@ -49,6 +49,10 @@ pub struct GroupConfigs {
     pub configs: BTreeMap<String, String>,
 }
 
+/// The "broker" whose [`BrokerConfigs`] are the settings of retention that belong to the data. No client can
+/// name it, so removing a change leads back to these values.
+pub const STORED_SETTINGS_KEY: &str = "cluster";
+
 /// Settings of brokers that override those with which they were started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerConfigs {

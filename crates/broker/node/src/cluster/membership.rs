@@ -211,23 +211,17 @@ impl Membership {
         self.store_silence_ms(logs, now) < UNREACHABLE_MS
     }
 
-    /// The records for the beginning of an ownership. The first owner of a cluster also chooses its level,
-    /// and a later one raises a level that it cannot write.
+    /// The records for the beginning of an ownership, from which on the data has this format level.
     pub(crate) fn takeover_records(
         &self,
         placement: &Placement,
         image: &MetadataImage,
-        first: FirstRecords,
+        level: i16,
         (epoch, time): (LeaderEpoch, Timestamp),
     ) -> Vec<MetadataRecord> {
         let mut records = Vec::new();
-        let mut level = FORMAT_LEVEL_MIN;
-        if first == FirstRecords::Proposed {
-            let levels = placement.servers().iter().filter_map(|server| server.format_level_max);
-            level = level.max(levels.min().unwrap_or(level));
-        }
         if level > image.format_level() {
-            if first != FirstRecords::Proposed {
+            if image.cluster_id().is_some() {
                 tracing::info!("raising the format level from {} to {level}", image.format_level());
             }
             records.push(MetadataRecord::FormatLevel(level));
@@ -257,4 +251,15 @@ impl Membership {
         self.check = None;
         self.hand_over = HandOver::None;
     }
+}
+
+/// The format level of a cluster from a takeover on. Its first owner chooses the newest level that all
+/// servers understand, and a later one raises a level that it cannot write.
+pub(crate) fn level_after_takeover(placement: &Placement, image: &MetadataImage, first: FirstRecords) -> i16 {
+    let least = image.format_level().max(FORMAT_LEVEL_MIN);
+    if first == FirstRecords::Present {
+        return least;
+    }
+    let understood = placement.servers().iter().filter_map(|server| server.format_level_max).min();
+    least.max(understood.unwrap_or(least))
 }

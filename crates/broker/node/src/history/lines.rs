@@ -115,7 +115,7 @@ pub(super) fn damaged_chunks_message(tier: Tier) -> String {
 pub(super) fn unusable_history_message(why: &str) -> String {
     format!(
         "the server cannot use its history of positions, and records none: {why}; restore a backup, or start once with \
-         milepost.history.max.bytes=0 to delete the history"
+         milepost.history.max.bytes=0 to delete the history, and then with the former size"
     )
 }
 

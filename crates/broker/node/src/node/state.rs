@@ -154,6 +154,8 @@ pub(super) struct Ownership {
     pub(super) topic_logs: TopicLogs,
     /// The first users are not durable yet, and clients must wait.
     pub(super) awaits_users: bool,
+    /// A single server has yet to write its format level and its settings of retention.
+    pub(super) has_unstored_settings: bool,
     /// Until when requests wait for their shards to load. After an error, their clients would pause for
     /// longer.
     pub(super) load_waits_until: Option<Instant>,
@@ -291,7 +293,7 @@ impl Node {
     pub(crate) fn controller(&mut self) -> Controller<'_> {
         let memory = self.memory();
         let owned = self.ownership.as_mut().map(|owned| (&mut owned.metadata, &mut owned.logs));
-        Controller::new(owned, self.settings.present(), memory, &mut self.memory_log, self.random.as_mut())
+        Controller::new(owned, &self.settings, memory, &mut self.memory_log, self.random.as_mut())
     }
 
     pub(crate) fn partitions(&self) -> Partitions<'_> {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_access::Acl;
-use milepost_config::BrokerSettings;
 use milepost_config::random::{self, Random};
 use milepost_log::LogSet;
 use milepost_metadata::{
@@ -19,6 +18,7 @@ use crate::access::{ClusterPermit, DeletionPermit, GroupPermit, NewTopicPermit, 
 use crate::cluster::roster;
 use crate::errors::{self, Refusal};
 use crate::owner::memory::{Memory, MemoryLog};
+use crate::owner::settings::LiveSettings;
 use crate::topics::{self, TRANSACTIONS_TOPIC};
 
 /// The partitions and settings of a topic to be created.
@@ -32,7 +32,7 @@ pub(crate) struct NewTopic {
 /// A view for one change of the metadata.
 pub(crate) struct Controller<'a> {
     owned: Option<(&'a mut MetadataLog, &'a mut LogSet)>,
-    settings: &'a BrokerSettings,
+    settings: &'a LiveSettings,
     memory: Memory,
     memory_log: &'a mut MemoryLog,
     random: &'a mut dyn Random,
@@ -41,7 +41,7 @@ pub(crate) struct Controller<'a> {
 impl<'a> Controller<'a> {
     pub(crate) fn new(
         owned: Option<(&'a mut MetadataLog, &'a mut LogSet)>,
-        settings: &'a BrokerSettings,
+        settings: &'a LiveSettings,
         memory: Memory,
         memory_log: &'a mut MemoryLog,
         random: &'a mut dyn Random,
@@ -231,7 +231,8 @@ impl<'a> Controller<'a> {
         self.propose(MetadataRecord::BrokerConfigs(Arc::new(set)), now)
     }
 
-    /// Writes a higher format level. Returns the position of the record.
+    /// Writes a higher format level, together with the stored settings in the form of that level. Returns the
+    /// position of the last record.
     ///
     /// # Errors
     /// A refusal when nothing can be written now.
@@ -241,7 +242,10 @@ impl<'a> Controller<'a> {
         level: i16,
         now: Now,
     ) -> Result<Offset, Refusal> {
-        self.propose(MetadataRecord::FormatLevel(level), now)
+        let image = self.log().ok_or(ErrorCode::NotController)?.image();
+        let mut records = vec![MetadataRecord::FormatLevel(level)];
+        records.extend(self.settings.shared_record(image, level));
+        self.propose_all(records, now)
     }
 
     /// Writes that an absent server is forgotten. Returns the position of the record.
@@ -269,7 +273,7 @@ impl<'a> Controller<'a> {
         if exists || metadata.is_pending(TRANSACTIONS_TOPIC) {
             return Ok(());
         }
-        let topic = topics::new_transactions_topic(id, self.settings);
+        let topic = topics::new_transactions_topic(id, self.settings.present());
         metadata.propose(logs, vec![MetadataRecord::Topic(Arc::new(topic))], now)?;
         Ok(())
     }

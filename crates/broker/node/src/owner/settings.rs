@@ -1,21 +1,25 @@
-//! Settings of the broker that changed while it ran. The metadata log keeps them, and each ownership applies
-//! them.
+//! The settings of the broker that the metadata log keeps. Each ownership applies them.
+//!
+//! A *change* comes from a client, such as `kafka-configs`, and overrides everything else. The *stored*
+//! values of the shared settings come from the settings with which servers were started (ADR 42). Say that a
+//! server ran with a retention of 90 days. If the next one is started without that setting, 90 days stay. If
+//! it is started with 30 days, a single server stores those, but a cluster keeps its 90.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_config::{
-    BrokerSettings, ConfigError, SHARED_SETTINGS, Source, Values, broker_setting, is_dynamic, log_settings,
+    BrokerSettings, ConfigError, SHARED_SETTINGS, Source, Values, broker_setting, is_dynamic, keeps_as_much,
+    log_settings,
 };
 use milepost_log::LogSettings;
 use milepost_login::NewUser;
-use milepost_metadata::{BrokerConfigs, MetadataImage, MetadataRecord};
+use milepost_metadata::{
+    BrokerConfigs, GIVEN_SETTINGS_LEVEL, MetadataImage, MetadataRecord, STORED_SETTINGS_KEY,
+};
 
 /// The key of the settings that all brokers have.
 const ALL_BROKERS: &str = "";
-/// The key of the shared settings with which a cluster began. No client can name it, so removing a change
-/// leads back to these values.
-const CLUSTER: &str = "cluster";
 
 /// The values that the server was started with. Later changes override them.
 #[derive(Clone, Debug)]
@@ -38,35 +42,78 @@ impl StartValues {
     fn values_for_broker(&self, image: &MetadataImage, broker: &str) -> Values {
         let mut own = configs(image, broker);
         let for_all_brokers = configs(image, ALL_BROKERS);
-        if !self.is_in_cluster {
-            return self.changed(&own, &for_all_brokers);
+        if self.is_in_cluster {
+            own.retain(|name, _| !SHARED_SETTINGS.contains(&name.as_str()));
         }
-        own.retain(|name, _| !SHARED_SETTINGS.contains(&name.as_str()));
         self.values.with_shared(&self.shared(image)).with_changes(&own, &for_all_brokers)
     }
 
-    /// The values of the cluster. Those that it lacks come from this server, with the changes that it got
-    /// before it was in a cluster.
+    /// The shared settings that were given to this server. In a cluster, that includes the changes that it
+    /// got while it was a single server.
+    fn given(&self, image: &MetadataImage) -> BTreeMap<String, String> {
+        if !self.is_in_cluster {
+            return self.values.shared();
+        }
+        self.changed(&configs(image, &self.broker), &BTreeMap::new()).shared()
+    }
+
+    /// The shared settings that somebody has set: the stored ones, and the given ones that replace them.
     fn shared(&self, image: &MetadataImage) -> BTreeMap<String, String> {
-        let mut shared = self.changed(&configs(image, &self.broker), &BTreeMap::new()).shared();
-        shared.extend(configs(image, CLUSTER));
+        let given = self.given(image);
+        let mut shared = configs(image, STORED_SETTINGS_KEY);
+        shared.retain(|name, _| SHARED_SETTINGS.contains(&name.as_str()));
+        if image.format_level() < GIVEN_SETTINGS_LEVEL {
+            // These levels store the defaults too. Nobody has set those, unless this server has them as well.
+            let is_default = |name: &str, value: &str| broker_setting(name).default == value;
+            shared.retain(|name, value| !is_default(name, value) || given.get(name) == Some(value));
+        }
+
+        let is_new_cluster = image.takeovers().is_empty();
+        for (name, value) in given {
+            let stored = shared.get(&name).map(String::as_str);
+            let is_first_value = is_new_cluster && stored.is_none();
+            if !self.is_in_cluster || is_first_value || keeps_as_much(&name, &value, stored) {
+                shared.insert(name, value);
+            }
+        }
         shared
     }
 
-    /// The record that completes the values of the cluster, if it lacks any. Warns of values of this server
-    /// that have no effect.
-    fn share(&self, image: &MetadataImage) -> Option<MetadataRecord> {
-        let used = self.with_changes(image).shared();
-        for (name, own) in self.values.shared() {
-            if own != used[&name] && self.values.get(broker_setting(&name)).1 > Source::Default {
+    /// The record that stores the shared settings at this format level, unless the data has them.
+    fn shared_record(&self, image: &MetadataImage, level: i16) -> Option<MetadataRecord> {
+        let mut shared = self.shared(image);
+        if level < GIVEN_SETTINGS_LEVEL {
+            // An owner of an older version would fill each gap with its own value.
+            for name in SHARED_SETTINGS {
+                shared.entry((*name).to_owned()).or_insert_with(|| broker_setting(name).default.to_owned());
+            }
+        }
+        if shared == configs(image, STORED_SETTINGS_KEY) {
+            return None;
+        }
+        let set = BrokerConfigs { broker: STORED_SETTINGS_KEY.to_owned(), configs: shared };
+        Some(MetadataRecord::BrokerConfigs(Arc::new(set)))
+    }
+
+    /// Logs the shared settings that have another value than this server was started with.
+    fn log_shared(&self, image: &MetadataImage) {
+        let used = self.with_changes(image);
+        for setting in SHARED_SETTINGS.iter().map(|name| broker_setting(name)) {
+            let name = setting.name;
+            let (own, own_source) = self.values.get(setting);
+            let (value, source) = used.get(setting);
+            if own_source == Source::Default && source > Source::Default {
+                tracing::info!("using {name}={value}, which is stored with the data");
+            } else if own_source > Source::Default
+                && (own.trim() != value.trim() || source == Source::Default)
+            {
+                let own = own.trim();
+                let kept = if source == Source::Default { "no such setting" } else { value };
                 tracing::warn!(
-                    "{name}={own} has no effect, because the cluster has {}; change it with kafka-configs --entity-default",
-                    used[&name]
+                    "{name}={own} has no effect, because the data has {kept}; change it with kafka-configs"
                 );
             }
         }
-        let set = BrokerConfigs { broker: CLUSTER.to_owned(), configs: self.shared(image) };
-        (set.configs != configs(image, CLUSTER)).then(|| MetadataRecord::BrokerConfigs(Arc::new(set)))
     }
 
     fn changed(&self, own: &BTreeMap<String, String>, for_all_brokers: &BTreeMap<String, String>) -> Values {
@@ -113,9 +160,14 @@ impl LiveSettings {
         std::mem::take(&mut self.settings.first_users)
     }
 
-    /// The record that completes the shared settings of the cluster, if it lacks any.
-    pub(crate) fn shared_record(&self, image: &MetadataImage) -> Option<MetadataRecord> {
-        self.start_values.share(image)
+    /// The record that stores the shared settings in data of this format level, unless the data has them.
+    pub(crate) fn shared_record(&self, image: &MetadataImage, level: i16) -> Option<MetadataRecord> {
+        self.start_values.shared_record(image, level)
+    }
+
+    /// Logs the stored values that apply in place of this server's own.
+    pub(crate) fn log_stored(&self, image: &MetadataImage) {
+        self.start_values.log_shared(image);
     }
 
     pub(super) fn values_of_broker(&self, image: &MetadataImage, broker: &str) -> Values {
@@ -164,7 +216,10 @@ impl LiveSettings {
     /// Uses all durable changes from now on.
     pub(crate) fn follow(&mut self, image: &MetadataImage) {
         let values = self.start_values.with_changes(image);
-        if !self.start_values.is_in_cluster && !values.is_changed() && !self.settings.values.is_changed() {
+        let is_as_before = !values.is_changed()
+            && !self.settings.values.is_changed()
+            && values.shared() == self.settings.values.shared();
+        if !self.start_values.is_in_cluster && is_as_before {
             return;
         }
         match self.settings.with_values(values.clone()) {
@@ -177,12 +232,14 @@ impl LiveSettings {
         }
     }
 
-    /// The settings of the logs. Those that were changed override the ones that the node was started with.
+    /// The settings of the logs. Those that are stored or were changed override the ones that the node was
+    /// started with.
     pub(crate) fn present_log_settings(&self) -> LogSettings {
         let new = log_settings(&self.settings);
         let is_changed = |name| self.settings.values.get(broker_setting(name)).1 >= Source::AllBrokers;
         let mut present = self.log_settings.clone();
-        if self.start_values.is_in_cluster || is_changed("producer.id.expiration.ms") {
+        let expiration_source = self.settings.values.get(broker_setting("producer.id.expiration.ms")).1;
+        if self.start_values.is_in_cluster || expiration_source > Source::Default {
             present.producer_id_expiration_ms = new.producer_id_expiration_ms;
         }
         if is_changed("log.cleaner.backoff.ms") {

@@ -63,6 +63,13 @@ pub(crate) fn pass_minutes(broker: &mut Broker, minutes: u64) {
     }
 }
 
+/// The server sweeps once a day meanwhile.
+pub(crate) fn pass_days(broker: &mut Broker, days: u64) {
+    for _ in 0..days {
+        broker.pass_ms(24 * 60 * MINUTE_MS);
+    }
+}
+
 #[test]
 fn a_wall_clock_that_jumps_ahead_for_a_while_deletes_nothing() {
     let mut broker = with_data();

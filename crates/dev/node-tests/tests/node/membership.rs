@@ -145,7 +145,7 @@ fn the_retention_of_a_group_outlasts_a_takeover() {
     assert!(!present(&mut broker).1);
 }
 
-fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
+pub(crate) fn upgrade(broker: &mut Broker, format_level: i16) -> Option<String> {
     let frame = broker.ask(0, &AlterClusterRequest { action: UPGRADE, format_level, ..Default::default() });
     frame.read::<AlterClusterResponse<'_>>().error_message.map(str::to_owned)
 }
@@ -157,15 +157,15 @@ fn level_and_takeovers(broker: &mut Broker) -> (i16, usize) {
 }
 
 #[test]
-fn an_owner_raises_data_without_a_level_and_keeps_the_last_takeovers() {
+fn the_data_of_a_single_server_has_the_newest_level_and_an_owner_keeps_the_last_takeovers() {
     let mut broker = Broker::start(&[]);
     broker.create_topic("t", 1);
     for takeovers in 1..=11 {
         broker.replace_with(me(), &[]).unwrap();
-        assert_eq!(level_and_takeovers(&mut broker), (7, takeovers.min(10)));
+        assert_eq!(level_and_takeovers(&mut broker), (8, takeovers.min(10)));
     }
-    let older = server(1, ServerState::Owner, Some(6));
-    assert!(broker.replace_with(older, &[]).unwrap_err().contains("the cluster has format level 7"));
+    let older = server(1, ServerState::Owner, Some(7));
+    assert!(broker.replace_with(older, &[]).unwrap_err().contains("the cluster has format level 8"));
 }
 
 #[test]

@@ -58,6 +58,7 @@ mod replicas;
 mod request_memory;
 mod roster;
 mod slow_store;
+mod stored_settings;
 mod time_searches;
 mod topics;
 mod transaction_admin;

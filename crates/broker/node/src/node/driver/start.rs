@@ -6,14 +6,17 @@ use std::sync::Arc;
 use milepost_config::random::{self, Random};
 use milepost_config::{BrokerSettings, PlantedBug, Source, broker_setting};
 use milepost_log::LogSettings;
-use milepost_metadata::{FirstRecords, MetadataImage, MetadataLog, ProposeError, Topic, new_offsets_topic};
+use milepost_metadata::{
+    FORMAT_LEVEL_MAX, FirstRecords, MetadataImage, MetadataLog, MetadataRecord, ProposeError, Topic,
+    new_offsets_topic,
+};
 use milepost_model::{Budget, KeyedHash, Now};
 
 use super::ending::end_ownership;
 use super::progress::{adjust_history, update_topic_logs};
 use crate::access::Authorizer;
 use crate::audit::writer::Audit;
-use crate::cluster::membership::Membership;
+use crate::cluster::membership::{Membership, level_after_takeover};
 use crate::cluster::placement::Placement;
 use crate::connections::table::Connections;
 use crate::fetch_sessions::FetchSessions;
@@ -125,6 +128,7 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
     check_format_level(node, metadata.image())?;
     protection::check(node.settings(), node.placement.me().is_some(), metadata.image())?;
     node.settings.follow(metadata.image());
+    node.settings.log_stored(metadata.image());
     logs.update_settings(&node.settings.present_log_settings());
     metadata.store_time(&mut logs, now);
     let settings = node.settings.present();
@@ -152,6 +156,7 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
         producer_ids,
         topic_logs,
         awaits_users: false,
+        has_unstored_settings: false,
         load_waits_until: None,
         next_poll: now.monotonic,
         next_check: now.monotonic.plus_ms(OWNERSHIP_CHECK_MS),
@@ -163,7 +168,12 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
     }
     *node.jobs.inline_ns() = settings.turns.inline_batches_ns;
     let first = write_first_records(node, &mut owned, &offsets, now)?;
-    record_takeover(node, &mut owned, first, now)?;
+    if node.placement.me().is_some() {
+        record_takeover(node, &mut owned, first, now)?;
+    } else {
+        owned.has_unstored_settings = true;
+        store_settings(&node.settings, &mut owned, now);
+    }
     node.quotas.set_limits(owned.metadata.image().client_quotas().cloned());
     node.ownership = Some(owned);
     update_topic_logs(node, now, &mut Budget::default());
@@ -216,7 +226,25 @@ fn write_first_records(
     Ok(first)
 }
 
-/// Records the beginning of an ownership in a cluster. Its first owner also chooses the shared settings.
+/// Raises the data of a single server to the newest format level, and stores its settings of retention. A
+/// server must also start on a full disk, so after a failure a later step calls this again.
+pub(super) fn store_settings(settings: &LiveSettings, owned: &mut Ownership, now: Now) {
+    let image = owned.metadata.image();
+    let mut records = Vec::new();
+    if image.format_level() < FORMAT_LEVEL_MAX {
+        records.push(MetadataRecord::FormatLevel(FORMAT_LEVEL_MAX));
+    }
+    records.extend(settings.shared_record(image, FORMAT_LEVEL_MAX));
+
+    if !records.is_empty()
+        && let Err(error) = owned.metadata.propose(&mut owned.logs, records, now)
+    {
+        return tracing::debug!("cannot store the settings of retention yet: {error}");
+    }
+    owned.has_unstored_settings = false;
+}
+
+/// Records the beginning of an ownership in a cluster, and the shared settings that it brings.
 fn record_takeover(
     node: &mut Node,
     owned: &mut Ownership,
@@ -225,11 +253,12 @@ fn record_takeover(
 ) -> Result<(), ProposeError> {
     let Some(me) = node.placement.me() else { return Ok(()) };
     let image = owned.metadata.image();
-    let mut records = Vec::from_iter(node.settings.shared_record(image));
+    let level = level_after_takeover(&node.placement, image, first);
+    let mut records = Vec::from_iter(node.settings.shared_record(image, level));
     records.extend(node.membership.takeover_records(
         &node.placement,
         image,
-        first,
+        level,
         (owned.logs.leader_epoch(), now.wall),
     ));
     owned.metadata.propose(&mut owned.logs, records, now)?;

@@ -11,7 +11,7 @@ use super::admission::begin_waiting;
 use super::answers::{release_answers, write_due_markers};
 use super::ending::{continue_stop, end_due_waits, next_timeout};
 use super::progress::{complete, continue_woken, update_topic_logs};
-use super::start::{OWNERSHIP_CHECK_MS, continue_opening};
+use super::start::{OWNERSHIP_CHECK_MS, continue_opening, store_settings};
 use crate::metrics::collecting::{Collecting, Sources};
 use crate::node::state::Ownership;
 use crate::node::{Node, Phase};
@@ -147,7 +147,11 @@ fn expire(node: &mut Node, now: Now, Budgets { upkeep, waits }: &mut Budgets<'_>
     let room = node.memory().room();
     // A stop and a hand-over wait until nothing is written any more.
     let may_write = node.phase == Phase::Running && !node.membership.is_paused();
-    let Some(Ownership { logs, metadata, shards, next_check, .. }) = &mut node.ownership else { return };
+    let Some(owned) = &mut node.ownership else { return };
+    if may_write && owned.has_unstored_settings {
+        store_settings(&node.settings, owned, now);
+    }
+    let Ownership { logs, metadata, shards, next_check, .. } = owned;
     if may_write {
         metadata.store_time(logs, now);
     }

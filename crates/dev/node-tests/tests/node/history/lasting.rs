@@ -219,7 +219,7 @@ fn a_damaged_history_stays_as_it_is_until_the_operator_deletes_it() {
     assert_eq!((state(&mut broker).0, size_bytes(&mut broker)), (ErrorCode::InvalidRecord, before));
     assert!(broker.counters().history.unwrap().is_damaged);
     broker.kill_and_set(&["milepost.history.max.bytes=0"]);
-    broker.kill_and_set(&[]);
+    broker.kill_and_set(&["milepost.history.max.bytes=100000000"]);
     broker.kill();
     assert_eq!(moves(&history(&mut broker), "g"), [(Start, None, Some(50)), (Reset, Some(50), Some(20))]);
 }
