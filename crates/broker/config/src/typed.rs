@@ -108,7 +108,7 @@ pub struct BrokerSettings {
     pub groups: milepost_groups::GroupSettings,
     /// What people may not expect, such as settings that were given and have no effect.
     pub notices: Vec<String>,
-    /// Users that the server creates when it starts, unless they exist.
+    /// Users that the server creates when it starts, unless they exist or were deleted.
     pub first_users: Vec<NewUser>,
     /// The sizes of turns.
     pub turns: TurnSizes,

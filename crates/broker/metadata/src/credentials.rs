@@ -1,6 +1,6 @@
 //! The credentials with which users log in.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -69,6 +69,8 @@ pub struct Credentials {
     /// names.
     by_key: BTreeMap<(i8, Secret), Arc<ScramCredential>>,
     pub(crate) secret: Option<Secret>,
+    /// The users from whom a password was deleted.
+    pub(crate) deleted: BTreeSet<String>,
 }
 
 impl Credentials {
@@ -91,6 +93,12 @@ impl Credentials {
             next.filter(|((other, _), _)| *other == mechanism).map(|(_, credential)| credential)
         };
         first_from(place).or_else(|| first_from(Secret::default()))
+    }
+
+    /// Whether a password of this user was ever deleted. The user may have another one now.
+    #[must_use]
+    pub fn was_deleted(&self, user: &str) -> bool {
+        self.deleted.contains(user)
     }
 
     /// Random bytes that nobody else knows, for answers about users who do not exist. `None` if no listener

@@ -10,7 +10,7 @@
 //! | 5 | jumps, deliveries and acknowledgements in the history of positions; protected groups |
 //! | 6 | version 3 of manifests: pieces, and chains of changes; jumps without a commit in the history of positions |
 //! | 7 | the requested replication factor of a topic |
-//! | 8 | the stored settings of retention have no defaults, and a single server has them too |
+//! | 8 | the stored settings of retention have no defaults, and a single server has them too; the metadata record DeletedUser |
 
 /// The level of data without a record of its level.
 pub(crate) const UNRECORDED_LEVEL: i16 = 1;
@@ -21,3 +21,5 @@ pub const FORMAT_LEVEL_MIN: i16 = 7;
 pub const FORMAT_LEVEL_MAX: i16 = 8;
 /// The first level at which the data stores only the settings that somebody has set.
 pub const GIVEN_SETTINGS_LEVEL: i16 = 8;
+/// The first level at which the data remembers the names of deleted users.
+pub const DELETED_USERS_LEVEL: i16 = 8;

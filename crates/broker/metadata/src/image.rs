@@ -124,6 +124,8 @@ pub enum MetadataRecord {
         /// The mechanism; see [`ScramCredential::mechanism`].
         mechanism: i8,
     },
+    /// See [`Credentials::was_deleted`].
+    DeletedUser(String),
     /// See [`Credentials::secret`].
     LoginSecret(Secret),
     /// The format level. It never decreases.
@@ -180,6 +182,7 @@ impl MetadataRecord {
             Self::ScramCredentialDeletion { user, mechanism } => {
                 records::Record::ScramCredentialDeletion(records::ScramUser { user, mechanism: *mechanism })
             }
+            Self::DeletedUser(user) => records::Record::DeletedUser(user),
             Self::FormatLevel(level) => records::Record::FormatLevel(*level),
             Self::Takeovers(all) => records::Record::Takeovers(all.clone()),
             Self::LoginSecret(secret) => records::Record::LoginSecret(SecretBytes(secret.expose())),
@@ -243,6 +246,7 @@ impl MetadataRecord {
             records::Record::ScramCredentialDeletion(records::ScramUser { user, mechanism }) => {
                 Self::ScramCredentialDeletion { user: user.to_owned(), mechanism }
             }
+            records::Record::DeletedUser(user) => Self::DeletedUser(user.to_owned()),
             records::Record::LoginSecret(secret) => Self::LoginSecret(Secret::new(secret.0)),
             records::Record::FormatLevel(level) => Self::FormatLevel(level),
             records::Record::Takeovers(all) => Self::Takeovers(all),
@@ -472,8 +476,8 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// Applies a record. Returns `None` if nobody has to react: to the known time, or to the deletion of a
-    /// topic that compaction has removed.
+    /// Applies a record. Returns `None` if nobody has to react: to the known time, to the name of a deleted
+    /// user, or to the deletion of a topic that compaction has removed.
     ///
     /// # Errors
     /// [`InvalidRecord`]. The image does not change then.
@@ -536,6 +540,10 @@ impl MetadataImage {
             MetadataRecord::ScramCredentialDeletion { user, mechanism } => {
                 let was_there = self.credentials.remove(user, *mechanism);
                 Ok(was_there.then(|| MetadataChange::CredentialDeleted(user.clone(), *mechanism)))
+            }
+            MetadataRecord::DeletedUser(user) => {
+                self.credentials.deleted.insert(user.clone());
+                Ok(None)
             }
             MetadataRecord::FormatLevel(level) => self.replay_level(*level).map(Some),
             MetadataRecord::Takeovers(all) => {

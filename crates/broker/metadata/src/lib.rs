@@ -22,7 +22,7 @@ pub use first_records::{
     DEFAULT_OFFSETS_PARTITIONS, DEFAULT_OFFSETS_SEGMENT_BYTES, FirstRecords, OFFSETS_TOPIC,
     new_offsets_topic, offsets_partition_config, random_uuid,
 };
-pub use format_level::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, GIVEN_SETTINGS_LEVEL};
+pub use format_level::{DELETED_USERS_LEVEL, FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, GIVEN_SETTINGS_LEVEL};
 pub use image::{
     BrokerConfigs, ClientEntity, ClientQuotas, EntityName, GroupConfigs, InvalidRecord, MetadataChange,
     MetadataImage, MetadataRecord, STORED_SETTINGS_KEY, Topic,

@@ -148,7 +148,9 @@ impl MetadataLog {
     /// By how much these records enlarge [`MetadataLog::settings_bytes`] at most.
     #[must_use]
     pub fn settings_growth_bytes(&self, records: &[MetadataRecord]) -> usize {
-        let sizes = records.iter().map(|record| self.proposed.settings_sizes(record));
+        // The name of a deleted user takes less than the credential that is deleted with it.
+        let growing = records.iter().filter(|record| !matches!(record, MetadataRecord::DeletedUser(_)));
+        let sizes = growing.map(|record| self.proposed.settings_sizes(record));
         sizes.map(|(before, after)| after.saturating_sub(before)).sum()
     }
 
@@ -196,6 +198,12 @@ impl MetadataLog {
         let log = logs.log(METADATA_PARTITION)?;
         let last = log.log_end_offset().plus(-1);
         (last >= log.high_watermark()).then_some(last)
+    }
+
+    /// The format level after all pending proposals. A new record follows them, so it may use that level.
+    #[must_use]
+    pub fn proposed_format_level(&self) -> i16 {
+        self.proposed.format_level()
     }
 
     /// Whether any proposal is pending.

@@ -100,6 +100,10 @@ pub(crate) fn first_records(
     for NewUser { name, hash, credential } in users {
         if credentials.scram_of(&name).any(|known| known.mechanism == mechanism_code(hash)) {
             tracing::info!("user {name:?} exists already and keeps its password");
+        } else if credentials.was_deleted(&name) {
+            tracing::warn!(
+                "not creating user {name:?}, who was deleted; remove the name from --add-scram, or use another one"
+            );
         } else {
             tracing::info!("creating user {name:?}");
             records.push(stored(&name, hash, credential));

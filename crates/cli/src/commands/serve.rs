@@ -74,16 +74,16 @@ pub(crate) struct Serve {
     ///
     /// With --kafka-environment, you configure the server like a Kafka container: `KAFKA_NUM_PARTITIONS` or
     /// `KAFKA_CFG_NUM_PARTITIONS` sets num.partitions. Variables that are not near the name of a setting
-    /// cause only a warning. The server also prints the startup message that Testcontainers waits for. milepost's container image sets this
-    /// flag.
+    /// cause only a warning. The server also prints the startup message that Testcontainers waits for.
+    /// milepost's container image sets this flag.
     #[arg(long, hide_short_help = true)]
     kafka_environment: bool,
     /// Create a SCRAM user when the server starts; repeatable
     ///
     /// --add-scram has the same syntax as in `kafka-storage format`:
-    /// `SCRAM-SHA-256=[name=alice,password=secret]`. If the user exists, the password does not change. Other
-    /// users of this machine can see the arguments of a process, so prefer the environment variable
-    /// MILEPOST_ADD_SCRAM, which takes one user.
+    /// `SCRAM-SHA-256=[name=alice,password=secret]`. If the user exists, the password does not change, and a
+    /// user who was deleted is not created again. Other users of this machine can see the arguments of a
+    /// process, so prefer the environment variable MILEPOST_ADD_SCRAM, which takes one user.
     #[arg(
         long,
         value_name = "USER",

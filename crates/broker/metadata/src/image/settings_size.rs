@@ -10,6 +10,8 @@ use crate::ScramCredential;
 const SET_BYTES: usize = 1_000;
 /// A credential in all tables, beside its name and its salt.
 const CREDENTIAL_BYTES: usize = 650;
+/// The name of a deleted user in all tables, beside its bytes.
+const DELETED_USER_BYTES: usize = 100;
 /// How many copies of a name the tables keep.
 const NAME_COPIES: usize = 4;
 
@@ -33,6 +35,9 @@ impl MetadataImage {
                 (credential(&new.user, new.mechanism), credential_bytes(new))
             }
             MetadataRecord::ScramCredentialDeletion { user, mechanism } => (credential(user, *mechanism), 0),
+            MetadataRecord::DeletedUser(user) if !self.credentials.was_deleted(user) => {
+                (0, deleted_user_bytes(user))
+            }
             _ => (0, 0),
         }
     }
@@ -59,4 +64,8 @@ fn value_set_bytes(name_bytes: usize, values: &BTreeMap<String, String>) -> usiz
 
 fn credential_bytes(credential: &ScramCredential) -> usize {
     CREDENTIAL_BYTES + NAME_COPIES * credential.user.len() + credential.salt.len()
+}
+
+pub(super) fn deleted_user_bytes(user: &str) -> usize {
+    DELETED_USER_BYTES + NAME_COPIES * user.len()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use milepost_model::{ProducerId, Secret, TopicId};
 
+use super::settings_size::deleted_user_bytes;
 use super::{BrokerConfigs, ClientQuotas, GroupConfigs, MetadataImage, MetadataRecord, Topic};
 
 /// The part of an image that a record changes, as it was before.
@@ -18,6 +19,8 @@ pub(crate) enum Undo {
     NextProducerId(ProducerId),
     LoginSecret(Option<Secret>),
     FormatLevel(i16),
+    /// The name that becomes that of a deleted user; `None` if it is one already.
+    DeletedUser(Option<String>),
 }
 
 impl MetadataImage {
@@ -61,6 +64,10 @@ impl MetadataImage {
             }
             MetadataRecord::ScramCredential(new) => credential(&new.user, new.mechanism),
             MetadataRecord::ScramCredentialDeletion { user, mechanism } => credential(user, *mechanism),
+            MetadataRecord::DeletedUser(user) if self.credentials.was_deleted(user) => {
+                Undo::DeletedUser(None)
+            }
+            MetadataRecord::DeletedUser(user) => Undo::DeletedUser(Some(user.clone())),
             MetadataRecord::LoginSecret(_) => Undo::LoginSecret(self.credentials.secret.clone()),
             MetadataRecord::FormatLevel(_) => Undo::FormatLevel(self.format_level),
             MetadataRecord::Takeovers(_) => Undo::Replay(MetadataRecord::Takeovers(self.takeovers.clone())),
@@ -77,6 +84,11 @@ impl MetadataImage {
                 if let Some(topic) = before {
                     self.undo(Undo::Replay(MetadataRecord::Topic(topic)));
                 }
+            }
+            Undo::DeletedUser(None) => {}
+            Undo::DeletedUser(Some(user)) => {
+                self.credentials.deleted.remove(&user);
+                self.settings_bytes -= deleted_user_bytes(&user);
             }
             Undo::ClusterId(id) => self.cluster_id = id,
             Undo::NextProducerId(id) => self.next_producer_id = id,

@@ -160,6 +160,7 @@ fn changes(number: u8) -> Vec<MetadataRecord> {
         MetadataRecord::Acl(acl()),
         MetadataRecord::ScramCredential(credential.into()),
         MetadataRecord::LoginSecret(secret),
+        MetadataRecord::DeletedUser("bob".to_owned()),
         MetadataRecord::FormatLevel(2),
         MetadataRecord::Takeovers(vec![takeover]),
     ]

@@ -8,7 +8,8 @@ use milepost_access::Acl;
 use milepost_config::random::{self, Random};
 use milepost_log::LogSet;
 use milepost_metadata::{
-    BrokerConfigs, ClientQuotas, GroupConfigs, MetadataLog, MetadataRecord, ProposeError, Topic,
+    BrokerConfigs, ClientQuotas, DELETED_USERS_LEVEL, GroupConfigs, MetadataLog, MetadataRecord,
+    ProposeError, Topic,
 };
 use milepost_model::{Now, Offset, TopicId};
 use milepost_wire::ErrorCode;
@@ -187,16 +188,27 @@ impl<'a> Controller<'a> {
         Ok(self.owned.as_ref().and_then(|(metadata, logs)| metadata.last_pending(logs)))
     }
 
-    /// Writes changes of credentials, all or none. Returns the position of the last record.
+    /// Writes changes of credentials, all or none, and the names of the users who lose one. Returns the
+    /// position of the last record.
     ///
     /// # Errors
     /// A refusal when nothing can be written now.
     pub(crate) fn change_credentials(
         &mut self,
         _: &ClusterPermit<'_>,
-        records: Vec<MetadataRecord>,
+        mut records: Vec<MetadataRecord>,
         now: Now,
     ) -> Result<Offset, Refusal> {
+        if self.log().is_some_and(|log| log.proposed_format_level() >= DELETED_USERS_LEVEL) {
+            let deleted = records.iter().filter_map(|record| match record {
+                MetadataRecord::ScramCredentialDeletion { user, .. } => {
+                    Some(MetadataRecord::DeletedUser(user.clone()))
+                }
+                _ => None,
+            });
+            let deleted: Vec<MetadataRecord> = deleted.collect();
+            records.extend(deleted);
+        }
         self.propose_all(records, now)
     }
 

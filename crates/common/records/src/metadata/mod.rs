@@ -19,6 +19,7 @@
 //! | 9 | BrokerConfigs | broker | configs |
 //! | 10 | FormatLevel | - | level |
 //! | 11 | Takeovers | - | epoch, time, server and cause of each |
+//! | 12 | DeletedUser | user | - |
 //!
 //! A Topic tombstone deletes the topic. A GroupConfigs or BrokerConfigs tombstone removes all of these
 //! settings, an Acl tombstone deletes the ACL, a ScramCredential tombstone deletes the credential, and a
@@ -30,6 +31,7 @@ mod broker_configs;
 mod client_quotas;
 mod cluster_id;
 mod configs;
+mod deleted_user;
 mod format_level;
 mod group_configs;
 mod login_secret;
@@ -95,6 +97,8 @@ pub enum Record<'a> {
     FormatLevel(i16),
     /// Type 11: the latest takeovers, oldest first.
     Takeovers(Vec<Takeover>),
+    /// Type 12: a password of this user was deleted once.
+    DeletedUser(&'a str),
     /// A type of a newer version. Later records may depend on it, so a start must not skip it.
     Unknown {
         /// The type.
@@ -163,6 +167,7 @@ impl<'a> Record<'a> {
             }
             format_level::TYPE => Self::FormatLevel(format_level::decode_value(present(value)?)?),
             takeovers::TYPE => Self::Takeovers(takeovers::decode_value(present(value)?)?),
+            deleted_user::TYPE => Self::DeletedUser(deleted_user::decode(&mut key, present(value)?)?),
             record_type => return Ok(Self::Unknown { record_type }),
         };
         key.finish()?;
@@ -197,6 +202,7 @@ impl<'a> Record<'a> {
             Self::FormatLevel(_) => put_i16(out, format_level::TYPE),
             Self::Takeovers(_) => put_i16(out, takeovers::TYPE),
             Self::LoginSecret(_) => put_i16(out, login_secret::TYPE),
+            Self::DeletedUser(user) => deleted_user::encode_key(user, out)?,
             Self::Unknown { record_type } => put_i16(out, *record_type),
         }
         Ok(())
@@ -222,6 +228,7 @@ impl<'a> Record<'a> {
             Self::BrokerConfigs(configs) => configs.encode_value(&mut out)?,
             Self::ClientQuotas(quotas) => quotas.encode_value(&mut out)?,
             Self::Acl(_) => acl::encode_value(&mut out),
+            Self::DeletedUser(_) => deleted_user::encode_value(&mut out),
             Self::ScramCredential(credential) => credential.encode_value(&mut out)?,
             Self::FormatLevel(level) => format_level::encode_value(*level, &mut out),
             Self::Takeovers(all) => takeovers::encode_value(all, &mut out)?,

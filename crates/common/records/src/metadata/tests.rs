@@ -111,6 +111,7 @@ fn golden_bytes() {
         Some(b"\0\0\0\0\x10\0\x05salt\x04key\x02k\0"),
     );
     is_golden(&Record::ScramCredentialDeletion(of), b"\0\x06\x06alice\x02", None);
+    is_golden(&Record::DeletedUser("bob"), b"\0\x0c\x04bob", Some(b"\0\0\0"));
     is_golden(&Record::LoginSecret(SecretBytes(b"random")), &[0, 7], Some(b"\0\0\x07random\0"));
 }
 

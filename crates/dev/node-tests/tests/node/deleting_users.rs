@@ -1,5 +1,7 @@
-//! The connections of a user who is deleted.
+//! A user who is deleted loses its connections, and stays deleted.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use milepost_login::MovedLogin;
 use milepost_node::{Admission, Session};
 use milepost_wire::ErrorCode;
@@ -84,4 +86,29 @@ fn a_login_from_an_earlier_owner_does_not_outlast_its_user() {
     let salt = milepost_model::SecretBytes(b"other");
     set(&mut broker, admin, ScramCredentialUpsertion { salt, ..upsertion("bob", &[2; 32]) });
     assert!(!resumed(&mut broker)[0], "a new user with the same name");
+}
+
+#[test]
+fn a_deleted_user_does_not_come_back_with_the_next_start() {
+    let knows_password = |broker: &mut Broker, user: &str| {
+        let (client, challenge) = challenge(broker, user);
+        authenticate(broker, client, &proof(user, &challenge, &PASSWORD)).is_ok()
+    };
+    let first_user = |user: &str| {
+        let password = BASE64.encode(PASSWORD);
+        format!("SCRAM-SHA-256=[name={user},salt=c2FsdA==,saltedpassword={password},iterations=4096]")
+    };
+    let mut broker = start(&[]);
+    broker.kill_and_add_user(&first_user("admin"));
+    assert!(knows_password(&mut broker, "admin"));
+
+    let other = log_in(&mut broker);
+    delete(&mut broker, other, "admin", 1);
+    broker.kill_and_add_user(&first_user("rescuer"));
+    assert!(!knows_password(&mut broker, "admin"));
+    assert!(knows_password(&mut broker, "rescuer"));
+
+    let other = log_in(&mut broker);
+    set(&mut broker, other, upsertion("admin", &PASSWORD));
+    assert!(knows_password(&mut broker, "admin"), "an administrator can use the name again");
 }

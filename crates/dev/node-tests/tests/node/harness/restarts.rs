@@ -163,6 +163,12 @@ impl Broker {
         self.kill();
     }
 
+    /// Kills the node, and starts it again with `--add-scram`.
+    pub(crate) fn kill_and_add_user(&mut self, user: &str) {
+        self.settings.add_first_user(user, &mut Bytes(self.starts)).expect("a valid user");
+        self.kill();
+    }
+
     /// Takes the node away. Its disk stays.
     pub(crate) fn take_node(&mut self) -> Node {
         self.node.take().expect("the node runs")
