@@ -2,13 +2,20 @@
 the same.
 """
 
+import contextlib
+import glob
 import os
 import subprocess
 
 import pytest
 
 from harness import batches, moving, wire, wire_consumer
-from harness.patience import PATIENCE_SECONDS
+from harness.beside import Brokers, asks_for_passwords
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.secured import SCRAM_MODULE
+from harness.server import free_port
+from harness.tools import Shell
 
 PARTITIONS = 7
 SETTINGS = {"offsets.topic.num.partitions": str(PARTITIONS), "group.consumer.assignment.interval.ms": "0"}
@@ -164,3 +171,70 @@ def test_there_and_back_again(kafka_server, new_server, moved_in):
         error, _, _ = wire_consumer.heartbeat(connection, "consumer", "m", before["consumer"][2])
         assert error == wire.NO_ERROR
         assert wire.produce(connection, "orders", 0, record)[:2] == (wire.NO_ERROR, 6)
+
+
+def test_an_import_denies_whom_kafka_denied_and_keeps_the_settings_of_topics(pytestconfig, new_server, moved_in, tools, tmp_path):
+    port = free_port()
+    security = asks_for_passwords([]) | {
+        "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+        "listener.name.users.scram-sha-256.sasl.jaas.config": f"{SCRAM_MODULE} required;",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    del security["listener.name.users.plain.sasl.jaas.config"]
+    brokers = Brokers(pytestconfig, str(tmp_path))
+    with contextlib.ExitStack() as stack:
+        stack.callback(brokers.end)
+        kafka = brokers.start(security | {"metadata.log.max.snapshot.interval.ms": "2000"}, f",USERS://localhost:{port}")
+        cli, shell = Cli(pytestconfig.getoption("--cli"), kafka), Shell(tools, kafka)
+
+        def reads(user, topic):
+            """The records that a user gets, or `None`."""
+            file = tmp_path / "client.properties"
+            file.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.username={user}\nsasl.password=secret\n")
+            ran = cli.run("consume", topic, "--until-end", "--bootstrap", f"localhost:{port}", "--client-config", str(file))
+            return ran.out.split() if ran.code == 0 else None
+
+        def access():
+            return {(user, topic): reads(user, topic) for user in ("alice", "bob", "gone") for topic in ("salaries", "menu")}
+
+        def set_user(name, *change):
+            shell("kafka-configs", "--alter", "--entity-type", "users", "--entity-name", name, *change)
+
+        def set_acl(change, permission, user, topic):
+            shell("kafka-acls", change, "--force", f"--{permission}-principal", f"User:{user}", "--operation", "Read", "--topic", topic)
+
+        shell.create("salaries", retention_ms=7776000000, cleanup_policy="compact,delete")
+        shell.create("menu")
+        for topic in ("salaries", "menu"):
+            shell.type_records(topic, f"key:{topic}", keys=True)
+        cli.run("group", "create", "g", "earliest", "--topic", "menu", "--yes").ok()
+        for user in ("alice", "gone"):
+            set_user(user, "--add-config", "SCRAM-SHA-256=[password=secret]")
+        set_acl("--add", "allow", "*", "salaries")
+        set_acl("--add", "deny", "alice", "menu")
+        snapshots = lambda: set(glob.glob(f"{kafka.data}/__cluster_metadata-0/*.checkpoint"))
+        earlier = snapshots()
+        wait_until(lambda: snapshots() - earlier, "Kafka wrote no snapshot")
+        assert kafka.stop() in (0, 143)
+
+        # The rest is only in the log after the snapshot.
+        del kafka.settings["metadata.log.max.snapshot.interval.ms"]
+        kafka.start()
+        set_user("bob", "--add-config", "SCRAM-SHA-256=[password=secret]")
+        set_user("gone", "--delete-config", "SCRAM-SHA-256")
+        set_acl("--remove", "deny", "alice", "menu")
+        set_acl("--add", "deny", "bob", "salaries")
+        expected = {("alice", "salaries"): ["salaries"], ("alice", "menu"): ["menu"], ("bob", "menu"): ["menu"]}
+        expected |= {("bob", "salaries"): None, ("gone", "salaries"): None, ("gone", "menu"): None}
+        wait_until(lambda: access() == expected)
+        assert kafka.stop() in (0, 143)
+
+    plain = free_port()
+    ours = new_server(settings=security | {"listeners": f"PLAINTEXT://127.0.0.1:{plain},USERS://localhost:{port}"})
+    ours.port = plain
+    done = moved_in(kafka.data, ours.data)
+    assert done.returncode == 0 and "imported 2 ACLs and 2 users" in done.stdout, done
+    ours.start()
+    assert access() == expected
+    described = Shell(tools, ours)("kafka-configs", "--describe", "--topic", "salaries").out
+    assert "retention.ms=7776000000" in described and "cleanup.policy=compact,delete" in described

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Marker, build_marker, stamp};
 use milepost_config::Loader;
-use milepost_data_folder::import::{Import, ImportError, Imported, Mode, Scope, Unclean, import};
+use milepost_data_folder::import::{Import, ImportError, Imported, Mode, NoMetadata, Scope, Unclean, import};
 use milepost_engine::{FlushMode, LocalEngine, LocalSettings};
 use milepost_groups::partition_for;
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, LogSettings};
@@ -18,6 +18,8 @@ use milepost_model::{
 use milepost_records::offsets::{OffsetCommitKey, OffsetCommitValue, Record};
 use milepost_server::{SystemClock, SystemRandom};
 use tempfile::TempDir;
+
+mod kraft;
 
 const ORDERS: TopicId = TopicId(*b"topic id: orders");
 const OFFSETS: TopicId = TopicId(*b"topic id:offsets");
@@ -71,6 +73,7 @@ impl Source {
             to: to.to_owned(),
             scope: Scope::Everything,
             unclean: Unclean::Refuse,
+            no_metadata: NoMetadata::Accept,
             mode: Mode::Write,
         }
     }
@@ -187,7 +190,7 @@ fn batches_keep_their_bytes_offsets_and_epochs() {
     assert!(image.next_producer_id() > ProducerId(5000), "no producer of before is met again");
     let topic = image.topic("orders").unwrap();
     assert_eq!((topic.id, topic.partition_count), (ORDERS, 2));
-    assert_eq!(topic.configs["retention.ms"], "-1");
+    assert_eq!([&topic.configs["retention.ms"], &topic.configs["retention.bytes"]], ["-1", "-1"]);
     let offsets = image.topic(OFFSETS_TOPIC).unwrap();
     assert_eq!((offsets.id, offsets.partition_count, offsets.is_internal), (OFFSETS, 4, true));
     assert!(logs.leader_epoch() > LeaderEpoch(7), "a committed offset has seen epoch 7");

@@ -8,6 +8,9 @@ use std::sync::Arc;
 use milepost_model::Secret;
 use milepost_records::metadata as records;
 
+/// The size of [`Credentials::secret`].
+pub const LOGIN_SECRET_BYTES: usize = 32;
+
 /// What checks the password of a user with SCRAM. Neither keys nor salt are printed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ScramCredential {

@@ -197,7 +197,15 @@ impl MetadataRecord {
     /// # Errors
     /// [`InvalidRecord::Malformed`], [`InvalidRecord::UnknownType`].
     pub fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Self, InvalidRecord> {
-        Ok(match records::Record::decode(key, value)? {
+        Self::from_record(records::Record::decode(key, value)?)
+    }
+
+    /// Copies a decoded record.
+    ///
+    /// # Errors
+    /// [`InvalidRecord::Malformed`], [`InvalidRecord::UnknownType`].
+    pub fn from_record(record: records::Record<'_>) -> Result<Self, InvalidRecord> {
+        Ok(match record {
             records::Record::Topic(topic) => Self::Topic(Arc::new(Topic {
                 id: topic.id,
                 name: topic.name.to_owned(),

@@ -17,7 +17,7 @@ mod known_time;
 mod load;
 mod metadata_log;
 
-pub use credentials::{Credentials, ScramCredential};
+pub use credentials::{Credentials, LOGIN_SECRET_BYTES, ScramCredential};
 pub use first_records::{
     DEFAULT_OFFSETS_PARTITIONS, DEFAULT_OFFSETS_SEGMENT_BYTES, FirstRecords, OFFSETS_TOPIC,
     new_offsets_topic, offsets_partition_config, random_uuid,

@@ -10,7 +10,9 @@ use milepost_login::scram::{Credential, Example, Hash, Iterations, NONCE_BYTES, 
 use milepost_login::{
     Authenticated, Framing, Handshake, Kind, MovedLogin, NewUser, Refusal, Step, TokenError, TokenUser, Users,
 };
-use milepost_metadata::{Credentials, MetadataChange, MetadataLog, MetadataRecord, ScramCredential};
+use milepost_metadata::{
+    Credentials, LOGIN_SECRET_BYTES, MetadataChange, MetadataLog, MetadataRecord, ScramCredential,
+};
 use milepost_model::{Now, Secret};
 use milepost_wire::ApiKey;
 
@@ -19,9 +21,6 @@ use crate::access::Principal;
 use crate::audit::writer::Audit;
 use crate::connections::table::Connections;
 use crate::quotas::Quotas;
-
-/// Bytes of the secret for answers about users who do not exist.
-const SECRET_BYTES: usize = 32;
 
 /// What happened to logins. Kafka's metrics have the same names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -113,7 +112,7 @@ pub(crate) fn first_records(
     let has_scram =
         |login: &LoginSettings| login.policy.offers.iter().any(|offer| offer.mechanism.hash().is_some());
     if credentials.secret().is_none() && logins.any(has_scram) {
-        let mut secret = [0; SECRET_BYTES];
+        let mut secret = [0; LOGIN_SECRET_BYTES];
         random.fill(&mut secret);
         records.push(MetadataRecord::LoginSecret(Secret::new(secret)));
     }

@@ -9,7 +9,8 @@ use milepost_config::Loader;
 use milepost_config::random::Random as _;
 use milepost_data_folder::backup::Copied;
 use milepost_data_folder::import::{
-    self, Import as Order, Imported, Mode, Progress, Scope, Stage, Unclean, is_data_folder, read_data_folder,
+    self, Import as Order, Imported, Mode, NoMetadata, Progress, Scope, Stage, Unclean, is_data_folder,
+    read_data_folder,
 };
 use milepost_engine_shared::VolumeSettings;
 use milepost_kafka_admin::counted;
@@ -49,6 +50,12 @@ pub(crate) struct Import {
     /// With --accept-unclean, milepost imports each partition up to its last complete record batch.
     #[arg(long)]
     accept_unclean: bool,
+    /// Import even if the folder lacks Kafka's metadata log
+    ///
+    /// The ACLs, SCRAM users and topic settings are in the folder __cluster_metadata-0. Without it, the
+    /// result has no ACLs and no users, and its topics keep all records.
+    #[arg(long)]
+    accept_no_metadata: bool,
     /// Read and check everything, but write nothing
     #[arg(long)]
     dry_run: bool,
@@ -83,6 +90,7 @@ fn into_folder(import: &Import, to: &Path, meter: &mut Meter) -> Result<Imported
         to: to.to_owned(),
         scope: if import.offsets_only { Scope::OffsetsOnly } else { Scope::Everything },
         unclean: if import.accept_unclean { Unclean::Accept } else { Unclean::Refuse },
+        no_metadata: if import.accept_no_metadata { NoMetadata::Accept } else { NoMetadata::Refuse },
         mode: import.mode(),
     };
     let settings = Loader::default().finish().map_err(|error| Failure::Usage(error.to_string()))?;
@@ -191,6 +199,13 @@ fn sentences(import: &Import, imported: &Imported) -> String {
         counted(partitions, "partition"),
         imported.bytes
     );
+    if imported.acls + imported.users > 0 {
+        text += &format!(
+            "{verb} {} and {}; give the server Kafka's settings for listeners and the authorizer\n",
+            counted(imported.acls, "ACL"),
+            counted(imported.users, "user")
+        );
+    }
     for torn in &imported.torn_ends {
         text += &format!(
             "skipped: {} from byte {} on, because the batch there is incomplete\n",
@@ -214,9 +229,8 @@ fn sentences(import: &Import, imported: &Imported) -> String {
             counted(imported.open_transactions, "transaction")
         );
     }
-    if !imported.topics.is_empty() && !is_data_folder(&import.from) {
-        text += "the folder of a broker does not contain topic settings. The imported topics have retention.ms=-1, so they \
-                 keep all records until you change it\n";
+    if !is_data_folder(&import.from) {
+        text += &sentences_on_settings(imported);
     }
     if !import.dry_run && import.store.is_some() {
         // The text does not repeat the address of the store, which may contain a password.
@@ -225,6 +239,25 @@ fn sentences(import: &Import, imported: &Imported) -> String {
     } else if !import.dry_run {
         let flag = quote::flag("--data-dir", &import.data_dir.to_string_lossy());
         text += &format!("to start the server: {}\n", quote::command("serve", [], &flag));
+    }
+    text
+}
+
+fn sentences_on_settings(imported: &Imported) -> String {
+    let mut text = String::new();
+    for (topic, name) in &imported.skipped_settings {
+        text += &format!("skipped: the setting {name} of topic {topic}, which milepost does not accept\n");
+    }
+    let unknown = imported.topics_without_settings.len();
+    if unknown > 0 {
+        text += &format!(
+            "found no settings for {}; retention.ms=-1 and retention.bytes=-1 keep all records there until you change them\n",
+            counted(unknown, "topic")
+        );
+    }
+    if unknown < imported.topics.len() {
+        text += "topics without a retention keep all records until you set log.retention.ms; the folder does not have \
+                 Kafka's configuration file\n";
     }
     text
 }

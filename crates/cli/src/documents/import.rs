@@ -23,6 +23,10 @@ pub(crate) struct Import {
     offsets_partitions: usize,
     /// The topics.
     topics: Vec<Topic>,
+    /// Number of ACLs.
+    acls: usize,
+    /// Number of SCRAM users.
+    users: usize,
     /// Number of bytes that were read.
     bytes: u64,
     /// Number of transactions that did not end; their offsets stay pending.
@@ -69,6 +73,8 @@ impl Import {
             committed_offsets: imported.committed_offsets,
             offsets_partitions: imported.offsets_partitions,
             topics: topics.collect(),
+            acls: imported.acls,
+            users: imported.users,
             bytes: imported.bytes,
             open_transactions: imported.open_transactions,
             missing_topics: imported.missing_topics.clone(),

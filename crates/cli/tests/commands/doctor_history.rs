@@ -116,7 +116,7 @@ pub(crate) fn server_with_old_records(
     fs::write(from.join(".kafka_cleanshutdown"), "{}").unwrap();
     let data = folder.path().join("data");
     let (from, data) = (from.to_str().unwrap(), data.to_str().unwrap());
-    run_alone(&["import", "--from", from, "--data-dir", data], folder.path()).ok();
+    run_alone(&["import", "--from", from, "--data-dir", data, "--accept-no-metadata"], folder.path()).ok();
     Server::start_in(folder)
 }
 

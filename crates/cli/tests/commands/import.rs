@@ -39,6 +39,10 @@ fn the_data_folder_of_a_broker_is_imported_and_served() {
         let arguments = [&["import", "--from", from, "--data-dir", data.to_str().unwrap()], flags].concat();
         run_alone(&arguments, folder.path())
     };
+    let refused = import(&[]);
+    assert_eq!(refused.code, 1);
+    assert!(refused.stderr.contains("accept the loss with --accept-no-metadata"), "{}", refused.stderr);
+    let import = |flags: &[&str]| import(&[flags, &["--accept-no-metadata"]].concat());
     let said = import(&["--dry-run"]).ok();
     assert!(said.starts_with("would import 0 committed offsets of 0 groups from 1 partition "), "{said}");
     assert!(!data.exists());
@@ -107,8 +111,8 @@ fn server_with(commits: &[Commit]) -> Server {
     let from = brokers_folder(folder.path());
     commit(&from, commits);
     let data = folder.path().join("data");
-    let arguments = ["import", "--from", from.to_str().unwrap(), "--data-dir", data.to_str().unwrap()];
-    run_alone(&arguments, folder.path()).ok();
+    let (from, data) = (from.to_str().unwrap(), data.to_str().unwrap());
+    run_alone(&["import", "--from", from, "--data-dir", data, "--accept-no-metadata"], folder.path()).ok();
     Server::start_in(folder)
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use milepost_config::Loader;
-use milepost_data_folder::import::{Import, Mode, Scope, Unclean, import};
+use milepost_data_folder::import::{Import, Mode, NoMetadata, Scope, Unclean, import};
 use milepost_server::{SystemClock, SystemRandom};
 use tempfile::tempdir;
 
@@ -20,13 +20,14 @@ pub(crate) const TARGET: Target = Target {
 };
 
 /// The files of a folder, with a valid content of each.
-const FILES: [(&str, &[u8]); 6] = [
+const FILES: [(&str, &[u8]); 7] = [
     ("__consumer_offsets-0/00000000000000000000.log", b""),
     ("orders-0/00000000000000000000.log", b""),
     ("orders-0/partition.metadata", b"version: 0\ntopic_id: dG9waWMgaWQ6IG9yZGVycw\n"),
     ("meta.properties", b"version=1\ncluster.id=a-cluster\nnode.id=1\n"),
     ("log-start-offset-checkpoint", b"0\n1\norders 0 0\n"),
     (".kafka_cleanshutdown", b"{\"version\":0,\"brokerEpoch\":5}"),
+    ("__cluster_metadata-0/00000000000000000000.log", b""),
 ];
 
 fn parse(input: &[u8]) {
@@ -41,6 +42,7 @@ fn parse(input: &[u8]) {
         to: folder.path().join("imported"),
         scope: Scope::Everything,
         unclean: Unclean::Accept,
+        no_metadata: NoMetadata::Accept,
         mode: Mode::CheckOnly,
     };
     let settings = Loader::default().finish().expect("the defaults are valid");

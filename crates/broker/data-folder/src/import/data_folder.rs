@@ -3,6 +3,7 @@
 //! The logs start and stop once on a folder that only seems to change. Afterwards one checkpoint has
 //! everything.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
@@ -76,7 +77,10 @@ fn start_and_stop(
     let (mut logs, _) = LogSet::open(open()?, LogSettings::default(), now)?;
 
     let metadata = MetadataLog::load(&mut logs)?;
+    let users: BTreeSet<&String> = metadata.image().credentials().scram().map(|scram| &scram.user).collect();
     let mut found = Imported {
+        acls: metadata.image().acls().iter().count(),
+        users: users.len(),
         cluster_id: metadata.image().cluster_id().map(str::to_owned),
         format_level: metadata.image().format_level().max(FORMAT_LEVEL_MIN),
         ..Imported::default()

@@ -46,6 +46,21 @@ pub enum ImportError {
         .0.display()
     )]
     Unclean(PathBuf),
+    /// The folder lacks the metadata log.
+    #[error(
+        "{} has no metadata log, so the import would lose all ACLs, users and topic settings; copy the folder \
+         __cluster_metadata-0 from Kafka's metadata.log.dir into it, or accept the loss with --accept-no-metadata",
+        .0.display()
+    )]
+    NoKraft(PathBuf),
+    /// The metadata log is incomplete, or has a record that this version does not understand.
+    #[error("cannot read Kafka's metadata in {}: {reason}", path.display())]
+    Kraft {
+        /// The segment or snapshot.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
     /// The broker was stopped in the middle of replacing a segment.
     #[error("{} was left behind when a crash interrupted the log cleaner; start and stop the broker once more", .0.display())]
     HalfCleaned(PathBuf),

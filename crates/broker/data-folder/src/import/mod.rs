@@ -12,6 +12,7 @@
 mod batches;
 mod data_folder;
 mod error;
+mod kraft;
 mod salvage;
 mod source;
 mod survey;
@@ -28,6 +29,7 @@ pub use milepost_log::{read_covered, read_files};
 pub use salvage::{AbortedTransaction, Damaged, LostOffsets, ReadFile, Salvaged, salvage};
 pub use source::is_brokers_folder;
 
+use kraft::KafkaMetadata;
 use milepost_config::BrokerSettings;
 use milepost_config::random::Random;
 
@@ -42,6 +44,8 @@ pub struct Import {
     pub scope: Scope,
     /// Whether to accept a broker that did not stop cleanly.
     pub unclean: Unclean,
+    /// Whether to accept a folder without Kafka's metadata log.
+    pub no_metadata: NoMetadata,
     /// Whether to write anything.
     pub mode: Mode,
 }
@@ -61,6 +65,15 @@ pub enum Unclean {
     /// The folder is refused.
     Refuse,
     /// The folder is accepted. The import ends each log after its last whole batch.
+    Accept,
+}
+
+/// Whether topics are imported from a folder without Kafka's metadata log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NoMetadata {
+    /// The folder is refused.
+    Refuse,
+    /// The result has no ACLs and no users, and its topics keep all records.
     Accept,
 }
 
@@ -110,6 +123,14 @@ pub struct Imported {
     pub committed_offsets: usize,
     /// The names of the users' topics, each with its number of partitions.
     pub topics: Vec<(String, usize)>,
+    /// The number of ACLs.
+    pub acls: usize,
+    /// The number of SCRAM users.
+    pub users: usize,
+    /// The topics whose settings are unknown. They keep all records.
+    pub topics_without_settings: Vec<String>,
+    /// The settings that milepost does not accept, each with its topic before it.
+    pub skipped_settings: Vec<(String, String)>,
     /// The size of all batches.
     pub bytes: u64,
     /// Open transactions: one for each producer and partition.
@@ -133,8 +154,9 @@ pub fn import(
     random: &mut dyn Random,
     tell: &mut dyn FnMut(Progress),
 ) -> Result<Imported, ImportError> {
-    let source = source::find(&import.from, import.scope, import.unclean)?;
-    let survey = survey::survey(&source, tell)?;
+    let source = source::find(import, &settings.values)?;
+    let mut survey = survey::survey(&source, tell)?;
+    survey.torn_ends.extend(source.metadata.as_ref().and_then(|metadata| metadata.torn_end.clone()));
     if import.unclean == Unclean::Refuse
         && let Some(torn) = survey.torn_ends.first()
     {
@@ -147,8 +169,22 @@ pub fn import(
     if import.mode == Mode::Write {
         target::write(&import.to, &source, &survey, settings, target::ImportContext { clock, random, tell })?;
     }
+
+    let mut topics_without_settings = Vec::new();
+    let mut skipped_settings = Vec::new();
+    for topic in &source.topics {
+        let Some(configs) = &topic.configs else {
+            topics_without_settings.push(topic.name.clone());
+            continue;
+        };
+        skipped_settings.extend(configs.skipped.iter().map(|name| (topic.name.clone(), name.clone())));
+    }
     Ok(Imported {
-        format_level: milepost_metadata::FORMAT_LEVEL_MIN,
+        format_level: milepost_metadata::FORMAT_LEVEL_MAX,
+        acls: source.metadata.as_ref().map_or(0, KafkaMetadata::acl_count),
+        users: source.metadata.as_ref().map_or(0, KafkaMetadata::user_count),
+        topics_without_settings,
+        skipped_settings,
         cluster_id: source.cluster_id,
         offsets_partitions: source.offsets.partitions.len(),
         groups: survey.groups,

@@ -59,7 +59,7 @@ use milepost_metadata::{METADATA_DIRECTORY, METADATA_PARTITION, MetadataLog, Met
 use milepost_model::{Now, Offset, ProducerId, TopicPartition};
 
 use super::error::append_error;
-use super::target::{PRODUCER_ID_GAP, TOPICS_PER_BATCH, Target};
+use super::target::{PRODUCER_ID_GAP, Target};
 use super::{ImportError, Progress, Stage};
 use commits::Commit;
 use moment::{Journal, Moment};
@@ -242,11 +242,7 @@ impl Salvager<'_, '_> {
         let next_producer_id = ProducerId(image.next_producer_id().0.saturating_add(PRODUCER_ID_GAP));
         let mut records = vec![MetadataRecord::ProducerIdBlock { next_producer_id }];
         records.extend(self.topics.lost_records(image, self.journal, partitions, commits, settings));
-
-        for batch in records.chunks(TOPICS_PER_BATCH) {
-            self.target.metadata.propose(&mut self.target.logs, batch.to_vec(), self.now)?;
-        }
-        self.target.settle("the metadata")
+        self.target.write_metadata(records)
     }
 
     /// Copies the partitions of all topics, deletes the commits for topics that are gone, and fences the

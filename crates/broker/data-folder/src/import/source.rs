@@ -8,18 +8,23 @@ use std::path::{Path, PathBuf};
 
 use milepost_model::{Offset, PartitionIndex, TopicId};
 
-use super::{ImportError, Scope, Unclean};
-use milepost_config::topics;
+use super::kraft::{KafkaMetadata, TopicConfigs};
+use super::{Import, ImportError, NoMetadata, Scope, Unclean};
+use milepost_config::{Values, topics};
 use milepost_metadata::OFFSETS_TOPIC;
 
 /// Kafka's internal topics that are not imported.
-const LEFT_OUT: [&str; 3] = ["__cluster_metadata", "__transaction_state", "__share_group_state"];
+const LEFT_OUT: [&str; 2] = ["__transaction_state", "__share_group_state"];
+const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The maximum size of a text file beside the segments.
 const TEXT_FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// The topics in the folder.
 pub(super) struct Source {
     pub(super) cluster_id: Option<String>,
+    pub(super) node_id: Option<String>,
+    /// `None` if the folder has no metadata log, or only the offsets are imported.
+    pub(super) metadata: Option<KafkaMetadata>,
     pub(super) offsets: SourceTopic,
     /// Users' topics, by name.
     pub(super) topics: Vec<SourceTopic>,
@@ -34,6 +39,8 @@ pub(super) struct SourceTopic {
     pub(super) id: Option<TopicId>,
     /// In order, from 0 on, without gaps.
     pub(super) partitions: Vec<SourcePartition>,
+    /// `None` if its settings are unknown.
+    pub(super) configs: Option<TopicConfigs>,
 }
 
 /// A partition's folder.
@@ -59,14 +66,16 @@ pub fn is_brokers_folder(folder: &Path) -> bool {
 }
 
 /// Finds the topics in a folder.
-pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Source, ImportError> {
+pub(super) fn find(import: &Import, defaults: &Values) -> Result<Source, ImportError> {
+    let &Import { from: ref folder, scope, unclean, no_metadata, .. } = import;
     if super::is_data_folder(folder) {
-        return Err(ImportError::Ours(folder.to_owned()));
+        return Err(ImportError::Ours(folder.clone()));
     }
-    let cluster_id = cluster_id(folder)?;
+    let cluster_id = meta_property(folder, "cluster.id")?;
+    let node_id = meta_property(folder, "node.id")?;
     // Folders of partitions alone do not show how their broker stopped.
     if cluster_id.is_some() && unclean == Unclean::Refuse && !folder.join(".kafka_cleanshutdown").exists() {
-        return Err(ImportError::Unclean(folder.to_owned()));
+        return Err(ImportError::Unclean(folder.clone()));
     }
 
     let log_starts = log_starts(folder)?;
@@ -82,8 +91,14 @@ pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Sour
         }
     }
 
-    let offsets = found.remove(OFFSETS_TOPIC).ok_or_else(|| ImportError::NoOffsets(folder.to_owned()))?;
+    let offsets = found.remove(OFFSETS_TOPIC).ok_or_else(|| ImportError::NoOffsets(folder.clone()))?;
     let offsets = check_topic(OFFSETS_TOPIC.to_owned(), offsets)?;
+
+    found.remove(METADATA_TOPIC);
+    let metadata = if scope == Scope::Everything { KafkaMetadata::read(folder)? } else { None };
+    if scope == Scope::Everything && metadata.is_none() && no_metadata == NoMetadata::Refuse {
+        return Err(ImportError::NoKraft(folder.clone()));
+    }
 
     let mut topics = Vec::new();
     let mut left_out = Vec::new();
@@ -91,10 +106,14 @@ pub(super) fn find(folder: &Path, scope: Scope, unclean: Unclean) -> Result<Sour
         if LEFT_OUT.contains(&name.as_str()) {
             left_out.push(name);
         } else if scope == Scope::Everything {
-            topics.push(check_topic(name, partitions)?);
+            let mut topic = check_topic(name, partitions)?;
+            if let (Some(metadata), Some(id)) = (&metadata, topic.id) {
+                topic.configs = metadata.topic_configs(id, defaults);
+            }
+            topics.push(topic);
         }
     }
-    Ok(Source { cluster_id, offsets, topics, left_out })
+    Ok(Source { cluster_id, node_id, metadata, offsets, topics, left_out })
 }
 
 /// The topic and the partition of a folder such as `topic-7`. `None` for other names, also for the rest of a
@@ -131,7 +150,7 @@ fn check_topic(name: String, found: BTreeMap<i32, SourcePartition>) -> Result<So
         }
         id = present;
     }
-    Ok(SourceTopic { name, id, partitions })
+    Ok(SourceTopic { name, id, partitions, configs: None })
 }
 
 /// The topic id in a file `partition.metadata`. `None` if the file does not exist.
@@ -146,11 +165,11 @@ fn topic_id(path: &Path) -> Result<Option<TopicId>, ImportError> {
     }
 }
 
-/// The id of the cluster, if the folder contains it.
-fn cluster_id(folder: &Path) -> Result<Option<String>, ImportError> {
+/// A value of the file `meta.properties`, if the folder contains it.
+fn meta_property(folder: &Path, name: &str) -> Result<Option<String>, ImportError> {
     let text = read_text(&folder.join("meta.properties"))?.unwrap_or_default();
-    let id = text.lines().find_map(|line| line.trim().strip_prefix("cluster.id="));
-    Ok(id.map(|id| id.trim().to_owned()).filter(|id| !id.is_empty()))
+    let value = text.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix('='));
+    Ok(value.map(|value| value.trim().to_owned()).filter(|value| !value.is_empty()))
 }
 
 /// Reads the file `log-start-offset-checkpoint`: a version, a count, then a line for each partition.

@@ -13,8 +13,11 @@ use milepost_engine::{FlushMode, LocalEngine, LocalSettings, restore_epoch};
 use milepost_log::{
     AppendOrigin, FirstBatch, IsolationLevel, LogKind, LogSet, PartitionConfig, read_covered,
 };
-use milepost_metadata::{MetadataLog, MetadataRecord, Topic, new_offsets_topic, offsets_partition_config};
-use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Timestamp, TopicPartition};
+use milepost_metadata::{
+    BrokerConfigs, FORMAT_LEVEL_MAX, LOGIN_SECRET_BYTES, MetadataLog, MetadataRecord, STORED_SETTINGS_KEY,
+    Topic, new_offsets_topic, offsets_partition_config,
+};
+use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Secret, Timestamp, TopicPartition};
 
 use super::batches::Batches;
 use super::error::{append_error, read_error};
@@ -27,8 +30,8 @@ use milepost_config::{BrokerSettings, broker_setting};
 
 /// The most bytes that wait for a round.
 const ROUND_BYTES: u64 = 4 << 20;
-/// The number of topics that one batch of metadata creates.
-pub(super) const TOPICS_PER_BATCH: usize = 500;
+/// The size of its records at which a batch of metadata ends.
+const METADATA_BATCH_BYTES: usize = 256 << 10;
 /// The distance between the highest known producer id and the first new one. Brokers reserve blocks of 1000
 /// ids that no record shows yet, and the producers that have them may continue here.
 pub(super) const PRODUCER_ID_GAP: i64 = 1_000_000;
@@ -87,6 +90,7 @@ pub(super) fn write(
     }
     target.settle("the partitions")?;
 
+    target.write_metadata(settings_and_access(source, random))?;
     let cluster_id = source.cluster_id.clone().unwrap_or_else(|| random::uuid(random).to_string());
     target.make_topics(topics, cluster_id, survey.highest_producer)?;
     target.stop()
@@ -106,11 +110,36 @@ fn new_topics(source: &Source, settings: &BrokerSettings, random: &mut dyn Rando
         partition_count: count(topic),
         replication_factor: None,
         is_internal: false,
-        // The folders of partitions do not contain the settings of the topic, so nothing may be deleted by
-        // its age.
-        configs: BTreeMap::from([("retention.ms".to_owned(), "-1".to_owned())]),
+        configs: match &topic.configs {
+            Some(configs) => configs.accepted.clone(),
+            None => without_limit(&["retention.bytes", "retention.ms"]),
+        },
     }));
     topics
+}
+
+/// The records that come before the topics, so that no topic ever exists without its ACLs.
+fn settings_and_access(source: &Source, random: &mut dyn Random) -> Vec<MetadataRecord> {
+    let mut records = vec![MetadataRecord::FormatLevel(FORMAT_LEVEL_MAX)];
+    let Some(metadata) = &source.metadata else { return records };
+
+    // The retention in the broker's own configuration file is unknown, and may be longer than the default.
+    let configs = without_limit(&["log.retention.ms"]);
+    let stored = BrokerConfigs { broker: STORED_SETTINGS_KEY.to_owned(), configs };
+    records.push(MetadataRecord::BrokerConfigs(Arc::new(stored)));
+    records.extend(metadata.retention_record(source.node_id.as_deref()));
+    records.extend(metadata.access_records());
+    if metadata.user_count() > 0 {
+        // A cluster insists on authentication only once its data has this secret.
+        let mut secret = [0; LOGIN_SECRET_BYTES];
+        random.fill(&mut secret);
+        records.push(MetadataRecord::LoginSecret(Secret::new(secret)));
+    }
+    records
+}
+
+fn without_limit(names: &[&str]) -> BTreeMap<String, String> {
+    names.iter().map(|name| ((*name).to_owned(), "-1".to_owned())).collect()
 }
 
 impl<'a> Target<'a> {
@@ -238,8 +267,24 @@ impl<'a> Target<'a> {
             records.insert(0, MetadataRecord::ProducerIdBlock { next_producer_id });
         }
         records.push(MetadataRecord::ClusterId(cluster_id));
-        for batch in records.chunks(TOPICS_PER_BATCH) {
-            self.metadata.propose(&mut self.logs, batch.to_vec(), (self.clock)())?;
+        self.write_metadata(records)
+    }
+
+    /// Appends records to the metadata log, and makes them durable.
+    pub(super) fn write_metadata(&mut self, records: Vec<MetadataRecord>) -> Result<(), ImportError> {
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
+        for record in records {
+            let (key, value) = record.encode().map_err(|error| ImportError::write("the metadata", error))?;
+            batch_bytes += key.len() + value.map_or(0, |value| value.len());
+            batch.push(record);
+            if batch_bytes >= METADATA_BATCH_BYTES {
+                self.metadata.propose(&mut self.logs, std::mem::take(&mut batch), (self.clock)())?;
+                batch_bytes = 0;
+            }
+        }
+        if !batch.is_empty() {
+            self.metadata.propose(&mut self.logs, batch, (self.clock)())?;
         }
         self.settle("the metadata")
     }

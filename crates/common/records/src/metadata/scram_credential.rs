@@ -43,7 +43,7 @@ impl fmt::Debug for ScramCredential<'_> {
 }
 
 impl<'a> ScramUser<'a> {
-    pub(super) fn decode(key: &mut Reader<'a>) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(key: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let user = key.string(Format::Flexible, "user")?;
         let mechanism = key.i8("mechanism")?;
         if !MECHANISMS.contains(&mechanism) {
