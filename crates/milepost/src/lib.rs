@@ -60,8 +60,9 @@
 //!
 //! # Expiry
 //!
-//! The library never expires offsets. A server that opens the folder does, `offsets.retention.minutes` after
-//! the last commit; with the last offset of a group it also removes the group and its generation.
+//! The library never expires offsets. A server that opens the folder does, at the earliest
+//! `offsets.retention.minutes` after the last commit; with the last offset of a group it also removes the
+//! group and its generation.
 //!
 //! # Disk space
 //!

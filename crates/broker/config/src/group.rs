@@ -6,6 +6,7 @@ use milepost_groups::{GroupConfig, Hold, OffsetsRetention};
 
 use super::kind::Kind;
 use super::lookup::broker_setting;
+use super::shared::OFFSETS_RETENTION;
 use super::topic::VALUE_BYTES_MAX;
 use super::value::Values;
 
@@ -97,7 +98,6 @@ pub const GROUP_SETTINGS: &[GroupSetting] = &[
 pub const HOLD_BYTES: &str = "milepost.hold.bytes";
 const PROTECTED_TOPICS: &str = "milepost.protected.topics";
 const COMMIT_GUARD: &str = "milepost.commit.guard.enable";
-const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 const FOREVER: i64 = -1;
 const MINUTE_MS: i64 = 60_000;
 const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";

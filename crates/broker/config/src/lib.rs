@@ -75,7 +75,7 @@ pub use reported::{MIN_IN_SYNC, REPORTED_SETTINGS, ReportedSetting};
 pub use security::{ClientAuth, LoginSettings, Security, TlsSettings, TlsVersion};
 pub use setting::Setting;
 pub use settings::BROKER_SETTINGS;
-pub use shared::{SHARED_SETTINGS, keeps_as_much};
+pub use shared::{OFFSETS_RETENTION, SHARED_SETTINGS, keeps_as_much};
 pub use tokens::{KeySource, TokenSettings};
 pub use topic::REPLICATION_SETTINGS;
 pub use topic::{InvalidTopicConfig, TOPIC_SETTINGS, TopicSetting, TopicSettings, check_topic_configs};

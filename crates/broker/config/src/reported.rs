@@ -21,6 +21,8 @@ enum Origin {
     Units(&'static str, i64),
     /// The data folder.
     DataFolder,
+    /// The retention of offsets that lie within their logs. A value in a file is refused.
+    RetentionWithinLog,
     /// The value is fixed. Another one in a file has no effect.
     Always(&'static str),
     /// The value is fixed. Another one is refused, because it promises safety that the server cannot give.
@@ -71,6 +73,12 @@ pub const REPORTED_SETTINGS: &[ReportedSetting] = &[
         "log.retention.ms in minutes.",
     ),
     reported("log.roll.hours", INT, Origin::Units("log.roll.ms", HOUR_MS), "log.roll.ms in hours."),
+    reported(
+        "milepost.offsets.retention.within.log.minutes",
+        INT,
+        Origin::RetentionWithinLog,
+        "How long a stopped group keeps offsets that lie within their logs. To change it, set offsets.retention.minutes.",
+    ),
     reported(
         MIN_IN_SYNC,
         INT,
@@ -139,6 +147,7 @@ impl ReportedSetting {
                 Ok(Given::Sets(name, ms.to_string()))
             }
             Origin::Only(only) if stored_value(value).trim() != only => Err(self.documentation.to_owned()),
+            Origin::RetentionWithinLog => Err(self.documentation.to_owned()),
             Origin::DataFolder => Ok(Given::DataFolders),
             Origin::Always(_) | Origin::Only(_) | Origin::Never => {
                 Ok(Given::WithoutEffect(self.documentation))
@@ -157,6 +166,10 @@ impl ReportedSetting {
             Origin::Units(name, unit_ms) => {
                 let (value, source) = settings.values.get(broker_setting(name));
                 (in_units(value, unit_ms), source)
+            }
+            Origin::RetentionWithinLog => {
+                let minutes = settings.values.retention_within_log_minutes();
+                (minutes.map(|minutes| minutes.to_string()), Source::Default)
             }
             Origin::DataFolder => (Some(data_folder.to_owned()), Source::Flag),
             Origin::Always(value) | Origin::Only(value) => (Some(value.to_owned()), Source::Default),

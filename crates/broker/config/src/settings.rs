@@ -408,7 +408,7 @@ const LATER: &[Setting] = &[
         "offsets.retention.minutes",
         COUNT,
         "10080",
-        "How long to keep committed offsets after the last member has left the group or, for a consumer that does not join a group, after its last commit.",
+        "How long to keep committed offsets after the last member has left the group or, for a consumer that does not join a group, after its last commit. Unless you set it, offsets that lie within their logs stay for 400 days.",
     ),
     setting(
         "offsets.topic.compression.codec",

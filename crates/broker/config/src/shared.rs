@@ -20,15 +20,23 @@ pub const SHARED_SETTINGS: &[&str] = &[
     "milepost.history.fine.retention.ms",
     "milepost.history.max.bytes",
     "milepost.history.retention.ms",
-    "offsets.retention.minutes",
+    OFFSETS_RETENTION,
     "producer.id.expiration.ms",
     "transactional.id.expiration.ms",
 ];
+
+/// The setting with the retention of committed offsets.
+pub const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
+/// While nobody has set that, offsets within their logs stay for 400 days, which outlasts a yearly job.
+const RETENTION_WITHIN_LOG_MINUTES: u32 = 400 * 24 * 60;
 
 /// Whether a shared setting with the value `new` keeps all data that it keeps with `stored`. `None` stands
 /// for a setting that nobody has set. Both values must be valid.
 #[must_use]
 pub fn keeps_as_much(name: &str, new: &str, stored: Option<&str>) -> bool {
+    if name == OFFSETS_RETENTION && stored.is_none() {
+        return limit(new) >= u64::from(RETENTION_WITHIN_LOG_MINUTES);
+    }
     let setting = broker_setting(name);
     let old = stored.unwrap_or(setting.default);
     match setting.kind {
@@ -46,6 +54,13 @@ fn limit(value: &str) -> u64 {
 }
 
 impl Values {
+    /// How long a stopped group keeps offsets that lie within their logs. `None` if somebody has set a
+    /// retention of offsets, which then applies to all.
+    pub(super) fn retention_within_log_minutes(&self) -> Option<i64> {
+        let (_, source) = self.get(broker_setting(OFFSETS_RETENTION));
+        if source == Source::Default { Some(RETENTION_WITHIN_LOG_MINUTES.into()) } else { None }
+    }
+
     /// The values of the shared settings that somebody has set.
     pub fn shared(&self) -> BTreeMap<String, String> {
         let mut shared = BTreeMap::new();
@@ -83,6 +98,9 @@ mod tests {
             ("log.retention.bytes", "-2", Some("-1"), true),
             ("log.cleanup.policy", "compact", Some("compact, delete"), true),
             ("log.cleanup.policy", "compact", None, false),
+            ("offsets.retention.minutes", "43200", None, false),
+            ("offsets.retention.minutes", "43200", Some("10080"), true),
+            ("offsets.retention.minutes", "576000", None, true),
             ("log.message.timestamp.type", "LogAppendTime", None, false),
         ] {
             assert_eq!(keeps_as_much(name, new, stored), expected, "{name}={new} after {stored:?}");

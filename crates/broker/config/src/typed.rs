@@ -384,6 +384,7 @@ fn group_settings(values: &Values) -> milepost_groups::GroupSettings {
         ),
         offset_metadata_max_units: size("offset.metadata.max.bytes"),
         offsets_retention_ms: number("offsets.retention.minutes").saturating_mul(MS_PER_MINUTE),
+        retention_within_log_ms: values.retention_within_log_minutes().map(|minutes| minutes * MS_PER_MINUTE),
         offsets_retention_check_interval_ms: ms("offsets.retention.check.interval.ms"),
         guards_commits: values.get(broker_setting("milepost.commit.guard.enable")).0 == "true",
         planted: milepost_model::Planted::default(),

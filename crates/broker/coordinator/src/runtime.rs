@@ -507,7 +507,11 @@ impl<S: Shard> ShardRuntime<S> {
             && active.is_ready
             && active.shard.next_deadline().is_some_and(|due| due <= now.monotonic)
         {
-            let outcome = active.shard.on_deadline(now, clock, budget);
+            let log_range = |partition| {
+                let log = logs.log(partition).filter(|log| log.offline().is_none())?;
+                Some(log.log_start_offset()..=log.log_end_offset())
+            };
+            let outcome = active.shard.on_deadline(now, clock, &log_range, budget);
             self.apply_outcome(out, logs, now, outcome, None);
         }
     }

@@ -1,43 +1,55 @@
 //! Removes offsets that no member uses, and groups without members and offsets (KIP-211, as Kafka implements
 //! it).
 //!
+//! Where nobody has set a retention, offsets outlive their records (ADR 63). Say that a group stops for 90
+//! days at offset 100 of a topic that keeps 100 days. Kafka would forget the group after seven. Here it keeps
+//! all its offsets in that topic until the start of each log has passed them, or for 400 days.
+//!
 //! A sweep is due at every check interval. It visits the groups, and the offsets in each, in bounded steps.
 //! Each group from which it removes something gets an outcome of its own. The sweep is skipped while the wall
 //! clock cannot be trusted, because a wrong clock must not cost anybody an offset.
 
 use std::collections::BTreeSet;
 
-use milepost_model::{Budget, SteadyTime, SweepStep, Timestamp, WallClock};
+use milepost_model::{
+    Budget, LogRanges, SteadyTime, SweepStep, Timestamp, TopicPartition, WallClock, is_throw_away_name,
+};
 
 use crate::decision::Decision;
 use crate::hard::{HardGroup, OffsetKey, TopicOffsets};
 use crate::tombstones::{group_tombstones, offset_tombstone};
 use crate::view::GroupView;
 use crate::walk::SweptGroup;
-use crate::{CommittedOffset, GroupState, OffsetsRetention};
+use crate::{CommittedOffset, Expiry, GroupState, OffsetsRetention};
 
 /// A step looks at this many offsets of a group even beyond its budget. Reading the subscriptions of a large
 /// group can take all its time.
 const OFFSETS_PER_STEP_MIN: usize = 250;
 
 /// Begins the sweep that is due, or continues the current one.
-pub(crate) fn sweep_if_due(decision: &mut Decision<'_>, clock: WallClock, budget: &mut Budget<'_>) {
+pub(crate) fn sweep_if_due(
+    decision: &mut Decision<'_>,
+    clock: WallClock,
+    log_ranges: LogRanges<'_>,
+    budget: &mut Budget<'_>,
+) {
     let interval_ms = decision.settings.offsets_retention_check_interval_ms;
     match decision.soft.sweep.step(decision.now.monotonic, interval_ms, clock.settled()) {
         SweepStep::NotDue => {}
         SweepStep::Skipped => decision.outcome.counts.skipped_sweeps += 1,
-        SweepStep::Continue(time) => sweep(decision, time, budget),
+        SweepStep::Continue(time) => sweep(decision, time, log_ranges, budget),
     }
 }
 
-fn sweep(decision: &mut Decision<'_>, time: SteadyTime, budget: &mut Budget<'_>) {
+fn sweep(decision: &mut Decision<'_>, time: SteadyTime, log_ranges: LogRanges<'_>, budget: &mut Budget<'_>) {
     let hard = decision.hard;
     while decision.outcome.records.is_empty()
         && let Some(SweptGroup { id, next }) =
             decision.soft.sweep.next(budget, |last| SweptGroup::after(hard, last))
     {
         let group = hard.group(&id);
-        let next = group.and_then(|group| expire_group(decision, time, group, next.as_ref(), budget));
+        let next =
+            group.and_then(|group| expire_group(decision, time, log_ranges, group, next.as_ref(), budget));
         decision.soft.sweep.set_last(SweptGroup { id, next });
     }
 }
@@ -50,6 +62,7 @@ fn sweep(decision: &mut Decision<'_>, time: SteadyTime, budget: &mut Budget<'_>)
 fn expire_group(
     decision: &mut Decision<'_>,
     time: SteadyTime,
+    log_ranges: LogRanges<'_>,
     group: &HardGroup,
     first: Option<&OffsetKey>,
     budget: &mut Budget<'_>,
@@ -65,6 +78,9 @@ fn expire_group(
     };
     // Members with an unknown subscription may subscribe to any topic.
     let is_used = |topic: &str| subscribed.as_ref().is_none_or(|topics| topics.contains(topic));
+    let within_log_ms = retention_within_log_ms(decision, &view, group);
+    // The last list of offsets that was compared with the logs, and whether one of them lies within its log.
+    let mut compared: Option<(&TopicOffsets, bool)> = None;
     let mut expired = Vec::new();
     let mut next = None;
     for (seen, (offsets, partition, committed)) in group.offsets_back_from(first).enumerate() {
@@ -73,12 +89,20 @@ fn expire_group(
             break;
         }
         let topic = offsets.topic();
-        if retention.is_some_and(|(retention, ms)| time.has_reached(retention.end(&committed, ms)))
-            && !is_used(topic)
-            && !decision.hard.has_pending(group, topic, partition)
-        {
-            expired.push(offset_tombstone(group, topic, partition));
+        let Some((retention, usual_ms)) = retention else { continue };
+        let is_older_than = |ms| time.has_reached(retention.end(&committed, ms));
+        if !is_older_than(usual_ms) || is_used(topic) || decision.hard.has_pending(group, topic, partition) {
+            continue;
         }
+        if within_log_ms.is_some_and(|ms| !is_older_than(ms)) {
+            if !compared.is_some_and(|(list, _)| std::ptr::eq(list, offsets)) {
+                compared = Some((offsets, is_any_within_log(decision, offsets, log_ranges, budget)));
+            }
+            if compared.is_some_and(|(_, is_within_log)| is_within_log) {
+                continue;
+            }
+        }
+        expired.push(offset_tombstone(group, topic, partition));
     }
     let is_any_left = next.is_some() || expired.len() < group.offset_count() || group.has_any_pending();
     decision.outcome.counts.offset_expirations += expired.len() as u64;
@@ -89,19 +113,53 @@ fn expire_group(
     next
 }
 
+/// Whether any of a group's offsets in a topic lies within its log. The end of a log counts, because the next
+/// record gets that offset. So does a log that cannot be read now.
+fn is_any_within_log(
+    decision: &Decision<'_>,
+    offsets: &TopicOffsets,
+    log_ranges: LogRanges<'_>,
+    budget: &mut Budget<'_>,
+) -> bool {
+    let Some(topic) = decision.topics.topic_of(offsets) else { return false };
+    for (partition, offset) in offsets.offsets() {
+        budget.spend(1);
+        let exists = partition.0 < topic.partition_count;
+        let range = log_ranges(TopicPartition { topic: topic.id, partition });
+        if exists && range.is_none_or(|range| range.contains(&offset)) {
+            return true;
+        }
+    }
+    false
+}
+
 /// When the first offset of a group without members expires in a topic. `None` if the group has members, or
 /// keeps its offsets forever.
 pub(crate) fn first_expiry(
     decision: &Decision<'_>,
     group: &HardGroup,
     offsets: &TopicOffsets,
-) -> Option<Timestamp> {
+) -> Option<Expiry> {
     let view = decision.view(group);
     if view.member_count() > 0 {
         return None;
     }
-    let (retention, ms) = Retention::for_group(&view, group).zip(retention_ms(decision, group))?;
-    offsets.iter().map(|(_, committed)| retention.end(&committed, ms)).min()
+    let (retention, usual_ms) = Retention::for_group(&view, group).zip(retention_ms(decision, group))?;
+    let first_end = |ms| offsets.iter().map(|(_, committed)| retention.end(&committed, ms)).min();
+    let outside_log = first_end(usual_ms)?;
+    let within_log = retention_within_log_ms(decision, &view, group).and_then(first_end);
+    Some(Expiry { outside_log, within_log: within_log.unwrap_or(outside_log) })
+}
+
+/// How long a group keeps its offsets in a topic while one of them lies within its log. `None`: no longer
+/// than others.
+fn retention_within_log_ms(decision: &Decision<'_>, view: &GroupView<'_>, group: &HardGroup) -> Option<i64> {
+    let within_log_ms = decision.settings.retention_within_log_ms?;
+    let has_own_retention = decision.topics.config_of(group.id()).offsets_retention.is_some();
+    if has_own_retention || view.member_count() > 0 || is_throw_away_name(group.id()) {
+        return None;
+    }
+    Some(within_log_ms)
 }
 
 /// The group's own retention time, or else the broker's. `None`: its offsets never expire.

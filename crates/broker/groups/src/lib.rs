@@ -68,8 +68,8 @@ pub use rebalance_notes::{Departure, RebalanceNote};
 pub use record::{ClassicGroup, CommittedOffset, GroupRecord, Member, Members, OffsetRecord, Record};
 pub use reply::{
     CollectedGroup, CollectedGroups, CollectedOffsets, ConsumerHeartbeat, DescribedConsumer,
-    DescribedConsumerGroup, DescribedGroup, DescribedMember, FetchedPartition, FetchedTopic, JoinRefused,
-    Joined, JoinedMember, ListedGroup, Reply, Synced,
+    DescribedConsumerGroup, DescribedGroup, DescribedMember, Expiry, FetchedPartition, FetchedTopic,
+    JoinRefused, Joined, JoinedMember, ListedGroup, Reply, Synced,
 };
 pub use request::{
     CollectGroups, ConsumerGroupHeartbeat, DeleteGroups, DescribeGroup, EmbeddedRequest, GroupType,

@@ -244,5 +244,14 @@ pub struct CollectedOffsets {
     /// The offsets, by partition.
     pub offsets: Vec<(PartitionIndex, Offset)>,
     /// When the first of them expires, if the group has no members and does not keep them forever.
-    pub expires: Option<milepost_model::Timestamp>,
+    pub expires: Option<Expiry>,
+}
+
+/// When the first of a group's offsets in a topic expires. That can depend on the logs of the topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// The time if none of them lies within its log.
+    pub outside_log: milepost_model::Timestamp,
+    /// The time if one of them does.
+    pub within_log: milepost_model::Timestamp,
 }

@@ -36,6 +36,9 @@ pub struct GroupSettings {
     pub offset_metadata_max_units: usize,
     /// `offsets.retention.minutes`, in milliseconds: how long an unused offset is kept.
     pub offsets_retention_ms: i64,
+    /// How long a group without members keeps its offsets in a topic while one of them lies within its log.
+    /// `None`: no longer than others, as in Kafka.
+    pub retention_within_log_ms: Option<i64>,
     /// `offsets.retention.check.interval.ms`: how often the server searches for expired offsets.
     pub offsets_retention_check_interval_ms: u64,
     /// `milepost.commit.guard.enable`: whether to refuse an offset that a member commits for a partition of
@@ -61,6 +64,7 @@ impl Default for GroupSettings {
             consumer_migration_policy: MigrationPolicy::Bidirectional,
             offset_metadata_max_units: 4_096,
             offsets_retention_ms: 10_080 * 60_000,
+            retention_within_log_ms: None,
             offsets_retention_check_interval_ms: 600_000,
             guards_commits: false,
             planted: Planted::default(),

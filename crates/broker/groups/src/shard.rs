@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use milepost_model::{
-    Atomicity, Budget, Corrupt, DeletedTopic, Encoded, Instant, KeyedHash, NoEffect, Now, Offset, Origin,
-    ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
+    Atomicity, Budget, Corrupt, DeletedTopic, Encoded, Instant, KeyedHash, LogRanges, NoEffect, Now, Offset,
+    Origin, ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
 };
 
 use crate::consumer::{ClusterTopics, ConsumerGroup, ScanJob};
@@ -141,6 +141,7 @@ impl Shard for Groups {
         self.topics = Arc::clone(topics);
         if let Some(retention_ms) = topics.offsets_retention_ms {
             self.settings.offsets_retention_ms = retention_ms;
+            self.settings.retention_within_log_ms = topics.retention_within_log_ms;
         }
     }
 
@@ -161,7 +162,13 @@ impl Shard for Groups {
         self.topics.pauses.outside(next?)
     }
 
-    fn on_deadline(&mut self, now: Now, clock: WallClock, budget: &mut Budget<'_>) -> GroupOutcome {
+    fn on_deadline(
+        &mut self,
+        now: Now,
+        clock: WallClock,
+        log_ranges: LogRanges<'_>,
+        budget: &mut Budget<'_>,
+    ) -> GroupOutcome {
         let mut decision = self.begin(now);
         if decision.soft.next_deadline().is_some_and(|at| at <= decision.now.monotonic) {
             if budget.take()
@@ -175,7 +182,7 @@ impl Shard for Groups {
             return decision.finish(Atomicity::OneBatch);
         }
         if decision.soft.listings.is_empty() {
-            expiry::sweep_if_due(&mut decision, clock, budget);
+            expiry::sweep_if_due(&mut decision, clock, log_ranges, budget);
         } else {
             admin::continue_listing(&mut decision, budget);
         }

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use milepost_model::{
-    Atomicity, Budget, Corrupt, DeletedTopic, Encoded, Instant, LeaderEpoch, Now, Offset, Origin, Outcome,
-    ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
+    Atomicity, Budget, Corrupt, DeletedTopic, Encoded, Instant, LeaderEpoch, LogRanges, Now, Offset, Origin,
+    Outcome, ProducerIdentity, Room, Shard, Ticket, TransactionEnd, WallClock,
 };
 
 use crate::decision::{Decision, TransactionOutcome};
@@ -139,7 +139,13 @@ impl Shard for Transactions {
         listing.or(deadlines::next_deadline(&self.soft))
     }
 
-    fn on_deadline(&mut self, now: Now, clock: WallClock, budget: &mut Budget<'_>) -> TransactionOutcome {
+    fn on_deadline(
+        &mut self,
+        now: Now,
+        clock: WallClock,
+        _: LogRanges<'_>,
+        budget: &mut Budget<'_>,
+    ) -> TransactionOutcome {
         let mut decision = self.begin(now);
         if decision.soft.listings.is_empty() {
             deadlines::sweep(&mut decision, clock, budget);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use milepost_doctor::{Command, Finding, Fix, GroupFacts, Severity, is_about_setup, repeats};
+use milepost_doctor::{Command, Finding, Fix, Severity, is_about_setup, repeats};
 use milepost_kafka_admin::{Cause, Reason, counted, few, shown_name};
 use milepost_ops::assess::Statement;
 use milepost_ops::doctor::{Examination, Examined, Ignored, Judge, LogTime, Query, examine};
@@ -323,7 +323,7 @@ fn table_findings(doctor: &Doctor, found: &[Finding]) -> Vec<Finding> {
     // The leftovers of tools have only notices. They come last, and never stand for a real group in a line.
     let mut notices: BTreeMap<(bool, &str), Vec<&Finding>> = BTreeMap::new();
     for notice in shown.into_iter().filter(|finding| finding.severity == Severity::Notice) {
-        let is_leftover = notice.subject.group.as_deref().is_some_and(GroupFacts::is_name_for_one_run);
+        let is_leftover = notice.subject.group.as_deref().is_some_and(milepost_model::is_name_for_one_run);
         notices.entry((is_leftover, notice.rule)).or_default().push(notice);
     }
     lines.extend(notices.values().map(|same_rule| folded_notices(same_rule)));

@@ -117,7 +117,7 @@ pub(crate) fn server_with_old_records(
     let data = folder.path().join("data");
     let (from, data) = (from.to_str().unwrap(), data.to_str().unwrap());
     run_alone(&["import", "--from", from, "--data-dir", data, "--accept-no-metadata"], folder.path()).ok();
-    Server::start_in(folder)
+    Server::start_with(folder, &["--set", "offsets.retention.minutes=10080"])
 }
 
 /// The groups for which a rule has findings; "-" if it has none.

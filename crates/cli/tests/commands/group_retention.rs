@@ -31,7 +31,10 @@ fn kept_ms(server: &Server) -> Option<i64> {
 fn the_retention_of_a_group_is_shown_set_and_cleared() {
     let server = server();
     commit(&server, "g", &[(0, 4, None, "")]);
-    assert_eq!((retention(&server, &[]).as_str(), kept_ms(&server)), ("g,7d,cluster,7d,-", Some(7 * DAY_MS)));
+    assert_eq!(
+        (retention(&server, &[]).as_str(), kept_ms(&server)),
+        ("g,7d,cluster,7d,-", Some(400 * DAY_MS))
+    );
     assert_eq!(
         (retention(&server, &["30d"]).as_str(), kept_ms(&server)),
         ("g,30d,group,7d,-", Some(30 * DAY_MS))

@@ -141,15 +141,17 @@ fn groups_that_were_not_used_for_a_while_are_found_and_deleted() {
 fn the_times_of_commits_and_expiry_are_shown() {
     const DAY_MS: i64 = 86_400_000;
     let commit = |group, days_ago| Commit { group, topic: "orders", offset: 41, metadata: "", days_ago };
-    let server = server_with(&[commit("billing", 3), commit("mail", 0)]);
+    let server =
+        server_with(&[commit("billing", 3), commit("mail", 0), Commit { offset: 99, ..commit("passed", 6) }]);
     let times = |group: &str| {
         let described = ["group", "describe", group, "--commit-times", "--format", "json"];
         let partition = server.run(&described).json()["groups"][0]["partitions"][0].clone();
         (partition["committed_at_ms"].as_i64(), partition["expires_at_ms"].as_i64())
     };
     let (committed, expires) = times("billing");
-    // The server's retention is seven days.
-    assert_eq!(expires.unwrap() - committed.unwrap(), 7 * DAY_MS);
+    assert_eq!(expires.unwrap() - committed.unwrap(), 400 * DAY_MS);
+    let (passed_at, passed_expires) = times("passed");
+    assert_eq!(passed_expires.unwrap() - passed_at.unwrap(), 7 * DAY_MS, "its offset is outside the log");
     let later = times("mail").0.unwrap() - committed.unwrap();
     assert!((3 * DAY_MS..4 * DAY_MS).contains(&later), "{later}");
     // The offsets do not expire while the group has members.
@@ -160,12 +162,26 @@ fn the_times_of_commits_and_expiry_are_shown() {
     member.signal("TERM");
     member.end().ok();
     let (committed, expires) = times("billing");
-    assert!(expires.unwrap() - committed.unwrap() >= 7 * DAY_MS);
+    assert!(expires.unwrap() - committed.unwrap() >= 400 * DAY_MS);
     // Without the flag, the fields are null, and the log is not read.
     let plain = server.run(&["group", "describe", "billing", "--format", "json"]).json();
     assert!(plain["groups"][0]["partitions"][0]["committed_at_ms"].is_null());
     let table = server.run(&["group", "describe", "billing", "--commit-times"]).ok();
     assert!(table.contains("COMMITTED-AT") && table.contains("EXPIRES-AT"), "{table}");
+}
+
+#[test]
+fn doctor_warns_only_of_offsets_that_the_server_will_let_expire() {
+    let commit = |group, offset| Commit { group, topic: "orders", offset, metadata: "", days_ago: 6 };
+    let server = server_with(&[commit("billing", 40), commit("console-consumer-1", 40)]);
+    let warns = |group| server.run(&["doctor", group, "--format", "json"]).stdout.contains("near-expiry");
+    assert_eq!(["billing", "console-consumer-1"].map(warns), [false, true]);
+
+    let shorter = server.run(&["group", "retention", "billing", "30d", "--dry-run"]);
+    assert!(
+        shorter.stderr.contains("its offsets stay for 400d while they lie within their logs"),
+        "{shorter:?}"
+    );
 }
 
 #[test]

@@ -6,6 +6,7 @@
 
 mod age;
 mod budget;
+mod group_names;
 mod ids;
 mod keyed_hash;
 mod latencies;
@@ -23,6 +24,7 @@ pub mod words;
 
 pub use age::{CLOCK_SETTLES_MS, ClockWatch, KnownTime, SUSPICION_MS, SteadyTime, Suspicion, WallClock};
 pub use budget::Budget;
+pub use group_names::{is_name_for_one_run, is_throw_away_name};
 pub use ids::{
     Generation, LeaderEpoch, NotATopicId, Offset, PartitionIndex, ProducerEpoch, ProducerId,
     ProducerIdentity, TopicId, TopicPartition,
@@ -35,8 +37,8 @@ pub use planted::{IS_DEVELOPMENT_BUILD, Planted};
 pub use room::Room;
 pub use secret::{Secret, SecretBytes};
 pub use shard::{
-    Atomicity, Corrupt, Counts, DeletedTopic, DependsOn, Encoded, NoEffect, OffsetsWithoutTopicId, Origin,
-    Outcome, Replies, Shard, Ticket, TransactionEnd,
+    Atomicity, Corrupt, Counts, DeletedTopic, DependsOn, Encoded, LogRanges, NoEffect, OffsetsWithoutTopicId,
+    Origin, Outcome, Replies, Shard, Ticket, TransactionEnd,
 };
 pub use sweep::{Sweep, SweepStep};
 pub use time::{Instant, Now, Timestamp};

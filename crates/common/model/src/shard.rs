@@ -5,11 +5,12 @@
 //! A shard never accesses a clock, a socket, a disk or a random number generator. It gets what it needs as
 //! arguments.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::{Budget, Instant, Now, Offset, ProducerIdentity, TopicId, WallClock};
+use crate::{Budget, Instant, Now, Offset, ProducerIdentity, TopicId, TopicPartition, WallClock};
 
 /// Identifies one unanswered request. The runtime answers each ticket exactly once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -158,6 +159,9 @@ pub enum OffsetsWithoutTopicId {
     Keep,
 }
 
+/// Tells the offsets from the start of a partition's log to its end. `None` while the log cannot be read.
+pub type LogRanges<'a> = &'a dyn Fn(TopicPartition) -> Option<RangeInclusive<Offset>>;
+
 /// The bytes of one record of an internal topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Encoded {
@@ -262,6 +266,7 @@ pub trait Shard {
         &mut self,
         now: Now,
         clock: WallClock,
+        log_ranges: LogRanges<'_>,
         budget: &mut Budget<'_>,
     ) -> Outcome<Self::Record, Self::Reply, Self::Effect, Self::Counts>;
 

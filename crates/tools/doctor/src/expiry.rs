@@ -1,6 +1,6 @@
 //! When a committed offset expires.
 
-use milepost_model::Timestamp;
+use milepost_model::{Timestamp, is_throw_away_name};
 
 use crate::facts::{Facts, GroupFacts, GroupKind, PartitionFacts, Retention};
 use crate::time::DAY_MS;
@@ -21,7 +21,10 @@ pub fn expires(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) ->
         }
         return Some(own_expiry);
     }
-    Some(Timestamp(clock_start.0.saturating_add(retention_ms(facts, group)?)))
+    // A running group loses the offsets of a topic that it has dropped, wherever they lie.
+    let lifetime_ms =
+        if group.has_members() { retention_ms(facts, group) } else { lifetime_ms(facts, group, partition) };
+    Some(Timestamp(clock_start.0.saturating_add(lifetime_ms?)))
 }
 
 /// Returns the time from which an offset would expire as soon as its group stops. `None` unless only the
@@ -42,8 +45,8 @@ pub(crate) fn expires_after_stop(
     Some(Timestamp(commits.last.0.saturating_add(lifetime_ms(facts, group, partition)?)))
 }
 
-/// For how long an unused offset is kept: the retention time of its commit, or else that of its group. `None`
-/// if for ever, and if unknown.
+/// For how long a stopped group keeps an offset: the retention time of its commit, or else that of its group
+/// in this topic. `None` if for ever, and if unknown.
 #[must_use]
 pub fn lifetime_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<i64> {
     let commits = partition.commits?;
@@ -51,8 +54,21 @@ pub fn lifetime_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts
         Some(own_expiry) if group.retention != Retention::Forever => {
             Some(own_expiry.0.saturating_sub(commits.last.0))
         }
-        _ => retention_ms(facts, group),
+        _ => match retention_within_log_ms(facts, group) {
+            Some(ms) if group.has_offset_within_log(&partition.topic) => Some(ms),
+            _ => retention_ms(facts, group),
+        },
     }
+}
+
+/// How long a milepost server keeps the offsets of this group while they lie within their logs. `None` if
+/// that makes no difference.
+pub(crate) fn retention_within_log_ms(facts: &Facts, group: &GroupFacts) -> Option<i64> {
+    let within_log_ms = facts.cluster.retention_within_log_ms?;
+    if group.retention != Retention::OfCluster || is_throw_away_name(&group.group) {
+        return None;
+    }
+    Some(within_log_ms)
 }
 
 /// Whether an offset that ends at this time is in the last part of its lifetime.
@@ -102,6 +118,31 @@ fn clock_start(group: &GroupFacts, partition: &PartitionFacts) -> Option<Timesta
 mod tests {
     use super::*;
     use crate::testing::well;
+
+    #[test]
+    fn an_offset_within_its_log_lasts_longer_where_nobody_has_set_a_retention() {
+        let expiry_with = |change: fn(&mut GroupFacts)| {
+            let mut facts = well();
+            facts.cluster.offsets_retention_ms = Some(100);
+            facts.cluster.retention_within_log_ms = Some(5000);
+            let group = &mut facts.groups[0];
+            (group.kind, group.members) = (Some(GroupKind::Consumer), Some(0));
+            group.partitions[0].commits.as_mut().unwrap().last = Timestamp(0);
+            change(group);
+            expires(&facts, &facts.groups[0], &facts.groups[0].partitions[0]).unwrap().0
+        };
+        assert_eq!(expiry_with(|_| {}), 5000);
+        assert_eq!(expiry_with(|group| group.retention = Retention::OwnMs(7)), 7);
+        assert_eq!(expiry_with(|group| group.group = "console-consumer-1".to_owned()), 100);
+        assert_eq!(expiry_with(|group| (group.members, group.subscribed) = (Some(1), Some([].into()))), 100);
+        let overtake = |group: &mut GroupFacts| {
+            let (start, end) = (milepost_model::Offset(1 << 40), milepost_model::Offset(1 << 41));
+            for partition in &mut group.partitions {
+                partition.log = crate::Log::Ends { start, end, leader_epoch: None };
+            }
+        };
+        assert_eq!(expiry_with(overtake), 100);
+    }
 
     #[test]
     fn the_retention_time_counts_from_the_last_member_or_the_commit() {

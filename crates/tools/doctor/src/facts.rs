@@ -61,7 +61,10 @@ pub struct ClusterFacts {
     pub brokers: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: Option<i64>,
-    /// Whether that is only Kafka's default, because neither the cluster nor the profile tells it.
+    /// For a milepost server without that setting: how long a stopped group keeps its offsets in a topic
+    /// while one of them lies within its log.
+    pub retention_within_log_ms: Option<i64>,
+    /// Whether the retention is only Kafka's default, because neither the cluster nor the profile tells it.
     pub is_retention_assumed: bool,
     /// Whether the times of commits come from polls, which do not show a commit of the same offset.
     pub are_commits_polled: bool,
@@ -532,34 +535,24 @@ pub fn is_rebalancing(state: &str) -> bool {
 }
 
 impl GroupFacts {
-    /// Whether the name is one that a tool chooses for a single run, such as `console-consumer-4711`.
-    #[must_use]
-    pub fn is_name_for_one_run(name: &str) -> bool {
-        const PREFIXES: [&str; 2] = ["console-consumer-", "perf-consumer-"];
-        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        PREFIXES.iter().any(|prefix| name.strip_prefix(prefix).is_some_and(is_number))
-    }
-
-    /// Whether the name suggests that no consumer will use the group again: it is one for a single run, or
-    /// has a UUID, as when each start of a program makes a new group.
-    #[must_use]
-    pub fn is_throw_away_name(name: &str) -> bool {
-        const UUID_LENGTH: usize = 36;
-        let is_uuid = |bytes: &[u8]| {
-            let fits = |(index, byte): (usize, &u8)| {
-                if matches!(index, 8 | 13 | 18 | 23) { *byte == b'-' } else { byte.is_ascii_hexdigit() }
-            };
-            bytes.iter().enumerate().all(fits)
-        };
-        Self::is_name_for_one_run(name) || name.as_bytes().windows(UUID_LENGTH).any(is_uuid)
-    }
-
     /// Finds one of the group's partitions, which are sorted.
     pub(crate) fn partition(&self, topic: &str, partition: PartitionIndex) -> Option<&PartitionFacts> {
         let key = (topic, partition);
         let found =
             self.partitions.binary_search_by(|other| (other.topic.as_str(), other.partition).cmp(&key));
         self.partitions.get(found.ok()?)
+    }
+
+    /// Whether one of the group's offsets in this topic lies within its log. A server assumes that of a log
+    /// that is offline.
+    pub(crate) fn has_offset_within_log(&self, topic: &str) -> bool {
+        let first = self.partitions.partition_point(|partition| partition.topic.as_str() < topic);
+        let mut partitions = self.partitions[first..].iter().take_while(|partition| partition.topic == topic);
+        partitions.any(|partition| match (partition.committed(), partition.log) {
+            (Some(offset), Log::Ends { start, end, .. }) => (start..=end).contains(&offset),
+            (Some(_), Log::Offline) => true,
+            _ => false,
+        })
     }
 
     /// Whether the group is known to have members.

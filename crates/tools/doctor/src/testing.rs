@@ -39,6 +39,7 @@ pub(crate) fn well() -> Facts {
             is_milepost: false,
             brokers: 3,
             offsets_retention_ms: Some(7 * DAY_MS),
+            retention_within_log_ms: None,
             metadata_max_bytes: Some(4096),
             offsets_partitions: Some(2),
             offsets_topic: Some(topic("compact", 2)),

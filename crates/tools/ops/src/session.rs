@@ -505,7 +505,7 @@ impl Session {
 
     /// Whether a group seems to be made for one run. A group that the user keeps is not.
     pub(crate) fn is_throw_away(&self, group: &str) -> bool {
-        milepost_doctor::GroupFacts::is_throw_away_name(group) && !self.keeps_offsets_of(group)
+        milepost_model::is_throw_away_name(group) && !self.keeps_offsets_of(group)
     }
 
     /// Returns the limits on lags that the session sets, followed by those of the profile.

@@ -18,8 +18,8 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use milepost_doctor::LOST_OFFSETS;
 use milepost_doctor::over_time::NEAR_LOSS;
-use milepost_doctor::{GroupFacts, LOST_OFFSETS};
 use milepost_ops::monitor::{Lag, Why};
 use serde::Serialize;
 
@@ -181,7 +181,7 @@ impl<'a> Line<'a> {
     /// Whether a tool has made the group for a single run, which has ended.
     fn is_leftover(&self) -> bool {
         self.row.members.as_ref().is_some_and(Vec::is_empty)
-            && GroupFacts::is_name_for_one_run(&self.row.name)
+            && milepost_model::is_name_for_one_run(&self.row.name)
     }
 
     /// Whether a lane whose time of loss is unknown may lose records before [`ReaderStatus::loss`].

@@ -236,6 +236,7 @@ impl Shard for Counters {
         &mut self,
         now: Now,
         _: WallClock,
+        _: milepost_model::LogRanges<'_>,
         budget: &mut Budget<'_>,
     ) -> Outcome<Set, Reply, String, Sets> {
         let Some((_, name)) = self.alarm.take_if(|(at, _)| *at <= now.monotonic && budget.take()) else {

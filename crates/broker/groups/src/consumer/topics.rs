@@ -8,6 +8,8 @@ use std::sync::Arc;
 use milepost_model::TopicId;
 use twox_hash::XxHash3_64;
 
+use crate::GroupSettings;
+use crate::hard::TopicOffsets;
 use crate::pauses::Pauses;
 use crate::shared_map::SharedMap;
 
@@ -28,6 +30,8 @@ pub struct ClusterTopics {
     pub pauses: Pauses,
     /// `None`: the setting with which the shard was created applies.
     pub(crate) offsets_retention_ms: Option<i64>,
+    /// It counts only together with `offsets_retention_ms`.
+    pub(crate) retention_within_log_ms: Option<i64>,
 }
 
 /// The settings of one group, or of all. `None`: the setting with which the broker was started applies.
@@ -146,8 +150,9 @@ impl ClusterTopics {
     }
 
     /// Changes how long committed offsets are kept.
-    pub fn set_offsets_retention_ms(&mut self, retention_ms: i64) {
-        self.offsets_retention_ms = Some(retention_ms);
+    pub fn set_offsets_retention(&mut self, settings: &GroupSettings) {
+        self.offsets_retention_ms = Some(settings.offsets_retention_ms);
+        self.retention_within_log_ms = settings.retention_within_log_ms;
     }
 
     /// The settings of a group.
@@ -179,6 +184,11 @@ impl ClusterTopics {
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&ClusterTopic> {
         self.topics.get(name)
+    }
+
+    /// The topic for which these offsets were committed, unless it was deleted.
+    pub(crate) fn topic_of(&self, offsets: &TopicOffsets) -> Option<&ClusterTopic> {
+        self.topic(offsets.topic()).filter(|topic| offsets.topic_id().is_none_or(|id| id == topic.id))
     }
 
     /// The name of the topic with this id.

@@ -61,7 +61,7 @@ impl Driven {
         let clock = ClockWatch::for_new_data(START).look(now);
         let (mut budget, mut outcomes) = (Budget::default(), Vec::new());
         while !budget.is_exceeded() && self.has_due_work(now) {
-            let outcome = self.shard.on_deadline(now, clock, &mut budget);
+            let outcome = self.shard.on_deadline(now, clock, &|_| None, &mut budget);
             outcomes.push(self.apply(outcome));
         }
         outcomes
@@ -268,8 +268,12 @@ fn kafka_18980_what_expires_is_counted_not_what_is_looked_at() {
     let _ = driven.handle(START, commit("g", vec![to_commit("old", 1)]));
     let _ = driven.handle(later(4 * 86_400_000), commit("g", vec![to_commit("a", 1), to_commit("b", 1)]));
     let now = later(8 * 86_400_000);
-    let outcome =
-        driven.shard.on_deadline(now, ClockWatch::for_new_data(START).look(now), &mut Budget::default());
+    let outcome = driven.shard.on_deadline(
+        now,
+        ClockWatch::for_new_data(START).look(now),
+        &|_| None,
+        &mut Budget::default(),
+    );
     assert_eq!((outcome.counts.offset_expirations, outcome.records.len()), (1, 1));
 }
 
@@ -284,7 +288,7 @@ fn a_jump_of_the_wall_clock_is_counted() {
     for due_ms in [600_000, 1_200_000, 1_800_000] {
         let at = later(due_ms);
         let now = Now { wall: at.wall.plus_ms(8 * 86_400_000), ..at };
-        let outcome = driven.shard.on_deadline(now, clock.look(now), &mut Budget::default());
+        let outcome = driven.shard.on_deadline(now, clock.look(now), &|_| None, &mut Budget::default());
         skipped.push((outcome.counts.skipped_sweeps, outcome.counts.offset_expirations));
     }
     assert_eq!(skipped, [(1, 0), (1, 0), (0, 1)], "the clock must settle before it counts");
@@ -445,7 +449,7 @@ fn regular_expressions_are_evaluated_once_each_in_bounded_steps() {
     let mut steps = Vec::new();
     while driven.shard.next_deadline().is_some_and(|due| due <= START.monotonic) {
         let clock = ClockWatch::for_new_data(START).look(START);
-        let outcome = driven.shard.on_deadline(START, clock, &mut Budget::default());
+        let outcome = driven.shard.on_deadline(START, clock, &|_| None, &mut Budget::default());
         steps.push(driven.apply(outcome).records.len());
     }
     assert_eq!(steps, [5; 14]);

@@ -150,7 +150,12 @@ impl Machine {
                 return all;
             };
             self.advance_to(due.max(self.now.monotonic));
-            let outcome = self.shard.on_deadline(self.now, self.clock.look(self.now), &mut Budget::default());
+            let outcome = self.shard.on_deadline(
+                self.now,
+                self.clock.look(self.now),
+                &|_| None,
+                &mut Budget::default(),
+            );
             all.add(self.apply(outcome, None));
             while let Some(mut job) = self.shard.take_scan_job() {
                 job.run(&mut || true);

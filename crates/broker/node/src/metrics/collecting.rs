@@ -225,18 +225,25 @@ fn lags(sources: &Sources<'_>, offsets: &CollectedOffsets, budget: &mut Budget<'
     // Clients take a negative offset for none.
     let mut committed = offsets.offsets.iter().filter(|(_, offset)| offset.0 >= 0).peekable();
     committed.peek()?;
-    let partitions = (0..topic.partition_count).map(|partition| {
-        let offset = committed.next_if(|(index, _)| index.0 == partition).map(|(_, offset)| offset.0);
+    let mut is_any_within_log = false;
+    let mut partitions = Vec::new();
+    for partition in 0..topic.partition_count {
+        let offset = committed.next_if(|(index, _)| index.0 == partition).map(|(_, offset)| *offset);
         let log = topics::partition(topic, partition).and_then(|id| sources.logs.log(id));
-        let end = log.filter(|log| log.offline().is_none()).map(PartitionLog::high_watermark);
+        let log = log.filter(|log| log.offline().is_none());
+        if let Some(offset) = offset {
+            is_any_within_log |=
+                log.is_none_or(|log| (log.log_start_offset()..=log.log_end_offset()).contains(&offset));
+        }
         // Somebody may have reset the group to an offset after the end.
-        let lag = offset.zip(end).map(|(offset, end)| end.0.saturating_sub(offset).max(0));
-        GroupPartition { partition, offset, lag }
-    });
-    Some(
-        GroupTopic::new(Arc::clone(&offsets.topic), partitions.collect())
-            .expiring(offsets.expires.map(|time| time.0)),
-    )
+        let end = log.map(PartitionLog::high_watermark);
+        let lag = offset.zip(end).map(|(offset, end)| end.0.saturating_sub(offset.0).max(0));
+        partitions.push(GroupPartition { partition, offset: offset.map(|offset| offset.0), lag });
+    }
+
+    let expires =
+        offsets.expires.map(|expiry| if is_any_within_log { expiry.within_log } else { expiry.outside_log });
+    Some(GroupTopic::new(Arc::clone(&offsets.topic), partitions).expiring(expires.map(|time| time.0)))
 }
 
 fn spend(budget: &mut Budget<'_>, topic: &Topic) {

@@ -114,11 +114,8 @@ const REWINDS: Metric = Metric::counter(
     &[],
     "Offsets with which a member moved its own partition back.",
 );
-const EXPIRED: Metric = Metric::counter(
-    "milepost_expired_offsets_total",
-    &[],
-    "Committed offsets that were removed after offsets.retention.minutes.",
-);
+const EXPIRED: Metric =
+    Metric::counter("milepost_expired_offsets_total", &[], "Committed offsets that have expired.");
 const DELETED: Metric =
     Metric::counter("milepost_deleted_offsets_total", &[], "Committed offsets that somebody deleted.");
 const SKIPPED: Metric = Metric::counter(

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use milepost_config::{
-    BrokerSettings, ConfigError, SHARED_SETTINGS, Source, Values, broker_setting, is_dynamic, keeps_as_much,
-    log_settings,
+    BrokerSettings, ConfigError, OFFSETS_RETENTION, SHARED_SETTINGS, Source, Values, broker_setting,
+    is_dynamic, keeps_as_much, log_settings,
 };
 use milepost_log::LogSettings;
 use milepost_login::NewUser;
@@ -45,7 +45,9 @@ impl StartValues {
         if self.is_in_cluster {
             own.retain(|name, _| !SHARED_SETTINGS.contains(&name.as_str()));
         }
-        self.values.with_shared(&self.shared(image)).with_changes(&own, &for_all_brokers)
+        self.values
+            .with_shared(&self.shared(image, image.format_level()))
+            .with_changes(&own, &for_all_brokers)
     }
 
     /// The shared settings that were given to this server. In a cluster, that includes the changes that it
@@ -58,14 +60,20 @@ impl StartValues {
     }
 
     /// The shared settings that somebody has set: the stored ones, and the given ones that replace them.
-    fn shared(&self, image: &MetadataImage) -> BTreeMap<String, String> {
+    /// `level` is the format level that the data has, or is about to get.
+    fn shared(&self, image: &MetadataImage, level: i16) -> BTreeMap<String, String> {
         let given = self.given(image);
         let mut shared = configs(image, STORED_SETTINGS_KEY);
         shared.retain(|name, _| SHARED_SETTINGS.contains(&name.as_str()));
         if image.format_level() < GIVEN_SETTINGS_LEVEL {
             // These levels store the defaults too. Nobody has set those, unless this server has them as well.
             let is_default = |name: &str, value: &str| broker_setting(name).default == value;
-            shared.retain(|name, value| !is_default(name, value) || given.get(name) == Some(value));
+            // An owner of 0.1.7 may still take over, and would expire at once what this one has kept.
+            let stays =
+                |name: &str| name == OFFSETS_RETENTION && self.is_in_cluster && level < GIVEN_SETTINGS_LEVEL;
+            shared.retain(|name, value| {
+                !is_default(name, value) || given.get(name) == Some(value) || stays(name)
+            });
         }
 
         let is_new_cluster = image.takeovers().is_empty();
@@ -81,7 +89,7 @@ impl StartValues {
 
     /// The record that stores the shared settings at this format level, unless the data has them.
     fn shared_record(&self, image: &MetadataImage, level: i16) -> Option<MetadataRecord> {
-        let mut shared = self.shared(image);
+        let mut shared = self.shared(image, level);
         if level < GIVEN_SETTINGS_LEVEL {
             // An owner of an older version would fill each gap with its own value.
             for name in SHARED_SETTINGS {

@@ -220,7 +220,7 @@ impl Shards {
     /// The settings of the broker have changed.
     pub(crate) fn apply_settings(&mut self, settings: &BrokerSettings) {
         let mut group_metadata = self.groups.metadata().clone();
-        group_metadata.set_offsets_retention_ms(settings.groups.offsets_retention_ms);
+        group_metadata.set_offsets_retention(&settings.groups);
         self.groups.on_metadata_changed(group_metadata);
         if let Some(transactions) = &mut self.transactions {
             transactions.on_metadata_changed(Some(settings.transactions.clone()));

@@ -82,7 +82,7 @@ fn a_sweep_continues_in_steps_of_its_budget_until_it_has_visited_everything() {
         let clock = ClockWatch::for_new_data(START).look(now);
         let (before, mut budget) = (aborted, Budget::new(STEP_ENTRIES));
         while !budget.is_exceeded() && driven.shard.next_deadline().is_some_and(|due| due <= now.monotonic) {
-            let outcome = driven.shard.on_deadline(now, clock, &mut budget);
+            let outcome = driven.shard.on_deadline(now, clock, &|_| None, &mut budget);
             assert!(outcome.records.len() <= 1, "each transactional id has an outcome of its own");
             let is_request = |effect: &&Effect| matches!(effect, Effect::WriteMarkers(_));
             asked += outcome.effects.iter().filter(is_request).count();
@@ -128,6 +128,7 @@ fn a_skipped_sweep_is_counted() {
     let outcome = driven.shard.on_deadline(
         jumped,
         ClockWatch::for_new_data(START).look(jumped),
+        &|_| None,
         &mut Budget::default(),
     );
     assert!(outcome.records.is_empty() && outcome.effects.is_empty());

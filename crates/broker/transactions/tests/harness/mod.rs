@@ -196,7 +196,12 @@ impl Machine {
                 return all;
             };
             self.advance_to(due.max(self.now.monotonic));
-            let outcome = self.shard.on_deadline(self.now, self.clock.look(self.now), &mut Budget::default());
+            let outcome = self.shard.on_deadline(
+                self.now,
+                self.clock.look(self.now),
+                &|_| None,
+                &mut Budget::default(),
+            );
             // Most sweeps find nothing, so there is nothing to check.
             if !outcome.records.is_empty() || !outcome.effects.is_empty() {
                 all.add(self.apply(outcome, None));

@@ -1,7 +1,6 @@
 //! `milepost group describe`.
 
 use clap::{Args, ValueEnum};
-use milepost_doctor::GroupFacts;
 use milepost_kafka_admin::formats::TOTAL_LAG;
 use milepost_kafka_admin::{Reason, counted};
 use milepost_ops::Session;
@@ -157,7 +156,7 @@ fn describe_groups(describe: &Describe, session: &Session, selection: Selection)
         })?;
         describe.sort.apply(&mut groups);
         if describe.sort != Sort::Name && query.is_for_people {
-            groups.sort_by_key(|group| GroupFacts::is_name_for_one_run(&group.identity.group));
+            groups.sort_by_key(|group| milepost_model::is_name_for_one_run(&group.identity.group));
         }
 
         let document = GroupDescribe(Groups::new(groups, &described.errors));

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{Args, ValueEnum};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
-use milepost_doctor::GroupFacts;
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::watch::Headline;
 use milepost_kafka_admin::{Reason, RecordTimes, TopicFilter, Totals};
@@ -226,7 +225,7 @@ fn list_groups(list: &List, session: &Session, selection: &Selection) -> Result<
         Sort::Lag => lines.sort_by_key(|line| std::cmp::Reverse(line.lag())),
     }
     if list.has_lag() && list.report.is_for_people() {
-        lines.sort_by_key(|line| GroupFacts::is_name_for_one_run(&line.listing.group));
+        lines.sort_by_key(|line| milepost_model::is_name_for_one_run(&line.listing.group));
     }
 
     let groups = lines.into_iter().map(Line::into_document).collect();

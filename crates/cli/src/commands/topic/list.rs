@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use milepost_client::{Cluster, topics};
-use milepost_doctor::GroupFacts;
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_ops::select::Filter;
 
@@ -80,7 +79,7 @@ fn add_groups(cluster: &mut Cluster, topics: &mut [ListedTopic]) -> Result<Vec<R
 
     for topic in topics {
         let mut groups = groups_by_topic.remove(&topic.name).unwrap_or_default();
-        groups.sort_by_key(|group| GroupFacts::is_name_for_one_run(group));
+        groups.sort_by_key(|group| milepost_model::is_name_for_one_run(group));
         topic.groups = Optional(Some(groups));
     }
     Ok(errors)

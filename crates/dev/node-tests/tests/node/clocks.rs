@@ -20,7 +20,7 @@ const EIGHT_DAYS_MS: i64 = 8 * 86_400_000;
 
 /// A broker with one record and one committed offset.
 fn with_data() -> Broker {
-    filled(Broker::start(&[]))
+    filled(Broker::start(&["offsets.retention.minutes=10080"]))
 }
 
 fn filled(mut broker: Broker) -> Broker {

@@ -258,7 +258,7 @@ fn a_transaction_that_commits_a_new_offset_gets_a_code_that_is_not_fatal() {
 
 #[test]
 fn what_expires_counts_no_longer() {
-    let mut broker = transaction_requests::with_transactions(&[AT_ONCE]);
+    let mut broker = transaction_requests::with_transactions(&[AT_ONCE, "offsets.retention.minutes=10080"]);
     broker.create_topic("wide", WIDE);
     let empty = broker.counters().stored;
     commit(&mut broker, "simple", WIDE, "metadata");

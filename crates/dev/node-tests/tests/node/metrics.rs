@@ -31,13 +31,13 @@ fn commit(broker: &mut Broker, group_id: &str, partitions: std::ops::Range<i32>,
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::None);
 }
 
-fn collect(broker: &mut Broker) -> Metrics {
+pub(crate) fn collect(broker: &mut Broker) -> Metrics {
     broker.collect_metrics();
     broker.settle();
     broker.take_metrics().expect("nothing is in the way")
 }
 
-fn group<'a>(metrics: &'a Metrics, name: &str) -> &'a Group {
+pub(crate) fn group<'a>(metrics: &'a Metrics, name: &str) -> &'a Group {
     metrics.collected.groups().iter().find(|group| &*group.group == name).expect("the group is there")
 }
 

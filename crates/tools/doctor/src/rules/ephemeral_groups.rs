@@ -23,7 +23,7 @@ pub(super) const RULE: Rule = Rule {
 
 fn check(facts: &Facts) -> Vec<Hit> {
     let is_leftover = |group: &&GroupFacts| {
-        group.state.as_deref() == Some("Empty") && GroupFacts::is_name_for_one_run(&group.group)
+        group.state.as_deref() == Some("Empty") && milepost_model::is_name_for_one_run(&group.group)
     };
     let leftovers: Vec<&str> =
         facts.groups.iter().filter(is_leftover).map(|group| group.group.as_str()).collect();

@@ -255,7 +255,8 @@ impl Rule {
                 None => hit.fix,
             };
             // Nobody returns to a group that a tool has made for one run.
-            let is_for_one_run = hit.subject.group.as_deref().is_some_and(GroupFacts::is_name_for_one_run);
+            let is_for_one_run =
+                hit.subject.group.as_deref().is_some_and(milepost_model::is_name_for_one_run);
             let severity = hit.severity.unwrap_or(self.info.severity);
             Finding {
                 rule: self.info.id,

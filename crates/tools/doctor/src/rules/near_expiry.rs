@@ -86,7 +86,7 @@ fn hit(facts: &Facts, group: &GroupFacts) -> Option<Hit> {
     // Many consumers commit only where they read. So the offset of a quiet partition grows old in a healthy
     // group, and a warning would come back with each deployment.
     let is_quiet_part = waiting == 0 && has_lasting_offset;
-    let severity = if is_quiet_part || GroupFacts::is_throw_away_name(&group.group) {
+    let severity = if is_quiet_part || milepost_model::is_throw_away_name(&group.group) {
         Severity::Notice
     } else if needs_offsets && is_urgent && !is_assumed {
         Severity::Critical

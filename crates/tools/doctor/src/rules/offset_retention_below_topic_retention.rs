@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use milepost_model::is_throw_away_name;
 use milepost_model::words::format_ms;
 
 use super::{Hit, Rule};
-use crate::expiry::retention_ms;
+use crate::expiry::{retention_ms, retention_within_log_ms};
 use crate::facts::{Facts, GroupFacts, Retention, TopicFacts};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
@@ -28,7 +29,11 @@ pub(super) const RULE: Rule = Rule {
 fn shortest_offset_retentions(facts: &Facts) -> BTreeMap<&str, (i64, &GroupFacts)> {
     let mut shortest = BTreeMap::new();
     for group in &facts.groups {
-        let Some(ms) = retention_ms(facts, group) else { continue };
+        // Such a server forgets these groups early on purpose.
+        if facts.cluster.retention_within_log_ms.is_some() && is_throw_away_name(&group.group) {
+            continue;
+        }
+        let Some(ms) = retention_within_log_ms(facts, group).or(retention_ms(facts, group)) else { continue };
         for partition in &group.partitions {
             if is_repartition_topic(&partition.topic, &group.group) {
                 continue;

@@ -16,6 +16,7 @@ use milepost_model::PartitionIndex;
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts};
+use crate::history::offsets_log::RETENTION_WITHIN_LOG;
 use crate::ledger::Ledger;
 use crate::offsets_topic::{Layout, OffsetsTopic, TOPIC as OFFSETS_TOPIC};
 use crate::reason::{Cause, Reason};
@@ -232,6 +233,8 @@ impl Checkup {
         let number = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());
         facts.offsets_retention_ms =
             number("offsets.retention.minutes").map(|minutes| minutes.saturating_mul(MINUTE_MS));
+        facts.retention_within_log_ms =
+            number(RETENTION_WITHIN_LOG).map(|minutes| minutes.saturating_mul(MINUTE_MS));
         facts.metadata_max_bytes = number("offset.metadata.max.bytes");
         facts.offsets_partitions =
             number("offsets.topic.num.partitions").and_then(|count| usize::try_from(count).ok());

@@ -16,6 +16,7 @@ use crate::reason::Reason;
 pub use crate::offsets_topic::TOPIC;
 
 const RETENTION: &str = "offsets.retention.minutes";
+pub(crate) const RETENTION_WITHIN_LOG: &str = "milepost.offsets.retention.within.log.minutes";
 /// The most groups whose retention is remembered.
 const GROUPS_MAX: usize = 10_000;
 /// The most partitions whose first records are remembered.
@@ -109,6 +110,21 @@ pub(super) struct ClusterContext<'a> {
 
 /// Returns the retention of the offsets of these groups, as far as the cluster tells it.
 pub fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Retention> {
+    retentions_with(cluster, names, None)
+}
+
+/// The same for offsets that lie within their logs, which a milepost server may keep for longer.
+pub fn retentions_within_log(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Retention> {
+    let is_milepost = history::is_milepost(cluster).unwrap_or(false);
+    let within_log = if is_milepost { read_broker_retention(cluster, RETENTION_WITHIN_LOG) } else { None };
+    retentions_with(cluster, names, within_log)
+}
+
+fn retentions_with(
+    cluster: &mut Cluster,
+    names: &[&str],
+    within_log: Option<Retention>,
+) -> BTreeMap<String, Retention> {
     // Only milepost's server has a retention for each group. In Kafka, the broker's setting applies to all.
     if !history::is_milepost(cluster).unwrap_or(false) {
         let Some(retention) = broker_retention(cluster) else { return BTreeMap::new() };
@@ -118,7 +134,9 @@ pub fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Ret
     let mut retentions = BTreeMap::new();
     for (name, answer) in groups::retention(cluster, names).unwrap_or_default() {
         if let Ok(Some(retention)) = answer {
-            retentions.insert(name, retention.effective());
+            let within_log = within_log.filter(|_| !milepost_model::is_throw_away_name(&name));
+            retentions
+                .insert(name, retention.overriding_default().or(within_log).unwrap_or(retention.default));
         }
     }
     retentions
@@ -126,7 +144,7 @@ pub fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Ret
 
 /// Returns `offsets.retention.minutes`, or else what the profile states.
 fn broker_retention(cluster: &mut Cluster) -> Option<Retention> {
-    if let Some(retention) = read_broker_retention(cluster) {
+    if let Some(retention) = read_broker_retention(cluster, RETENTION) {
         return Some(retention);
     }
     let minutes = cluster.options().stated.offsets_retention_ms?.unsigned_abs().div_ceil(60_000);
@@ -135,7 +153,7 @@ fn broker_retention(cluster: &mut Cluster) -> Option<Retention> {
 
 /// The same in milliseconds.
 pub(crate) fn broker_retention_ms(cluster: &mut Cluster) -> Option<i64> {
-    read_broker_retention(cluster).map(to_ms).or(cluster.options().stated.offsets_retention_ms)
+    read_broker_retention(cluster, RETENTION).map(to_ms).or(cluster.options().stated.offsets_retention_ms)
 }
 
 fn to_ms(retention: Retention) -> i64 {
@@ -145,10 +163,10 @@ fn to_ms(retention: Retention) -> i64 {
     }
 }
 
-fn read_broker_retention(cluster: &mut Cluster) -> Option<Retention> {
+fn read_broker_retention(cluster: &mut Cluster, setting: &str) -> Option<Retention> {
     let brokers = cluster.metadata(Some(&[])).ok()?.brokers;
     let settings = topics::settings_of_a_broker(cluster, &brokers)?.ok()?;
-    settings.get(RETENTION)?.parse().ok().map(Retention::Minutes)
+    settings.get(setting)?.parse().ok().map(Retention::Minutes)
 }
 
 impl ClusterContext<'_> {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use milepost_doctor::{AddedPartition, GroupFacts};
+use milepost_doctor::AddedPartition;
 
 use super::behaviour::Behaviour;
 use super::flow::Flow;
@@ -83,7 +83,7 @@ impl Behaviour {
     pub(super) fn note_growth(&mut self, observation: &Observation<'_>) {
         if observation.system != System::Kafka
             || observation.group.is_share
-            || GroupFacts::is_name_for_one_run(observation.reader)
+            || milepost_model::is_name_for_one_run(observation.reader)
         {
             return;
         }

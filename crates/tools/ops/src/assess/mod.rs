@@ -59,7 +59,7 @@ mod wording;
 
 use std::sync::Arc;
 
-use milepost_doctor::{Finding, GroupFacts, Severity};
+use milepost_doctor::{Finding, Severity};
 
 pub(crate) use behaviour::ABANDONED_MS;
 pub use behaviour::Behaviour;
@@ -179,7 +179,7 @@ pub fn assess(
 
 /// Nobody returns to a group that a tool has made for one run, so all its findings are notices.
 fn lower_for_one_run(observation: &Observation<'_>, findings: &mut [Finding]) {
-    if observation.system == System::Kafka && GroupFacts::is_name_for_one_run(observation.reader) {
+    if observation.system == System::Kafka && milepost_model::is_name_for_one_run(observation.reader) {
         for finding in findings {
             finding.severity = Severity::Notice;
         }

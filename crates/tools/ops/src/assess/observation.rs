@@ -1,7 +1,7 @@
 //! One look at a reader, in the same form for every system. Times are milliseconds since 1970.
 
 use milepost_client::groups::GroupDescription;
-use milepost_doctor::{Finding, GroupFacts, Subject};
+use milepost_doctor::{Finding, Subject};
 use milepost_model::PartitionIndex;
 use milepost_positions::{Measure, Unit};
 use serde::{Deserialize, Serialize};
@@ -78,7 +78,7 @@ impl Observation<'_> {
     pub(super) fn is_thrown_away(&self) -> bool {
         self.system == System::Kafka
             && self.presence != Presence::Running
-            && GroupFacts::is_throw_away_name(self.reader)
+            && milepost_model::is_throw_away_name(self.reader)
     }
 
     /// Returns what messages call the reader.

@@ -98,7 +98,7 @@ pub(super) fn settle(
     }
 
     let names: Vec<&str> = concerned.iter().map(|(plan, ..)| plan.group.as_str()).collect();
-    let retentions = offsets_log::retentions(cluster, &names);
+    let retentions = offsets_log::retentions_within_log(cluster, &names);
     let with_old_records: BTreeSet<String> = concerned
         .iter()
         .filter(|(plan, description, unwritten, _)| {

@@ -4,6 +4,7 @@
 use milepost_client::groups::{self, Retention};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::Expiry;
 use milepost_kafka_admin::snapshot::{Header, Scope};
 use milepost_kafka_admin::{Reason, gather, shown_name};
@@ -75,6 +76,15 @@ impl RetentionChange {
             ));
         }
         let retention = groups::GroupRetention { own: own.unwrap_or(old.own), ..old };
+        let within_log = offsets_log::retentions_within_log(&mut cluster, &[&group]).remove(&group);
+        let longest = within_log.unwrap_or(old.effective());
+        if longest > old.effective() {
+            session.note(&format!(
+                "{}: without a retention of its own, its offsets stay for {} while they lie within their logs",
+                shown_name(&group),
+                milepost_model::words::format_ms(kept::to_ms(longest))
+            ));
+        }
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let subject = own.map(|_| Subject {
             name: group.clone(),
@@ -85,7 +95,7 @@ impl RetentionChange {
         });
         let mut change = Self { subject, ..Self::shown(session, cluster, group, retention, None) };
 
-        let is_shorter = retention.effective() < old.effective();
+        let is_shorter = retention != old && retention.effective() < longest;
         let promised = own.flatten().filter(|own| *own > old.default);
         if is_shorter || promised.is_some() {
             change.check(is_shorter, promised)?;

@@ -257,7 +257,8 @@ pub(super) fn note_lost_offsets(
 pub(super) fn note_unchecked(found: &Found, checkup: &mut Checkup) {
     let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     let mut unchecked: Vec<&(String, Doubt)> = found.unchecked_groups.iter().collect();
-    unchecked.retain(|(group, _)| names.contains(group.as_str()) && !GroupFacts::is_name_for_one_run(group));
+    unchecked
+        .retain(|(group, _)| names.contains(group.as_str()) && !milepost_model::is_name_for_one_run(group));
     if unchecked.is_empty() {
         return;
     }

@@ -340,7 +340,7 @@ impl Examination {
             readers.extend(part.statuses.waiting.iter().filter(|waiting| !reported.contains(&waiting.group)));
         }
         readers.sort_by_key(|waiting| std::cmp::Reverse(waiting.time_lag_ms));
-        readers.sort_by_key(|waiting| milepost_doctor::GroupFacts::is_name_for_one_run(&waiting.group));
+        readers.sort_by_key(|waiting| milepost_model::is_name_for_one_run(&waiting.group));
         readers
     }
 

@@ -347,7 +347,9 @@ impl KeptGroups {
     /// the next look at each.
     fn look(&mut self, connected: &mut Connected<'_>, names: &[String], stop: &Stop) -> Result<(), Error> {
         let session = self.quiet_session();
-        let (checkup, history) = ledger::with_commits(&session, connected.cluster, names)?;
+        let (mut checkup, history) = ledger::with_commits(&session, connected.cluster, names)?;
+        // Retention may pass an offset at any time, so a renewal cannot wait for the later expiry.
+        checkup.facts.cluster.retention_within_log_ms = None;
         // The right may have been withdrawn, or a new cluster turns out to hide the topic. The next step then
         // begins anew.
         if history.whole.is_empty() {

@@ -1,12 +1,14 @@
 //! The search for expired offsets costs a bounded number of looks at entries in each step, also within one
 //! group.
 
-use milepost_model::{Budget, ClockWatch, PartitionIndex, Shard};
+use std::cell::Cell;
+
+use milepost_model::{Budget, ClockWatch, Offset, PartitionIndex, Shard, TopicId};
 
 use super::{Driven, START, commit, later, load, to_commit};
 use crate::decision::GroupOutcome;
 use crate::request::DeleteGroups;
-use crate::{GroupSettings, OffsetToCommit, Record, Request};
+use crate::{ClusterTopics, GroupSettings, OffsetToCommit, Record, Request};
 
 #[test]
 fn a_sweep_continues_within_a_group_with_many_offsets() {
@@ -63,9 +65,45 @@ fn a_sweep_advances_even_if_a_group_takes_the_whole_budget_before_its_first_offs
     let _ = driven.handle(START, commit("g", (0..1_000).map(offset).collect()));
     let now = later(8 * 86_400_000);
     for _step in 0..4 {
-        let outcome =
-            driven.shard.on_deadline(now, ClockWatch::for_new_data(START).look(now), &mut Budget::new(1));
+        let outcome = driven.shard.on_deadline(
+            now,
+            ClockWatch::for_new_data(START).look(now),
+            &|_| None,
+            &mut Budget::new(1),
+        );
         let _ = driven.apply(outcome);
     }
     assert_eq!(driven.shard.offset_count(), 0);
+}
+
+#[test]
+fn a_million_kept_offsets_add_nothing_to_the_longest_step() {
+    const PARTITIONS: i32 = 10_000;
+    let mut driven =
+        Driven::new(GroupSettings { retention_within_log_ms: Some(i64::MAX), ..GroupSettings::default() });
+    driven
+        .shard
+        .on_metadata_changed(&ClusterTopics::new(1, [("t".into(), TopicId([1; 16]), PARTITIONS)]).into());
+    load(&mut driven.shard);
+    let offset = |index| OffsetToCommit { partition: PartitionIndex(index), ..to_commit("t", 1) };
+    for number in 0..100 {
+        let _ = driven.handle(START, commit(&format!("g{number}"), (0..PARTITIONS).map(offset).collect()));
+    }
+
+    let now = later(8 * 86_400_000);
+    let clock = ClockWatch::for_new_data(START).look(now);
+    let lookups = Cell::new(0);
+    let log_range = |_| {
+        lookups.set(lookups.get() + 1);
+        Some(Offset(0)..=Offset(5))
+    };
+    let mut steps = 0;
+    while driven.has_due_work(now) {
+        let outcome = driven.shard.on_deadline(now, clock, &log_range, &mut Budget::default());
+        assert!(outcome.records.is_empty());
+        assert!(lookups.take() <= 2, "a step looks up one log for each group that it visits");
+        steps += 1;
+    }
+    assert!(steps >= 1_000, "a step visits at most 1000 offsets, as without the rule: {steps} steps");
+    assert_eq!(driven.shard.offset_count(), 1_000_000);
 }

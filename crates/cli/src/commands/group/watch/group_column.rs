@@ -2,7 +2,6 @@
 
 use std::cmp::Ordering;
 
-use milepost_doctor::GroupFacts;
 use milepost_kafka_admin::watch::WatchedGroup;
 use milepost_kafka_admin::{PositionStatus, shown_name};
 
@@ -101,7 +100,7 @@ impl Column for GroupColumn {
         }
 
         // In an order by trouble, the leftovers of tools come last.
-        let is_leftover = |(name, _): Self::Row<'_>| GroupFacts::is_name_for_one_run(name);
+        let is_leftover = |(name, _): Self::Row<'_>| milepost_model::is_name_for_one_run(name);
         is_leftover(left).cmp(&is_leftover(right)).then(by_column)
     }
 

@@ -2,8 +2,6 @@
 //!
 //! The first name that fits is chosen: `held-back`, `stopped`, `stuck`, `far-behind`, `too-slow`.
 
-use milepost_doctor::GroupFacts;
-
 use super::alert::Cause;
 use super::lane::Lane;
 use super::numbers::{CRITICAL_FACTOR, ENDING_PERCENT, SOON_MS};
@@ -95,7 +93,7 @@ impl<'a> Case<'a> {
     /// Whether the reader is stopped, and nothing says that it is meant to return.
     pub(super) fn is_left_behind(&self, timed: Timed<'_>) -> bool {
         let has_throw_away_name = self.observation.system == System::Kafka
-            && GroupFacts::is_throw_away_name(self.observation.reader);
+            && milepost_model::is_throw_away_name(self.observation.reader);
         self.is_stopped(timed) && (has_throw_away_name || !self.topic.has_run)
     }
 
