@@ -16,6 +16,8 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "group.min.session.timeout.ms": "500",
 }
+# Our server then leaves a new partition without offsets, as Kafka does.
+NO_STARTS = {"milepost.init.offsets.enable": "false"}
 
 
 # This variable sets the number of network threads for every server of the stories and the faults, unless a story sets its own.

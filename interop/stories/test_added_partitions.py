@@ -18,6 +18,7 @@ from harness.live import PER_PARTITION, QUICK_SERVER
 from harness.member import Refused
 from harness.patience import wait_until
 from harness.record_check import RecordCheck
+from harness.server import NO_STARTS
 from harness.tools import Shell
 
 RUNS = int(os.environ.get("GROW_RUNS", "1"))
@@ -123,8 +124,10 @@ class Topic:
 
 @pytest.fixture(params=["kafka", "milepost"])
 def topic(request, shared_kafka, new_server, clients, pytestconfig, name):
-    server = shared_kafka(SETTINGS) if request.param == "kafka" else new_server(settings=SETTINGS).start()
-    if request.param == "milepost":
+    if request.param == "kafka":
+        server = shared_kafka(SETTINGS)
+    else:
+        server = new_server(settings=SETTINGS if request.param == "with-starts" else SETTINGS | NO_STARTS).start()
         request.addfinalizer(server.end)
     made = Topic(server, clients, Cli(pytestconfig.getoption("--cli"), server), name)
     request.addfinalizer(made.cli.end)
@@ -146,6 +149,14 @@ def test_groups_miss_records_after_kafkas_tool(topic, tools):
     print("missed:", missed)
     # Any other group may happen to find the partition before its first record.
     assert all(missed[group] for group in ["kafkajs-classic", *STOPPED]), missed
+
+
+@pytest.mark.parametrize("topic", ["with-starts"], indirect=True)
+def test_no_running_group_misses_a_record_of_our_server_after_kafkas_tool(topic, tools):
+    Shell(tools, topic.server)("kafka-topics", "--alter", "--topic", topic.name, "--partitions", 2)
+    wait_until(lambda: PER_PARTITION in topic.written)
+    topic.consume("kafkajs-classic")
+    topic.expect_all_records(RUNNING)
 
 
 def kill_at(topic, stage, command):

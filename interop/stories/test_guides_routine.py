@@ -15,6 +15,7 @@ from harness import batches, wire
 from harness.cli import Cli
 from harness.page import BLOCK, DOCS, Reader
 from harness.patience import wait_until
+from harness.server import NO_STARTS
 from harness.team import Receiver, Ui, commit
 
 GUIDES = DOCS / "guides"
@@ -70,6 +71,14 @@ def block_of(page, language):
 @pytest.fixture
 def written_ms():
     return int(time.time() * 1000) - HOUR_MS
+
+
+@pytest.fixture
+def own_server(new_server):
+    """The guides show what the commands do on Kafka."""
+    one = new_server(settings=NO_STARTS).start()
+    yield one
+    one.end()
 
 
 @pytest.fixture

@@ -19,6 +19,7 @@ from harness.patience import wait_until
 from harness.programs import PROGRAMS
 from harness.proxy import Proxy
 from harness.record_check import UpTo, said
+from harness.server import NO_STARTS
 from harness.streams import Counted, WordCount
 from harness.web import Web
 
@@ -27,7 +28,7 @@ PROTOCOLS = ["eager", "consumer"]
 
 @pytest.fixture(scope="module")
 def quick(new_server):
-    server = new_server(settings=QUICK_SERVER).start()
+    server = new_server(settings=QUICK_SERVER | NO_STARTS).start()
     yield server
     server.end()
 

@@ -9,6 +9,7 @@ import pytest
 from harness import wire, wire_admin
 from harness.cli import Cli
 from harness.patience import wait_until
+from harness.server import NO_STARTS
 from stories.test_skips import READ, SETTINGS, WAITING, Scene
 
 
@@ -16,7 +17,7 @@ from stories.test_skips import READ, SETTINGS, WAITING, Scene
 def own(new_server: Any, pytestconfig: pytest.Config, against_kafka: bool) -> Iterator[tuple[Any, Cli]]:
     if against_kafka:
         pytest.skip("only our server protects groups")
-    server = new_server(settings=SETTINGS | {"log.retention.check.interval.ms": "50"}).start()
+    server = new_server(settings=SETTINGS | NO_STARTS | {"log.retention.check.interval.ms": "50"}).start()
     cli = Cli(pytestconfig.getoption("--cli"), server)
     yield server, cli
     cli.end()

@@ -22,6 +22,7 @@ from confluent_kafka.admin import AdminClient
 from harness import batches, wire, wire_admin
 from harness.cli import Cli
 from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.server import NO_STARTS
 from harness.streams import Counted, WordCount
 from harness.tools import ShareConsumer, Shell
 from stories.test_skips import SETTINGS, Scene, recorder
@@ -507,7 +508,7 @@ def test_the_verdict_of_each_row(kind, part, new_server, kafka_server, tools, py
         pytest.skip("no Node with npm on this machine")
     short = {"offsets.retention.minutes": "1"} if part == "expiry" else {}
     settings = SETTINGS | CLEANING | short
-    server = kafka_server(settings) if kind == "kafka" else new_server(settings).start()
+    server = kafka_server(settings) if kind == "kafka" else new_server(settings | NO_STARTS).start()
     expected = {name: row[1].split()[slice(1, 3) if kind == "kafka" else slice(1)] for name, row in ROWS.items()}
     names = [name for name in ROWS if (name if name in ALONE else "most") == part and expected[name] != ["n/a"]]
     stage = Stage(server, pytestconfig.getoption, tools, tmp_path)

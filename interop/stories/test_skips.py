@@ -14,6 +14,7 @@ from harness import batches, wire, wire_admin
 from harness.cli import Cli
 from harness.patience import wait_until
 from harness.record_check import RecordCheck, UpTo, holds, said
+from harness.server import NO_STARTS
 
 READ, WAITING, LATER = 10, 20, 3
 SETTINGS = {"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1"}
@@ -210,7 +211,7 @@ def recorder(cli: Cli, folder: pathlib.Path, *flags: str) -> Iterator[tuple[str,
 def own(new_server: Any, pytestconfig: pytest.Config, against_kafka: bool) -> Iterator[tuple[Any, Cli]]:
     if against_kafka:
         pytest.skip("only our server keeps a history")
-    server = new_server(settings=dict(SETTINGS)).start()
+    server = new_server(settings=SETTINGS | NO_STARTS).start()
     cli = Cli(pytestconfig.getoption("--cli"), server)
     yield server, cli
     cli.end()

@@ -9,7 +9,7 @@ use crate::Error;
 
 /// Groups form and change at once, and members that crash can be found soon. Offsets are as easy to lose
 /// as in Kafka, because a test must show what happens there.
-const DEFAULTS: [&str; 7] = [
+const DEFAULTS: [&str; 8] = [
     "group.initial.rebalance.delay.ms=0",
     "group.min.session.timeout.ms=1000",
     "group.consumer.min.session.timeout.ms=1000",
@@ -17,6 +17,7 @@ const DEFAULTS: [&str; 7] = [
     "group.consumer.heartbeat.interval.ms=100",
     "group.consumer.assignment.interval.ms=0",
     "offsets.retention.minutes=10080",
+    "milepost.init.offsets.enable=false",
 ];
 
 /// The user and the client id of test mode's own requests.

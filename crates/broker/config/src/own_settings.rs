@@ -18,6 +18,12 @@ pub(super) const OWN_SETTINGS: &[Setting] = &[
         "How many bytes all holds together may keep past their retention. Above it, the largest holds give up records. This setting does not exist in Kafka.",
     ),
     setting(
+        "milepost.init.offsets.enable",
+        Kind::Boolean,
+        "true",
+        "Whether the groups that consume a topic get an offset at the beginning of each partition that is added to it. This setting does not exist in Kafka.",
+    ),
+    setting(
         "milepost.memory.max.bytes",
         Kind::Long { min: -1, max: i64::MAX },
         "-1",

@@ -11,6 +11,8 @@ pub enum PlantedBug {
     JobAfterTakeover,
     /// Producer ids continue at the last block that the data knows, also after a restore.
     ProducerIdsRepeated,
+    /// Partitions are added although a coordinator has not committed their starts.
+    RefusedStartsIgnored,
 }
 
 /// The planted bug of a node.

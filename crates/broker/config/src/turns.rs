@@ -10,6 +10,8 @@ pub struct TurnSizes {
     pub described_groups: usize,
     /// The groups of a DeleteGroups. They are more, because each turn waits for the disk.
     pub deleted_groups: usize,
+    /// The offsets that a CreatePartitions commits. Each turn waits for the disk too.
+    pub committed_starts: usize,
     /// The groups of an OffsetFetch, if they name few partitions.
     pub fetched_groups: usize,
     /// The lookups in logs of a ListOffsets.
@@ -28,6 +30,7 @@ impl Default for TurnSizes {
             listed_groups: 2_000,
             described_groups: 500,
             deleted_groups: 1_000,
+            committed_starts: 5_000,
             fetched_groups: 250,
             lookups: 200,
             produced_bytes: 3 << 19,
@@ -48,6 +51,7 @@ impl TurnSizes {
             listed_groups: count,
             described_groups: count,
             deleted_groups: count,
+            committed_starts: count,
             fetched_groups: count,
             lookups: count,
             produced_bytes: count.saturating_mul(Self::BATCH_BYTES_MIN),

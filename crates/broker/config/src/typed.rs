@@ -31,6 +31,8 @@ pub struct BrokerSettings {
     pub authorizer: Option<Authorizer>,
     /// Whether Metadata may create topics.
     pub auto_create_topics: bool,
+    /// Whether groups get their starts in partitions that are added.
+    pub inits_offsets: bool,
     /// Whether a single server creates topics with any replication factor, as a cluster does. Only a server
     /// for tests sets it.
     pub accepts_any_replication_factor: bool,
@@ -179,6 +181,7 @@ impl BrokerSettings {
             listeners: listeners.all,
             authorizer: authorizer(text)?,
             auto_create_topics: text("auto.create.topics.enable") == "true",
+            inits_offsets: text("milepost.init.offsets.enable") == "true",
             accepts_any_replication_factor: false,
             delete_topics: text("delete.topic.enable") == "true",
             fetch_max_bytes: size("fetch.max.bytes"),

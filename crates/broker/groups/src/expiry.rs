@@ -17,6 +17,7 @@ use milepost_model::{
 
 use crate::decision::Decision;
 use crate::hard::{HardGroup, OffsetKey, TopicOffsets};
+use crate::offsets::is_leftover_start;
 use crate::tombstones::{group_tombstones, offset_tombstone};
 use crate::view::GroupView;
 use crate::walk::SweptGroup;
@@ -89,6 +90,10 @@ fn expire_group(
             break;
         }
         let topic = offsets.topic();
+        if is_leftover_start(decision.topics, offsets, partition, &committed, time) {
+            expired.push(offset_tombstone(group, topic, partition));
+            continue;
+        }
         let Some((retention, usual_ms)) = retention else { continue };
         let is_older_than = |ms| time.has_reached(retention.end(&committed, ms));
         if !is_older_than(usual_ms) || is_used(topic) || decision.hard.has_pending(group, topic, partition) {

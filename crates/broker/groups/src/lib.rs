@@ -62,6 +62,7 @@ pub use error::{EmbeddedRefusal, GroupError, OffsetError, OffsetRefused};
 pub use group_state::GroupState;
 pub use migration::MigrationPolicy;
 pub use milepost_model::partition_for;
+pub use offsets::{CommitStarts, Starts, StartsPosition};
 pub use pauses::Pauses;
 pub use planted_bug::PlantedBug;
 pub use rebalance_notes::{Departure, RebalanceNote};

@@ -40,6 +40,8 @@ pub enum Reply {
     ListGroups(Vec<ListedGroup>),
     /// To a request for metrics.
     CollectGroups(CollectedGroups),
+    /// To a request for the starts of new partitions.
+    CommitStarts(crate::Starts),
     /// To DescribeGroups.
     DescribeGroup(Result<DescribedGroup, GroupError>),
     /// To DescribeSuspectCommits: at most one entry for each reason, the oldest first.

@@ -36,6 +36,8 @@ pub enum Request<'a> {
     ListGroups(ListGroups),
     /// Collects groups and offsets for metrics.
     CollectGroups(CollectGroups),
+    /// Commits the starts of partitions that are about to be added.
+    CommitStarts(crate::CommitStarts<'a>),
     /// Describes one group.
     DescribeGroup(DescribeGroup<'a>),
     /// Describes the suspect commits of one group.

@@ -126,7 +126,9 @@ impl Shard for Groups {
         if milepost_model::IS_DEVELOPMENT_BUILD {
             assert!(decision.is_taken_care_of(ticket), "{request:?} will never be answered");
         }
-        decision.finish(Atomicity::OneBatch)
+        // The partitions are added only after the last start, so a crash may leave some of them.
+        let may_split = matches!(request, Request::CommitStarts(_));
+        decision.finish(if may_split { Atomicity::MaySplit } else { Atomicity::OneBatch })
     }
 
     fn replay(&mut self, position: Offset, origin: Origin, record: Record) {
@@ -255,6 +257,7 @@ fn handle(decision: &mut Decision<'_>, ticket: Ticket, request: &Request<'_>) {
         Request::OffsetFetch(request) => offsets::offset_fetch(decision, ticket, request),
         Request::ListGroups(request) => admin::list_groups(decision, ticket, request),
         Request::CollectGroups(request) => collect::collect_groups(decision, ticket, request),
+        Request::CommitStarts(request) => offsets::commit_starts(decision, ticket, request),
         Request::DescribeGroup(request) => admin::describe_group(decision, ticket, request),
         Request::DescribeSuspectCommits(request) => {
             admin::describe_suspect_commits(decision, ticket, request);

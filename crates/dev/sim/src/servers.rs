@@ -91,6 +91,7 @@ fn broker_settings(dice: &mut Rng, expiry_interval_ms: u64) -> Checked<BrokerSet
         "group.consumer.heartbeat.interval.ms=100".to_owned(),
         format!("group.consumer.assignment.interval.ms={assignment_interval_ms}"),
         "offsets.retention.minutes=10080".to_owned(),
+        "milepost.init.offsets.enable=false".to_owned(),
         format!("offsets.retention.check.interval.ms={expiry_interval_ms}"),
         "log.retention.check.interval.ms=50".to_owned(),
         "log.cleaner.backoff.ms=50".to_owned(),

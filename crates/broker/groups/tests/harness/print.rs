@@ -231,6 +231,7 @@ fn reply(label: &str, reply: &Reply) -> Vec<String> {
             found.iter().flat_map(|found| single_line(suspect(found))).collect()
         }
         Reply::CollectGroups(collected) => single_line(format!("{collected:?}")),
+        Reply::CommitStarts(starts) => single_line(format!("{starts:?}")),
         Reply::DescribeGroup(Err(error)) => single_line(format!("{error:?}")),
         Reply::DescribeGroup(Ok(group)) => described(label, group),
         Reply::Embedded(result) => single_line(embedded(result)),

@@ -13,8 +13,9 @@ impl Access<'_, '_> {
         match reply {
             GroupsReply::OffsetFetchAll(topics) => topics.retain(|topic| self.sees_topic(&topic.topic)),
             GroupsReply::DescribeSuspectCommits(found) => found.retain(|commits| self.sees_topic(&commits.topic)),
-            // Only the server itself asks for it.
+            // Only the server itself asks for these.
             GroupsReply::CollectGroups(_)
+            | GroupsReply::CommitStarts(_)
             // It is too long for one step. Handlers get it only through `ListedGroups::take_part`, which
             // filters each part.
             | GroupsReply::ListGroups(_)

@@ -1,15 +1,21 @@
 //! CreatePartitions (37), versions 0–3: adds partitions to topics. `__consumer_offsets` cannot grow: its
 //! number of partitions determines the coordinator of each group.
+//!
+//! The request is checked twice: before the groups get their starts in the new partitions, and afterwards,
+//! when it is written.
 
-use std::collections::BTreeSet;
+mod starts;
 
-use milepost_model::{Offset, PartitionIndex, TopicPartition};
-use milepost_wire::ErrorCode;
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_model::{Instant, Offset, PartitionIndex, TopicId, TopicPartition};
 use milepost_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic, CreatePartitionsTopicResult,
 };
+use milepost_wire::{ErrorCode, RequestBody};
 
 use super::{Context, Handled};
+use crate::access::PermittedTopic;
 use crate::errors::Refusal;
 use crate::node::Node;
 use crate::node::durable::ChangeResult;
@@ -29,11 +35,70 @@ impl ChangeResult for Grown {
     }
 }
 
+/// For each topic whose groups were to get starts, whether they have.
+type Started = BTreeMap<TopicId, Result<(), Refusal>>;
+
 pub(crate) fn handle(
     node: &mut Node,
     context: Context<'_>,
     request: &CreatePartitionsRequest<'_>,
 ) -> Handled {
+    let deadline = context.disk_deadline(request.timeout_ms);
+    let mut growing = Vec::new();
+    let checked = for_each_topic(node, context, request, |node, topic, count| {
+        node.controller().plan_change(topic, context.now, |topic| topic.partition_count = count)?;
+        growing.push((topic.id, count));
+        Ok(())
+    });
+    if request.validate_only || growing.is_empty() {
+        finish(node, context.key, &checked);
+    } else if node.settings().inits_offsets {
+        return starts::commit(node, context, growing, deadline);
+    } else {
+        let started = growing.iter().map(|(id, _)| (*id, Ok(()))).collect();
+        grow(node, context, request, &started, deadline);
+    }
+    Ok(())
+}
+
+/// Continues when the coordinators have answered.
+fn grow_after_starts(node: &mut Node, context: Context<'_>, started: &Started, deadline: Instant) -> Handled {
+    let (context, RequestBody::CreatePartitions(request)) = context.decode()? else {
+        unreachable!("the same frame was a CreatePartitions")
+    };
+    grow(node, context, &request, started, deadline);
+    Ok(())
+}
+
+fn grow(
+    node: &mut Node,
+    context: Context<'_>,
+    request: &CreatePartitionsRequest<'_>,
+    started: &Started,
+    deadline: Instant,
+) {
+    let mut written: Vec<(TopicPartition, Offset)> = Vec::new();
+    let grown = for_each_topic(node, context, request, |node, topic, count| {
+        let Some(starts) = started.get(&topic.id) else {
+            // Admin clients try again on this code.
+            return Err(Refusal::with_message(ErrorCode::NotController, "the topic has just changed"));
+        };
+        starts.clone()?;
+        let record =
+            node.controller().change_topic(topic, context.now, |topic| topic.partition_count = count)?;
+        written.push((TopicPartition { topic: topic.id, partition: PartitionIndex(count - 1) }, record));
+        Ok(())
+    });
+    node.finish_new_partitions(context, &written, deadline, grown, finish);
+}
+
+/// Checks the topics of a request. Calls `accept` with each valid one and its new number of partitions.
+fn for_each_topic(
+    node: &mut Node,
+    context: Context<'_>,
+    request: &CreatePartitionsRequest<'_>,
+    mut accept: impl FnMut(&mut Node, &PermittedTopic<'_>, i32) -> Result<(), Refusal>,
+) -> Vec<Grown> {
     let mut seen = BTreeSet::new();
     let repeated: BTreeSet<&str> =
         request.topics.iter().map(|topic| topic.name).filter(|name| !seen.insert(*name)).collect();
@@ -44,7 +109,6 @@ pub(crate) fn handle(
         .map(|topic| added_partitions(node, context, topic))
         .sum();
     let size = topics::check_partitions_of_request(added);
-    let mut written = Vec::new();
     let mut grown: Vec<Grown> = Vec::new();
     let mut done = BTreeSet::new();
     for topic in request.topics.iter().filter(|topic| done.insert(topic.name)) {
@@ -53,13 +117,11 @@ pub(crate) fn handle(
         } else if repeated.contains(topic.name) {
             Err(Refusal::with_message(ErrorCode::InvalidRequest, "the request contains the topic twice"))
         } else {
-            grow(node, context, request.validate_only, topic, &mut written)
+            check(node, context, topic).and_then(|permitted| accept(node, &permitted, topic.count))
         };
         grown.push(Grown { name: topic.name.to_owned(), result });
     }
-    let deadline = context.disk_deadline(request.timeout_ms);
-    node.finish_new_partitions(context, &written, deadline, grown, finish);
-    Ok(())
+    grown
 }
 
 /// The partitions that a topic would get. 0: the topic does not exist, or is refused for another reason.
@@ -69,13 +131,11 @@ fn added_partitions(node: &Node, context: Context<'_>, asked: &CreatePartitionsT
     present.map_or(0, |present| (i64::from(asked.count) - i64::from(present)).max(0))
 }
 
-fn grow(
-    node: &mut Node,
-    context: Context<'_>,
-    validate_only: bool,
-    asked: &CreatePartitionsTopic<'_>,
-    written: &mut Vec<(TopicPartition, Offset)>,
-) -> Result<(), Refusal> {
+fn check<'k>(
+    node: &Node,
+    context: Context<'k>,
+    asked: &CreatePartitionsTopic<'k>,
+) -> Result<PermittedTopic<'k>, Refusal> {
     let topic = node.metadata().topic(node.access(context.key).topic(asked.name)?)?;
     if topic.is_internal {
         let what = if topic.name == topics::OFFSETS_TOPIC { "groups" } else { "transactional ids" };
@@ -99,17 +159,7 @@ fn grow(
             return Err(Refusal::with_message(ErrorCode::InvalidReplicaAssignment, why));
         }
     }
-    if validate_only {
-        return node
-            .controller()
-            .plan_change(&topic, context.now, |topic| topic.partition_count = asked.count)
-            .map(drop);
-    }
-    let record =
-        node.controller().change_topic(&topic, context.now, |topic| topic.partition_count = asked.count)?;
-    let last = TopicPartition { topic: topic.id, partition: PartitionIndex(asked.count - 1) };
-    written.push((last, record));
-    Ok(())
+    Ok(topic)
 }
 
 /// Answers once the records are durable.

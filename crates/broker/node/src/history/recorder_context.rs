@@ -151,6 +151,10 @@ impl Context for RecorderContext<'_> {
         self.causes.is_by_tool(record)
     }
 
+    fn may_be_by_server(&mut self, record: RecordId) -> bool {
+        self.known.settings.inits_offsets && self.causes.client(record).is_none()
+    }
+
     fn first_fetch(&mut self, group: &str, place: &Place, record: RecordId) -> Option<Offset> {
         let topic = self.known.image.topic(&place.topic)?;
         let partition = topics::partition(topic, place.partition.0)?;

@@ -2,9 +2,9 @@
 
 use milepost_batch::Marker;
 use milepost_coordinator::Refusal;
-use milepost_groups::{ListGroups, Request};
+use milepost_groups::{CommitStarts, ListGroups, Request};
 use milepost_log::{AppendError, MarkerEpoch};
-use milepost_model::{Now, Offset, PartitionIndex, ProducerIdentity, Room, TopicPartition};
+use milepost_model::{Instant, Now, Offset, PartitionIndex, ProducerIdentity, Room, TopicPartition};
 use milepost_transactions::{Reply as TransactionReply, Request as TransactionalRequest, TransactionError};
 use milepost_wire::ApiKey;
 
@@ -80,8 +80,7 @@ impl Node {
         request: &ListGroups,
         resume: impl FnOnce(&mut Self, Context<'_>, ListedGroups) -> Handled + 'static,
     ) {
-        // Without an ownership, one refusal stands for all shards.
-        let count = self.ownership.as_ref().map_or(1, |owned| owned.shards.groups().partition_count());
+        let count = self.group_shard_count();
         let parts = (0..count).map(|shard| (PartitionIndex(shard), Request::ListGroups(request.clone())));
         let wait = Wait::new(WaitFor::Answers, Purpose::Read);
         if let Some(wake) = self.park_for_groups(context, wait, |node, context, results| {
@@ -89,6 +88,37 @@ impl Node {
         }) {
             self.ask_shards(context.now, context.key, wake, parts);
         }
+    }
+
+    /// Asks shards to commit the starts of new partitions, and holds the connection meanwhile. It needs no
+    /// permit for the groups, because the client learns nothing of them.
+    pub(crate) fn commit_starts(
+        &mut self,
+        context: Context<'_>,
+        parts: Vec<(PartitionIndex, CommitStarts<'_>)>,
+        resume: impl FnOnce(&mut Self, Context<'_>, GroupResults) -> Handled + 'static,
+    ) {
+        let parts = parts.into_iter().map(|(shard, part)| (shard, Request::CommitStarts(part)));
+        let wait = Wait::new(WaitFor::Answers, Purpose::DetachedWrite);
+        if let Some(wake) = self.park_for_groups(context, wait, resume) {
+            self.ask_shards(context.now, context.key, wake, parts);
+        }
+    }
+
+    /// Continues a request that writes once all shards are loaded, or at the deadline.
+    pub(crate) fn wait_for_load(
+        &mut self,
+        context: Context<'_>,
+        deadline: Instant,
+        resume: impl FnOnce(&mut Self, Context<'_>) -> Handled + 'static,
+    ) {
+        let wait = Wait::new(WaitFor::Load(None), Purpose::DetachedWrite).until(deadline);
+        self.park(context, wait, |node, context, _| resume(node, context));
+    }
+
+    /// The number of shards of groups. Without an ownership, one refusal stands for all of them.
+    pub(crate) fn group_shard_count(&self) -> i32 {
+        self.ownership.as_ref().map_or(1, |owned| owned.shards.groups().partition_count())
     }
 
     /// Parks a request. Returns what wakes it with the answers.

@@ -32,7 +32,8 @@ pub(crate) struct Test {
     /// Set a server setting: num.partitions=3; repeatable
     ///
     /// On the test server, a new group's first rebalance starts without waiting for more members. To add a
-    /// delay, set group.initial.rebalance.delay.ms.
+    /// delay, set group.initial.rebalance.delay.ms. As in Kafka, offsets expire after seven days, and added
+    /// partitions get none.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     settings: Vec<String>,
     /// Port of the server; 0 picks a free one

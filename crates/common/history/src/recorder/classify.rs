@@ -185,7 +185,11 @@ impl Applier<'_> {
             && moves.iter().all(|moved| moved.before.is_none());
         // In the compacted part of the log, the records of the members may be gone, and a member's commit
         // would look like a reset.
-        if is_from_outside && !is_start_of_new_group && !self.source.is_uncertain {
+        if is_from_outside
+            && !is_start_of_new_group
+            && !self.source.is_uncertain
+            && !self.are_starts_by_server(&moves)
+        {
             if !self.count_outside_commits(group_index, &moves) {
                 self.write_event(group_index, EventKind::Reset, moves);
                 return;
@@ -193,6 +197,15 @@ impl Applier<'_> {
             self.write_self_assigned(group_index, &moves);
         }
         self.write_consumer_events(group_index, moves, overtaken_places);
+    }
+
+    /// Whether a run has only the starts that a server commits for partitions that it adds.
+    fn are_starts_by_server(&mut self, moves: &[Move]) -> bool {
+        let is_start = |moved: &Move| {
+            moved.before.is_none() && moved.after.as_ref().is_some_and(|after| after.offset.0 == 0)
+        };
+        moves.iter().all(is_start)
+            && self.run.at.record.is_some_and(|record| self.context.may_be_by_server(record))
     }
 
     /// Updates what the group knows about its commits from outside. Returns whether they have become so

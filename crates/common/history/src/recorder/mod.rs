@@ -158,6 +158,12 @@ pub trait Context {
         false
     }
 
+    /// Whether no client is known to have written this record, on a server that commits the starts of new
+    /// partitions itself.
+    fn may_be_by_server(&mut self, _record: RecordId) -> bool {
+        false
+    }
+
     /// Where the client that makes the first commit began to read a partition for which its group had no
     /// offset.
     fn began_at(&mut self, _group: &str, _place: &Place, _committer: Option<&Actor>) -> Option<Offset> {

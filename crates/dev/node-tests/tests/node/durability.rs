@@ -370,7 +370,8 @@ fn told(broker: &mut Broker, clients: [Client; 5]) -> [Option<ErrorCode>; 5] {
 }
 
 fn with_topics() -> Broker {
-    let mut broker = Broker::start(&[]);
+    // Otherwise CreatePartitions waits for the coordinators first.
+    let mut broker = Broker::start(&["milepost.init.offsets.enable=false"]);
     for topic in ["t", "grows", "altered"] {
         broker.create_topic(topic, 1);
     }

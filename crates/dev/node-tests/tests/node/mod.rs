@@ -48,6 +48,7 @@ mod memory_ceiling;
 mod memory_estimates;
 mod memory_margin;
 mod metrics;
+mod new_partitions;
 mod one_node;
 mod order;
 mod ownership;

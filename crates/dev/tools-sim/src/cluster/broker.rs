@@ -43,6 +43,7 @@ fn settings(cluster: ClusterKind, address: SocketAddr) -> BrokerSettings {
     set(&format!("advertised.listeners={address}"));
     set(&format!("offsets.retention.minutes={}", OFFSETS_RETENTION_MS / MINUTE));
     set(&format!("milepost.history.enable={}", cluster == ClusterKind::Milepost));
+    set("milepost.init.offsets.enable=false");
     set("offsets.retention.check.interval.ms=10000");
     set(&format!("offsets.topic.num.partitions={OFFSETS_PARTITIONS}"));
     set("log.retention.check.interval.ms=30000");

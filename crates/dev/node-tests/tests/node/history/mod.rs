@@ -42,7 +42,7 @@ fn first_page(tier: Tier) -> ReadHistoryRequest<'static> {
 }
 
 /// All that the main client may see of the history.
-fn history(broker: &mut Broker) -> History {
+pub(crate) fn history(broker: &mut Broker) -> History {
     let mut reader = Reader::new(Query::default());
     for tier in Tier::ALL {
         let mut request = Some(first_page(tier));
