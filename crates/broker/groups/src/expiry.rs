@@ -21,7 +21,7 @@ use crate::offsets::is_leftover_start;
 use crate::tombstones::{group_tombstones, offset_tombstone};
 use crate::view::GroupView;
 use crate::walk::SweptGroup;
-use crate::{CommittedOffset, Expiry, GroupState, OffsetsRetention};
+use crate::{CommittedOffset, Expiry, GroupState, OffsetsRetention, PlantedBug};
 
 /// A step looks at this many offsets of a group even beyond its budget. Reading the subscriptions of a large
 /// group can take all its time.
@@ -131,6 +131,10 @@ fn is_any_within_log(
         budget.spend(1);
         let exists = partition.0 < topic.partition_count;
         let range = log_ranges(TopicPartition { topic: topic.id, partition });
+        let is_at_end = range.as_ref().is_some_and(|range| *range.end() == offset);
+        if is_at_end && decision.settings.planted.is(PlantedBug::EndOfLogExcluded) {
+            continue;
+        }
         if exists && range.is_none_or(|range| range.contains(&offset)) {
             return true;
         }

@@ -5,6 +5,8 @@
 pub enum PlantedBug {
     /// A classic group that becomes a consumer group forgets which partitions its members read.
     AssignmentsForgotten,
+    /// An offset at the end of its log expires like one outside the log.
+    EndOfLogExcluded,
     /// The epochs of a classic group that becomes a consumer group begin at 1, not after its last generation.
     EpochsRepeated,
     /// The guard of commits finds foreign offsets, and stores them.

@@ -7,10 +7,12 @@
 //! same run, to the byte.
 //!
 //! [`run_restores`] plays a seed in which older backups are restored while the clients live on.
+//! [`run_absences`] plays one in which groups stop for weeks, and their topic gets more partitions.
 //!
 //! No crate depends on this one. It must never look inside the node: it knows what clients know, and the data
 //! folder.
 
+mod absences;
 mod bugs;
 mod check;
 mod client;
@@ -18,6 +20,7 @@ mod cluster;
 mod counts;
 mod life;
 mod lines;
+mod link;
 mod oracle;
 mod restores;
 mod rng;
@@ -31,6 +34,7 @@ mod trace;
 mod verify;
 mod world;
 
+pub use absences::run_absences;
 pub use bugs::{FarJournalBug, PlantedBug, StoreBug};
 pub use check::Violation;
 pub use counts::Counts;

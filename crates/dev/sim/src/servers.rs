@@ -15,6 +15,9 @@ use crate::world::{CONSUMER_TIMEOUT_MS, guards_commits, journal_bytes_max};
 /// An interval that never ends within a run.
 pub(crate) const NEVER_MS: u64 = 1_000_000_000;
 
+/// The large model knows only the offsets that clients commit, and a wrong clock must be able to expire them.
+const KAFKAS_RULES: [&str; 2] = ["offsets.retention.minutes=10080", "milepost.init.offsets.enable=false"];
+
 /// The listener on which clients log in with a token.
 pub(crate) const SASL_LISTENER: ListenerId = ListenerId(1);
 
@@ -28,7 +31,17 @@ pub(crate) struct Servers {
 impl Servers {
     /// `expiry_interval_ms`: how often coordinators look for expired offsets.
     pub(crate) fn choose(seed: u64, dice: &mut Rng, expiry_interval_ms: u64) -> Checked<Self> {
-        let mut settings = broker_settings(dice, expiry_interval_ms)?;
+        Self::choose_with(seed, dice, expiry_interval_ms, &KAFKAS_RULES)
+    }
+
+    /// The same with other settings in place of [`KAFKAS_RULES`].
+    pub(crate) fn choose_with(
+        seed: u64,
+        dice: &mut Rng,
+        expiry_interval_ms: u64,
+        more: &[&str],
+    ) -> Checked<Self> {
+        let mut settings = broker_settings(dice, expiry_interval_ms, more)?;
         settings.history.sample_interval_ms = Rng::new(seed, "history").pick(&[100, 1_000, 60_000]);
         settings.groups.guards_commits = guards_commits(seed);
         settings.turns = turn_sizes(seed);
@@ -70,7 +83,7 @@ fn turn_sizes(seed: u64) -> TurnSizes {
     TurnSizes { inline_batches_ns: dice.pick(&[0, sizes.inline_batches_ns]), ..sizes }
 }
 
-fn broker_settings(dice: &mut Rng, expiry_interval_ms: u64) -> Checked<BrokerSettings> {
+fn broker_settings(dice: &mut Rng, expiry_interval_ms: u64, more: &[&str]) -> Checked<BrokerSettings> {
     let roll_ms = dice.pick(&["100", "1000", "604800000"]);
     let assignment_interval_ms = dice.pick(&[0, 300]);
     let flags = [
@@ -90,8 +103,6 @@ fn broker_settings(dice: &mut Rng, expiry_interval_ms: u64) -> Checked<BrokerSet
         "group.consumer.min.heartbeat.interval.ms=50".to_owned(),
         "group.consumer.heartbeat.interval.ms=100".to_owned(),
         format!("group.consumer.assignment.interval.ms={assignment_interval_ms}"),
-        "offsets.retention.minutes=10080".to_owned(),
-        "milepost.init.offsets.enable=false".to_owned(),
         format!("offsets.retention.check.interval.ms={expiry_interval_ms}"),
         "log.retention.check.interval.ms=50".to_owned(),
         "log.cleaner.backoff.ms=50".to_owned(),
@@ -103,8 +114,8 @@ fn broker_settings(dice: &mut Rng, expiry_interval_ms: u64) -> Checked<BrokerSet
     let mut loader = Loader::default();
     let refused =
         |error: &dyn std::error::Error| Violation::new(format!("the settings are refused: {error}"));
-    for flag in flags {
-        loader.flag(&flag).map_err(|error| refused(&error))?;
+    for flag in flags.iter().map(String::as_str).chain(more.iter().copied()) {
+        loader.flag(flag).map_err(|error| refused(&error))?;
     }
     loader.finish().map_err(|error| refused(&error))
 }

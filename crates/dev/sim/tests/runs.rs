@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use milepost_sim::{
     BrokerBug, CollectorBug, Counts, FarJournalBug, GroupBug, HistoryBug, LogBug, PlantedBug, Report,
-    StoreBug, Violation, run, run_restores,
+    StoreBug, Violation, run, run_absences, run_restores,
 };
 
 /// Seeds of a long run, and of an ordinary one.
@@ -19,8 +19,8 @@ const ORDINARY_SEEDS: u64 = 150;
 /// Within how many seeds each planted bug must be noticed.
 const BUG_SEEDS: u64 = 200;
 
-/// Seeds with restores in an ordinary run. A long run has [`LONG_SEEDS`].
-const RESTORE_SEEDS: u64 = 30;
+/// Seeds with restores, and with absences, in an ordinary run. A long run has [`LONG_SEEDS`].
+const SMALL_MODEL_SEEDS: u64 = 30;
 
 /// Seeds that are played twice.
 const TRACED_SEEDS: std::ops::Range<u64> = 7..12;
@@ -269,7 +269,7 @@ fn a_history_that_resumes_beyond_its_samples_is_noticed() {
 
 #[test]
 fn clients_live_on_through_restores_of_older_backups() {
-    for seed in seeds(RESTORE_SEEDS) {
+    for seed in seeds(SMALL_MODEL_SEEDS) {
         if let Err(violation) = run_restores(seed, None) {
             panic!(
                 "replay it with\n  SIM_SEED={seed} cargo test -p milepost-sim --test runs clients_live\n{violation}"
@@ -286,6 +286,31 @@ fn records_that_a_restored_server_takes_for_duplicates_are_noticed() {
 #[test]
 fn leader_epochs_that_a_second_restore_repeats_are_noticed() {
     assert_noticed_by(run_restores, PlantedBug::RestoreEpochsRepeated, "and clients have seen");
+}
+
+#[test]
+fn absent_groups_miss_no_record_that_retention_has_kept() {
+    for seed in seeds(SMALL_MODEL_SEEDS) {
+        if let Err(violation) = run_absences(seed, None) {
+            panic!(
+                "replay it with\n  SIM_SEED={seed} cargo test -p milepost-sim --test runs absent_groups\n{violation}"
+            );
+        }
+    }
+}
+
+#[test]
+fn an_expired_offset_at_the_end_of_its_log_is_noticed() {
+    assert_noticed_by(run_absences, PlantedBug::Groups(GroupBug::EndOfLogExcluded), "gets [] of partition");
+}
+
+#[test]
+fn partitions_without_their_starts_are_noticed() {
+    assert_noticed_by(
+        run_absences,
+        PlantedBug::Broker(BrokerBug::RefusedStartsIgnored),
+        "gets [] of partition",
+    );
 }
 
 #[test]

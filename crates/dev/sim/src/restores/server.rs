@@ -1,6 +1,5 @@
 //! A server on a disk that can be backed up and replaced, and requests that wait for its answer.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use milepost_batch::BatchView;
@@ -9,7 +8,6 @@ use milepost_engine::{
 };
 use milepost_log::{read_covered, read_files};
 use milepost_model::{Instant, Now, ProducerEpoch, ProducerId, ProducerIdentity, Timestamp};
-use milepost_node::{Admission, ConnectionId, Node, Session};
 use milepost_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use milepost_wire::messages::find_coordinator::FindCoordinatorRequest;
@@ -21,13 +19,14 @@ use milepost_wire::messages::offset_for_leader_epoch::{
 use milepost_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use milepost_wire::{ErrorCode, Request, Response, decode_response, encode_request};
+use milepost_wire::{ErrorCode, Request};
 
 use crate::bugs::PlantedBug;
 use crate::check::{Checked, Violation, promise};
+use crate::link::{Answer, Link, failed};
 use crate::rng::Rng;
 use crate::servers::{NEVER_MS, Servers};
-use crate::world::{CALM_STEPS_MAX, START_MS, Thread, World};
+use crate::world::{CALM_STEPS_MAX, START_MS, World};
 
 const TOPIC: &str = "orders";
 const TIMEOUT_MS: i32 = 60_000;
@@ -57,25 +56,8 @@ pub(super) struct Server {
     servers: Servers,
     bug: Option<PlantedBug>,
     disk: SimulatedFileSystem,
-    running: Option<(Node, ConnectionId)>,
+    running: Option<Link>,
     starts: u32,
-}
-
-/// The frame of a response, with its size.
-struct Answer {
-    frame: Vec<u8>,
-    version: i16,
-}
-
-impl Answer {
-    fn read<'a, R: Response<'a>>(&'a self) -> Checked<R> {
-        let decoded = decode_response(&self.frame[4..], self.version);
-        decoded.map(|(_, response)| response).map_err(failed("an answer cannot be read"))
-    }
-}
-
-fn failed<E: Display>(what: &'static str) -> impl FnOnce(E) -> Violation {
-    move |error| Violation::new(format!("{what}: {error}"))
 }
 
 impl Server {
@@ -105,9 +87,8 @@ impl Server {
             ..LocalSettings::small()
         };
         let engine = LocalEngine::open(Arc::new(self.disk.clone()), settings).map_err(failed("no engine"))?;
-        let (mut node, _) = self.servers.start(engine, self.starts, self.now).map_err(failed("no node"))?;
-        let connection = node.connect(Session::default());
-        self.running = Some((node, connection));
+        let (node, _) = self.servers.start(engine, self.starts, self.now).map_err(failed("no node"))?;
+        self.running = Some(Link::new(node));
         Ok(())
     }
 
@@ -126,27 +107,11 @@ impl Server {
     }
 
     fn ask<'a>(&mut self, version: i16, request: &impl Request<'a>) -> Checked<Answer> {
-        let (mut unsent, mut frame) = (Vec::new(), Vec::new());
-        encode_request(&mut unsent, request, version, 0, None)
-            .map_err(failed("a request cannot be written"))?;
+        self.running.as_mut().expect("the server was started").send(version, request)?;
         for _ in 0..CALM_STEPS_MAX {
             self.pass_ms(1);
-            let now = self.now;
-            let (node, connection) = self.running.as_mut().expect("the server was started");
-            if !unsent.is_empty() && node.accepts(*connection, 0) {
-                let admission = node.admit(now, *connection, &std::mem::take(&mut unsent)[4..]);
-                promise!(admission == Admission::Admitted, "the client is cut off: {admission:?}");
-            }
-            node.step(now, &|| now.monotonic, &mut |_| ());
-            while let Some(mut job) = node.take_job() {
-                job.run(&Thread(now));
-                node.finish_job(now, job);
-            }
-            for connection in node.take_with_output() {
-                node.take_output(connection, &mut frame);
-            }
-            if !frame.is_empty() {
-                return Ok(Answer { frame, version });
+            if let Some(answer) = self.running.as_mut().expect("the server was started").step(self.now)? {
+                return Ok(answer);
             }
         }
         Err(Violation::new("a request is not answered".to_owned()))
