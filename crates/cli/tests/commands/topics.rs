@@ -107,6 +107,32 @@ fn nothing_is_deleted_without_confirmation() {
 }
 
 #[test]
+fn a_running_group_needs_no_pause_if_the_server_commits_its_starts() {
+    for is_on in [true, false] {
+        let setting = format!("milepost.init.offsets.enable={is_on}");
+        let server = Server::start_with(tempfile::tempdir().unwrap(), &["--set", &setting]);
+        server.run(&["topic", "create", "orders"]).ok();
+        server.run(&["group", "create", "billing", "earliest", "--topic", "orders", "--yes"]).ok();
+        server.run_with(&["produce", "orders"], "old\n").ok();
+        let mut member = server.spawn(&["consume", "orders", "--group", "billing"]);
+        assert_eq!(member.line(), "old");
+
+        let ran = server.run(&["topic", "alter", "orders", "--partitions", "2", "--yes"]);
+        member.signal("TERM");
+        member.end().ok();
+        if !is_on {
+            assert!(ran.code != 0 && ran.stderr.contains("--live"), "{ran:?}");
+            continue;
+        }
+        assert!(ran.ok().contains("the server commits its starts"));
+        server.run_with(&["produce", "orders", "--partition", "1"], "new\n").ok();
+        let unread =
+            server.run(&["consume", "orders", "--group", "billing", "--from", "latest", "--until-end"]);
+        assert_eq!(unread.lines(), ["new"]);
+    }
+}
+
+#[test]
 fn partitions_are_added_after_a_warning_about_keys() {
     let server = Server::start();
     server.run(&["topic", "create", "orders", "--partitions", "2"]).ok();

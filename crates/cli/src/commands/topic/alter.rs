@@ -160,7 +160,9 @@ fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
     }
 
     groups.retain(|name| !broken_applications.contains_key(name));
-    if !groups.is_empty() {
+    if !groups.is_empty() && topics::inits_offsets(cluster).unwrap_or(false) {
+        say("the server commits the starts of the groups that subscribe to the topic and have offsets there");
+    } else if !groups.is_empty() {
         let mut names: Vec<String> =
             groups.iter().take(GROUPS_SHOWN).map(|name| shown_name(name).to_string()).collect();
         if groups.len() > GROUPS_SHOWN {

@@ -95,6 +95,20 @@ pub fn settings_of_a_broker(
     last
 }
 
+/// Whether the cluster is known to commit the starts of new partitions itself, as a milepost server can.
+/// Without the right to read its settings, that is unknown.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn inits_offsets(cluster: &mut Cluster) -> Result<bool, ClientError> {
+    if !crate::history::is_milepost(cluster)? {
+        return Ok(false);
+    }
+    let brokers = cluster.metadata(Some(&[]))?.brokers;
+    let Some(Ok(settings)) = settings_of_a_broker(cluster, &brokers) else { return Ok(false) };
+    Ok(settings.get("milepost.init.offsets.enable").is_some_and(|value| value == "true"))
+}
+
 fn visible_settings(result: &DescribeConfigsResult<'_>) -> Settings {
     let known = result.configs.iter().filter(|config| !config.is_sensitive);
     known.filter_map(|config| Some((config.name.to_owned(), config.value?.to_owned()))).collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, GroupDescription, GroupKind, Pending};
 use milepost_client::guest::{self, Protocol};
-use milepost_client::{Cluster, TopicPartition};
+use milepost_client::{Cluster, TopicPartition, topics};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, counted, few, gather, shown_name};
@@ -23,6 +23,7 @@ use crate::{Code, Error, Remark, Session, quote};
 
 const SHARE: &str = "a share group, which has no committed offsets";
 const STREAMS: &str = "a Kafka Streams application, whose state depends on the number of partitions";
+const BY_SERVER: &str = "the server commits its starts";
 
 /// What the command is to do.
 pub(super) struct Scope {
@@ -98,6 +99,17 @@ impl Scope {
         never_had_members
             && !self.unfinished_groups.contains(&group.group)
             && self.partitions(group).any(|facts| facts.position == Position::Never && has_records(facts))
+    }
+
+    /// Whether a milepost server that initialises offsets does all that the group needs. It does that for
+    /// consumers that join their group and have committed in the topic.
+    fn can_leave_to_server(&self, group: &GroupFacts) -> bool {
+        let has_consumers = group
+            .known()
+            .is_some_and(|known| known.kind == GroupKind::Consumer || known.protocol_type == "consumer");
+        has_consumers
+            && !self.unconfirmed.contains_key(&group.group)
+            && self.partitions(group).any(|facts| facts.position.committed().is_some())
     }
 
     fn partitions<'a>(&self, group: &'a GroupFacts) -> impl Iterator<Item = &'a PartitionFacts> {
@@ -180,7 +192,9 @@ impl Survey {
         }
 
         let mut broken_applications = BTreeMap::new();
+        let mut server_inits_offsets = false;
         if !scope.added.is_empty() {
+            server_inits_offsets = topics::inits_offsets(cluster)?;
             broken_applications = streams::broken_by_growth(cluster, &scope.topic)?;
         }
 
@@ -188,8 +202,9 @@ impl Survey {
         let mut planned_groups = Vec::new();
         for group in groups {
             let name = group.group.as_str();
+            let is_left_to_server = server_inits_offsets && scope.can_leave_to_server(&group);
             if scope.excluded.contains(&group.group) {
-                survey.leave_out(name, "excluded");
+                survey.leave_out(name, if is_left_to_server { BY_SERVER } else { "excluded" });
                 if let Some(failure) = broken_applications.get(name) {
                     session.note(failure);
                 }
@@ -197,6 +212,8 @@ impl Survey {
                 survey.refuse_for_application(name, failure);
             } else if holds.get(name).is_some_and(|hold| hold.topics.contains_key(scope.topic.as_str())) {
                 survey.leave_out(name, "protected, so it starts at the first record anyway");
+            } else if is_left_to_server {
+                survey.leave_out(name, BY_SERVER);
             } else if scope.is_added_by_others {
                 if reason_to_spare(scope, &group).is_none() {
                     scope.warn_of_missing_offsets(session, &group);
