@@ -28,7 +28,9 @@ const DEFAULT_PRINCIPAL_BUILDER: &str =
 impl UnservedSetting {
     /// Whether the server must not start with this value.
     pub(super) fn refuses(&self, value: &str) -> bool {
-        self.treatment == Unserved::Refused && !["", DEFAULT_PRINCIPAL_BUILDER].contains(&value.trim())
+        let value = value.trim();
+        let is_default = self.name == "principal.builder.class" && value == DEFAULT_PRINCIPAL_BUILDER;
+        self.treatment == Unserved::Refused && !value.is_empty() && !is_default
     }
 }
 

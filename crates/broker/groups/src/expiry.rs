@@ -11,9 +11,7 @@
 
 use std::collections::BTreeSet;
 
-use milepost_model::{
-    Budget, LogRanges, SteadyTime, SweepStep, Timestamp, TopicPartition, WallClock, is_throw_away_name,
-};
+use milepost_model::{Budget, LogRanges, SteadyTime, SweepStep, Timestamp, WallClock, is_throw_away_name};
 
 use crate::decision::Decision;
 use crate::hard::{HardGroup, OffsetKey, TopicOffsets};
@@ -21,7 +19,8 @@ use crate::offsets::is_leftover_start;
 use crate::tombstones::{group_tombstones, offset_tombstone};
 use crate::view::GroupView;
 use crate::walk::SweptGroup;
-use crate::{CommittedOffset, Expiry, GroupState, OffsetsRetention, PlantedBug};
+use crate::within_log::is_within_log;
+use crate::{CommittedOffset, Expiry, GroupState, OffsetsRetention};
 
 /// A step looks at this many offsets of a group even beyond its budget. Reading the subscriptions of a large
 /// group can take all its time.
@@ -45,17 +44,16 @@ pub(crate) fn sweep_if_due(
 fn sweep(decision: &mut Decision<'_>, time: SteadyTime, log_ranges: LogRanges<'_>, budget: &mut Budget<'_>) {
     let hard = decision.hard;
     while decision.outcome.records.is_empty()
-        && let Some(SweptGroup { id, next }) =
-            decision.soft.sweep.next(budget, |last| SweptGroup::after(hard, last))
+        && let Some(mut swept) = decision.soft.sweep.next(budget, |last| SweptGroup::after(hard, last))
     {
-        let group = hard.group(&id);
-        let next =
-            group.and_then(|group| expire_group(decision, time, log_ranges, group, next.as_ref(), budget));
-        decision.soft.sweep.set_last(SweptGroup { id, next });
+        let group = hard.group(&swept.id);
+        swept.next =
+            group.and_then(|group| expire_group(decision, time, log_ranges, group, &mut swept, budget));
+        decision.soft.sweep.set_last(swept);
     }
 }
 
-/// Records what has expired in one group, from its last offset (or from `first`) back to its first one.
+/// Records what has expired in one group, from its last offset (or from `swept.next`) back to its first one.
 /// Returns the offset to continue with if the budget ends before.
 ///
 /// What is removed at the end of the group's lists moves nothing in them. In the other direction, each of
@@ -65,7 +63,7 @@ fn expire_group(
     time: SteadyTime,
     log_ranges: LogRanges<'_>,
     group: &HardGroup,
-    first: Option<&OffsetKey>,
+    swept: &mut SweptGroup,
     budget: &mut Budget<'_>,
 ) -> Option<OffsetKey> {
     let view = decision.view(group);
@@ -80,11 +78,9 @@ fn expire_group(
     // Members with an unknown subscription may subscribe to any topic.
     let is_used = |topic: &str| subscribed.as_ref().is_none_or(|topics| topics.contains(topic));
     let within_log_ms = retention_within_log_ms(decision, &view, group);
-    // The last list of offsets that was compared with the logs, and whether one of them lies within its log.
-    let mut compared: Option<(&TopicOffsets, bool)> = None;
     let mut expired = Vec::new();
     let mut next = None;
-    for (seen, (offsets, partition, committed)) in group.offsets_back_from(first).enumerate() {
+    for (seen, (offsets, partition, committed)) in group.offsets_back_from(swept.next.as_ref()).enumerate() {
         if !budget.take() && seen >= OFFSETS_PER_STEP_MIN {
             next = Some(offsets.key(partition));
             break;
@@ -100,10 +96,13 @@ fn expire_group(
             continue;
         }
         if within_log_ms.is_some_and(|ms| !is_older_than(ms)) {
-            if !compared.is_some_and(|(list, _)| std::ptr::eq(list, offsets)) {
-                compared = Some((offsets, is_any_within_log(decision, offsets, log_ranges, budget)));
-            }
-            if compared.is_some_and(|(_, is_within_log)| is_within_log) {
+            let Some(is_any_within) = swept.search.is_any_within_log(decision, offsets, log_ranges, budget)
+            else {
+                next = Some(offsets.key(partition));
+                break;
+            };
+            // Somebody may have committed this offset since an earlier step of the search.
+            if is_any_within || is_within_log(decision, offsets, partition, committed.offset(), log_ranges) {
                 continue;
             }
         }
@@ -116,30 +115,6 @@ fn expire_group(
         decision.outcome.records.extend(group_tombstones(group));
     }
     next
-}
-
-/// Whether any of a group's offsets in a topic lies within its log. The end of a log counts, because the next
-/// record gets that offset. So does a log that cannot be read now.
-fn is_any_within_log(
-    decision: &Decision<'_>,
-    offsets: &TopicOffsets,
-    log_ranges: LogRanges<'_>,
-    budget: &mut Budget<'_>,
-) -> bool {
-    let Some(topic) = decision.topics.topic_of(offsets) else { return false };
-    for (partition, offset) in offsets.offsets() {
-        budget.spend(1);
-        let exists = partition.0 < topic.partition_count;
-        let range = log_ranges(TopicPartition { topic: topic.id, partition });
-        let is_at_end = range.as_ref().is_some_and(|range| *range.end() == offset);
-        if is_at_end && decision.settings.planted.is(PlantedBug::EndOfLogExcluded) {
-            continue;
-        }
-        if exists && range.is_none_or(|range| range.contains(&offset)) {
-            return true;
-        }
-    }
-    false
 }
 
 /// When the first offset of a group without members expires in a topic. `None` if the group has members, or
@@ -194,7 +169,11 @@ enum Retention {
 impl Retention {
     /// `None`: the offsets of the group do not expire now.
     fn for_group(view: &GroupView<'_>, group: &HardGroup) -> Option<Self> {
-        let GroupView::Classic(classic) = view else { return Some(Self::CommitUnlessSubscribed) };
+        let classic = match view {
+            GroupView::Classic(classic) => classic,
+            GroupView::Consumer(consumer) if consumer.has_unresolved_regex() => return None,
+            GroupView::Consumer(_) => return Some(Self::CommitUnlessSubscribed),
+        };
         if classic.protocol_type().is_none() {
             return Some(Self::Commit);
         }

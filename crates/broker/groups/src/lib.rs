@@ -51,6 +51,7 @@ mod tombstones;
 mod view;
 mod visits;
 mod walk;
+mod within_log;
 
 pub use consumer::{
     Assignment, Assignor, ClassicMember, ClusterTopic, ClusterTopics, ConsumerChange, ConsumerMember,

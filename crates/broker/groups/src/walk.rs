@@ -8,6 +8,7 @@ use std::sync::Arc;
 use milepost_model::Budget;
 
 use crate::hard::{Hard, HardGroup, OffsetKey};
+use crate::within_log::Search;
 
 /// Remembers the last group of the step before. Groups may be created and removed between two steps.
 #[derive(Debug, Default)]
@@ -64,6 +65,8 @@ pub(crate) struct SweptGroup {
     pub(crate) id: Arc<str>,
     /// The offset of this group that comes next; `None` if the search is through with the group.
     pub(crate) next: Option<OffsetKey>,
+    /// What is known about the group's offsets in the topic of `next`.
+    pub(crate) search: Search,
 }
 
 impl SweptGroup {
@@ -74,6 +77,6 @@ impl SweptGroup {
             return Some(unfinished.clone());
         }
         let id = hard.next_group_id(last.map(|last| &last.id))?;
-        Some(Self { id, next: None })
+        Some(Self { id, next: None, search: Search::default() })
     }
 }

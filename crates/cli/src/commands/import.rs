@@ -50,7 +50,7 @@ pub(crate) struct Import {
     /// With --accept-unclean, milepost imports each partition up to its last complete record batch.
     #[arg(long)]
     accept_unclean: bool,
-    /// Import even if the folder lacks Kafka's metadata log
+    /// Import even if Kafka's metadata log is missing, or lacks a topic
     ///
     /// The ACLs, SCRAM users and topic settings are in the folder __cluster_metadata-0. Without it, the
     /// result has no ACLs and no users, and its topics keep all records.
@@ -256,8 +256,8 @@ fn sentences_on_settings(imported: &Imported) -> String {
         );
     }
     if unknown < imported.topics.len() {
-        text += "topics without a retention keep all records until you set log.retention.ms; the folder does not have \
-                 Kafka's configuration file\n";
+        text += "the folder does not have Kafka's configuration file, so give the server Kafka's log.cleanup.policy; \
+                 log.retention.ms is -1, unless kafka-configs has set it\n";
     }
     text
 }

@@ -27,6 +27,10 @@ pub(crate) struct Import {
     acls: usize,
     /// Number of SCRAM users.
     users: usize,
+    /// Topics whose settings are unknown; they keep all records.
+    topics_without_settings: Vec<String>,
+    /// Settings of topics that milepost does not accept.
+    skipped_settings: Vec<SkippedSetting>,
     /// Number of bytes that were read.
     bytes: u64,
     /// Number of transactions that did not end; their offsets stay pending.
@@ -49,6 +53,16 @@ struct Topic {
     partitions: usize,
 }
 
+/// A setting of a topic that was not imported.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct SkippedSetting {
+    /// Topic name.
+    topic: String,
+    /// Name of the setting.
+    name: String,
+}
+
 /// An incomplete batch at the end of a file.
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -65,6 +79,7 @@ impl Import {
         let topics = topics.map(|(name, partitions)| Topic { name: name.clone(), partitions: *partitions });
         let torn_ends = imported.torn_ends.iter();
         let torn_ends = torn_ends.map(|torn| TornEnd { file: torn.path.clone(), position: torn.position });
+        let skipped = imported.skipped_settings.iter().cloned();
         Self {
             written: mode == Mode::Write,
             cluster_id: imported.cluster_id.clone(),
@@ -75,6 +90,8 @@ impl Import {
             topics: topics.collect(),
             acls: imported.acls,
             users: imported.users,
+            topics_without_settings: imported.topics_without_settings.clone(),
+            skipped_settings: skipped.map(|(topic, name)| SkippedSetting { topic, name }).collect(),
             bytes: imported.bytes,
             open_transactions: imported.open_transactions,
             missing_topics: imported.missing_topics.clone(),

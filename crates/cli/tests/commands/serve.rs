@@ -16,16 +16,9 @@ fn a_wrong_port_for_metrics_is_refused() {
     assert!(ran.stderr.contains("HOST:PORT"), "{ran:?}");
 }
 
-/// Starts a server in a folder without `--data-dir`, and kills it. Returns its ready line, or else its error.
-fn first_words(folder: &Path, flags: &[&str]) -> String {
-    let mut server = Command::new(PROGRAM)
-        .args(["serve", "--listen", "127.0.0.1:0", "--log", "error"])
-        .args(flags)
-        .current_dir(folder)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+/// Starts a server, and kills it. Returns its ready line, or else its error.
+fn first_words_of(command: &mut Command) -> String {
+    let mut server = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut ready = String::new();
     BufReader::new(server.stdout.take().unwrap()).read_line(&mut ready).unwrap();
     server.kill().unwrap();
@@ -35,7 +28,10 @@ fn first_words(folder: &Path, flags: &[&str]) -> String {
 #[test]
 fn log_dirs_chooses_the_data_folder_unless_that_leaves_data_behind() {
     let folder = tempfile::tempdir().unwrap();
-    let start = |flags: &[&str]| first_words(folder.path(), flags);
+    let serve = ["serve", "--listen", "127.0.0.1:0", "--log", "error"];
+    let start = |flags: &[&str]| {
+        first_words_of(Command::new(PROGRAM).args(serve).args(flags).current_dir(folder.path()))
+    };
     std::fs::write(folder.path().join("server.properties"), "log.dirs=volume\n").unwrap();
 
     assert!(start(&["--config", "server.properties"]).contains(" data=volume "));
@@ -46,6 +42,24 @@ fn log_dirs_chooses_the_data_folder_unless_that_leaves_data_behind() {
     assert!(start(&["--config", "server.properties"]).contains("but ./milepost-data has data"));
     assert!(start(&["--set", "log.dirs=milepost-data"]).contains(" data=milepost-data "));
     assert!(start(&["--config", "server.properties", "--data-dir", "other"]).contains(" data=other "));
+}
+
+#[test]
+fn the_image_obeys_each_variable_for_the_data_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let programs = format!("{}:/bin", Path::new(PROGRAM).parent().unwrap().display());
+    let start = |variables: &[(&str, &str)]| {
+        let mut launch = Command::new("/bin/sh");
+        launch.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../../packages/image/launch")).env_clear();
+        launch.env("PATH", &programs).env("KAFKA_LISTENERS", "PLAINTEXT://127.0.0.1:0");
+        first_words_of(launch.envs(variables.iter().copied()).current_dir(folder.path()))
+    };
+    for name in ["KAFKA_LOG_DIR", "KAFKA_LOG_DIRS", "KAFKA_CFG_LOG_DIRS", "MILEPOST_LOG_DIRS"] {
+        let words = start(&[(name, name)]);
+        assert!(folder.path().join(name).join("milepost.format").exists(), "{words}");
+    }
+    let words = start(&[("KAFKA_LOG_DIRS", "KAFKA_LOG_DIRS"), ("KAFKA_CFG_LOG_DIRS", "new")]);
+    assert!(words.contains("chooses new, but KAFKA_LOG_DIRS has data"), "{words}");
 }
 
 #[test]

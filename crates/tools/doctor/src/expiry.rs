@@ -21,10 +21,7 @@ pub fn expires(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) ->
         }
         return Some(own_expiry);
     }
-    // A running group loses the offsets of a topic that it has dropped, wherever they lie.
-    let lifetime_ms =
-        if group.has_members() { retention_ms(facts, group) } else { lifetime_ms(facts, group, partition) };
-    Some(Timestamp(clock_start.0.saturating_add(lifetime_ms?)))
+    Some(Timestamp(clock_start.0.saturating_add(lifetime_ms(facts, group, partition)?)))
 }
 
 /// Returns the time from which an offset would expire as soon as its group stops. `None` unless only the
@@ -45,7 +42,7 @@ pub(crate) fn expires_after_stop(
     Some(Timestamp(commits.last.0.saturating_add(lifetime_ms(facts, group, partition)?)))
 }
 
-/// For how long a stopped group keeps an offset: the retention time of its commit, or else that of its group
+/// For how long a group keeps an offset that it does not use: the retention time of its commit, or else that of its group
 /// in this topic. `None` if for ever, and if unknown.
 #[must_use]
 pub fn lifetime_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<i64> {
@@ -54,6 +51,8 @@ pub fn lifetime_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts
         Some(own_expiry) if group.retention != Retention::Forever => {
             Some(own_expiry.0.saturating_sub(commits.last.0))
         }
+        // A running group loses the offsets of a topic that it has dropped, wherever they lie.
+        _ if group.has_members() && clock_start(group, partition).is_some() => retention_ms(facts, group),
         _ => match retention_within_log_ms(facts, group) {
             Some(ms) if group.has_offset_within_log(&partition.topic) => Some(ms),
             _ => retention_ms(facts, group),
@@ -129,7 +128,10 @@ mod tests {
             (group.kind, group.members) = (Some(GroupKind::Consumer), Some(0));
             group.partitions[0].commits.as_mut().unwrap().last = Timestamp(0);
             change(group);
-            expires(&facts, &facts.groups[0], &facts.groups[0].partitions[0]).unwrap().0
+            let (group, partition) = (&facts.groups[0], &facts.groups[0].partitions[0]);
+            let end = expires(&facts, group, partition).unwrap().0;
+            assert_eq!(lifetime_ms(&facts, group, partition), Some(end));
+            end
         };
         assert_eq!(expiry_with(|_| {}), 5000);
         assert_eq!(expiry_with(|group| group.retention = Retention::OwnMs(7)), 7);

@@ -53,6 +53,12 @@ pub enum ImportError {
         .0.display()
     )]
     NoKraft(PathBuf),
+    /// The metadata log does not know a topic of the folder.
+    #[error(
+        "Kafka's metadata log does not know the topic {0}, so the import could lose ACLs, users and topic settings; copy \
+         the folder __cluster_metadata-0 of this cluster again, or accept the loss with --accept-no-metadata"
+    )]
+    NotInKraft(String),
     /// The metadata log is incomplete, or has a record that this version does not understand.
     #[error("cannot read Kafka's metadata in {}: {reason}", path.display())]
     Kraft {

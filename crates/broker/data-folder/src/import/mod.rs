@@ -68,12 +68,12 @@ pub enum Unclean {
     Accept,
 }
 
-/// Whether topics are imported from a folder without Kafka's metadata log.
+/// Whether topics are imported that no metadata log of Kafka describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoMetadata {
     /// The folder is refused.
     Refuse,
-    /// The result has no ACLs and no users, and its topics keep all records.
+    /// Those topics keep all records. The result has only the ACLs and users that a log names.
     Accept,
 }
 

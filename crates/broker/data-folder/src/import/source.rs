@@ -110,6 +110,10 @@ pub(super) fn find(import: &Import, defaults: &Values) -> Result<Source, ImportE
             if let (Some(metadata), Some(id)) = (&metadata, topic.id) {
                 topic.configs = metadata.topic_configs(id, defaults);
             }
+            // The log is older than the topic, or belongs to another cluster.
+            if topic.configs.is_none() && no_metadata == NoMetadata::Refuse {
+                return Err(ImportError::NotInKraft(topic.name));
+            }
             topics.push(topic);
         }
     }

@@ -4,6 +4,7 @@ use std::fs;
 
 use milepost_batch::{BatchOptions, Marker, build_marker, stamp};
 use milepost_data_folder::import::{Import, ImportError, NoMetadata, Scope};
+use milepost_metadata::STORED_SETTINGS_KEY;
 use milepost_model::{LeaderEpoch, Offset, Timestamp, TopicId, TransactionEnd};
 
 use super::{ORDERS, Source, batch, opened, producer, run};
@@ -84,6 +85,26 @@ fn topics_need_the_metadata_log_and_offsets_do_not() {
         ..source.order(target.path())
     })
     .unwrap();
+}
+
+#[test]
+fn a_metadata_log_that_does_not_know_a_topic_is_refused() {
+    let target = tempfile::tempdir().unwrap();
+    let source = source_with(0, &[topic(TopicId([7; 16]))]);
+    let order = Import { no_metadata: NoMetadata::Refuse, ..source.order(target.path()) };
+    assert!(matches!(run(&order), Err(ImportError::NotInKraft(name)) if name == "orders"));
+}
+
+#[test]
+fn the_retention_of_all_brokers_is_kept_and_no_default_applies() {
+    let of_brokers = record(4, &[&[4], &text(""), &text("log.retention.bytes"), &text("4096")]);
+    let target = tempfile::tempdir().unwrap();
+    source_with(0, &[topic(ORDERS), of_brokers]).import(target.path()).unwrap();
+
+    let (_, metadata) = opened(target.path());
+    let configs = |key| &metadata.image().configs_of_broker(key).unwrap().configs;
+    assert_eq!(configs("")["log.retention.bytes"], "4096");
+    assert_eq!(configs(STORED_SETTINGS_KEY)["log.retention.ms"], "-1");
 }
 
 #[test]

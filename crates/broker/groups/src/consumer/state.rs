@@ -161,6 +161,11 @@ impl ConsumerGroup {
         self.index.regexes.keys()
     }
 
+    /// Whether a member subscribes to a regular expression whose topics are not known yet.
+    pub(crate) fn has_unresolved_regex(&self) -> bool {
+        self.subscribed_regexes().any(|regex| self.regexes.get(regex).is_none())
+    }
+
     /// How many members subscribe to a regular expression.
     pub(crate) fn subscriber_count(&self, regex: &str) -> usize {
         self.index.regexes.count(regex)

@@ -248,7 +248,15 @@ impl TopicOffsets {
 
     /// The committed offsets without their other fields, by partition.
     pub(crate) fn offsets(&self) -> impl Iterator<Item = (PartitionIndex, Offset)> {
-        self.entries.iter().map(|entry| (entry.partition, entry.offset))
+        self.offsets_from(0)
+    }
+
+    /// The same, without the first `skipped_count`.
+    pub(crate) fn offsets_from(
+        &self,
+        skipped_count: usize,
+    ) -> impl Iterator<Item = (PartitionIndex, Offset)> {
+        self.entries.iter().skip(skipped_count).map(|entry| (entry.partition, entry.offset))
     }
 
     /// The committed offsets, by partition.

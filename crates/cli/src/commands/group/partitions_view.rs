@@ -74,5 +74,8 @@ pub(super) fn result(change: &PartitionChange) -> String {
     if replayed > 0 {
         parts.push(format!("replays up to {}", counted(replayed, "committed record")));
     }
+    if parts.is_empty() {
+        return String::new();
+    }
     parts.join("; ") + "\n"
 }

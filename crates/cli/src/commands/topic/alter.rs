@@ -161,7 +161,9 @@ fn warn(cluster: &mut Cluster, topic: &str, plan: &PartitionsPlan) {
 
     groups.retain(|name| !broken_applications.contains_key(name));
     if !groups.is_empty() && topics::inits_offsets(cluster).unwrap_or(false) {
-        say("the server commits the starts of the groups that subscribe to the topic and have offsets there");
+        say(
+            "the server commits the starts of groups that have had members and have offsets in the topic; others may skip records",
+        );
     } else if !groups.is_empty() {
         let mut names: Vec<String> =
             groups.iter().take(GROUPS_SHOWN).map(|name| shown_name(name).to_string()).collect();

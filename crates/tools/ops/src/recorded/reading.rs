@@ -45,7 +45,9 @@ pub(crate) fn last_subscriptions(
     if names.is_empty() {
         return Ok(subscriptions);
     }
-    let history = load_if_possible(session, cluster, &names.iter().cloned().collect())?;
+    // What deletes records or adds partitions cannot be undone, so it waits for the whole log.
+    let session = Session { is_urgent: false, ..session.clone() };
+    let history = load_if_possible(&session, cluster, &names.iter().cloned().collect())?;
     for name in names {
         if let Some(last) = history.subscriptions_of(name).last() {
             subscriptions.insert(name.clone(), last.topics.iter().map(ToString::to_string).collect());

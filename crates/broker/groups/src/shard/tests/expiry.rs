@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use milepost_model::{Budget, ClockWatch, Offset, PartitionIndex, Shard, TopicId};
+use milepost_model::{Budget, ClockWatch, Offset, PartitionIndex, Shard, TopicId, TopicPartition};
 
 use super::{Driven, START, commit, later, load, to_commit};
 use crate::decision::GroupOutcome;
@@ -93,15 +93,16 @@ fn a_million_kept_offsets_add_nothing_to_the_longest_step() {
     let now = later(8 * 86_400_000);
     let clock = ClockWatch::for_new_data(START).look(now);
     let lookups = Cell::new(0);
-    let log_range = |_| {
+    // In the worst case, only the last offset of each group lies within its log.
+    let log_range = |log: TopicPartition| {
         lookups.set(lookups.get() + 1);
-        Some(Offset(0)..=Offset(5))
+        Some(Offset(if log.partition.0 == PARTITIONS - 1 { 0 } else { 2 })..=Offset(5))
     };
     let mut steps = 0;
     while driven.has_due_work(now) {
         let outcome = driven.shard.on_deadline(now, clock, &log_range, &mut Budget::default());
         assert!(outcome.records.is_empty());
-        assert!(lookups.take() <= 2, "a step looks up one log for each group that it visits");
+        assert!(lookups.take() <= 1_250, "a lookup counts against the budget of its step");
         steps += 1;
     }
     assert!(steps >= 1_000, "a step visits at most 1000 offsets, as without the rule: {steps} steps");

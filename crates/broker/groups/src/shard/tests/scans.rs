@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milepost_model::{Now, Shard, TopicId};
 
-use super::{Driven, START, first_heartbeat, later};
+use super::{Driven, START, commit, first_heartbeat, later, load, to_commit};
 use crate::{
     ClusterTopics, ConsumerChange, ConsumerGroupHeartbeat, GroupSettings, Record, Request, ResolvedRegex,
     VisibleTopics, visits,
@@ -73,6 +73,25 @@ fn a_topic_that_is_created_during_a_scan_is_found_by_the_next() {
     assert!(step(&mut driven, START).is_empty());
     driven.shard.on_metadata_changed(&topics(2, ["a".to_owned()].into_iter()));
     assert_eq!(step(&mut driven, START)["a|topic-9"].version, 1);
+}
+
+#[test]
+fn no_offset_expires_before_the_topics_of_an_expression_are_known() {
+    let mut driven = with_numbered_topics(100_000);
+    load(&mut driven.shard);
+    let _ = driven.handle(START, commit("g", vec![to_commit("topic-9", 1)]));
+    let now = later(8 * 86_400_000);
+    let heartbeat = ConsumerGroupHeartbeat {
+        group_id: "g",
+        subscribed_topics: None,
+        subscribed_regex: Some(".*-9"),
+        ..first_heartbeat("m")
+    };
+    let _ = driven.handle(now, Request::ConsumerGroupHeartbeat(heartbeat));
+    while driven.has_due_work(now) {
+        driven.step(now);
+    }
+    assert_eq!(driven.shard.offset_count(), 1);
 }
 
 #[test]
