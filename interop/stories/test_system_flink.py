@@ -59,14 +59,17 @@ def follow_a_running_job(cli: Cli, flink: Flink, name: str) -> tuple[State, int]
     wait_until(lambda: positions(cli, job)[0] == str(count), "the folder of the job did not show its newest checkpoint")
     cluster = f"kafka://{flink.server.bootstrap}/{name}"
     assert [one["group"] for one in findings(cli, cluster, job) if one["rule"] == "group-is-copy"] == [cluster]
-    assert WARNING in cli.run("group", "reset", cluster, "earliest", "--dry-run").err
+    assert WARNING in cli.run("group", "reset", cluster, "earliest", "--all-topics", "--dry-run").err
     return flink.stop(), count
 
 
 def copy_into_a_group(cli: Cli, clients: Clients, server: Server, name: str, savepoint: State, count: int) -> None:
     group = f"{name}-copy"
-    ran = cli.run("group", "copy", savepoint.address, f"kafka://{server.bootstrap}/{group}", "--yes")
+    copy = ["group", "copy", savepoint.address, f"kafka://{server.bootstrap}/{group}", "--yes"]
+    ran = cli.run(*copy)
     assert ran.code == 1 and f"{name}:1: the position is group-offset" in ran.err, ran
+    assert cli.run("group", "describe", group).code == 1
+    cli.run(*copy, "--topic", f"{name}:0").ok()
     assert WARNING not in cli.run("group", "reset", group, "earliest", "--all-topics", "--dry-run").err
     member = clients.start("librdkafka", server, group=group, auto_offset_reset="earliest")
     member.subscribe(name)

@@ -83,13 +83,13 @@ def an_undo_that_goes_forward_gets_a_keeper(cli: Cli, server: Pulsar, client: Cl
     skipped = run_json(cli, "group", "reset", rig.address, "latest", "--yes")
     back = run_json(cli, "group", "reset", rig.address, "-10", "--yes")
     run_printed(cli, skipped["readers"][0]["keeper"]["release"])
-    undone = run_printed(cli, back["undo"])
+    undone = run_printed(cli, back["undo"] + " --accept skips-records")
     rig.clean_up()
     run_printed(cli, undone["undo"])
     # The undo of an undo skips unread entries again, and their first keeper is gone.
     rig.produce(9)
     undone = run_printed(cli, run_json(cli, "group", "reset", rig.address, "latest", "--yes")["undo"])
-    redone = run_printed(cli, undone["undo"])
+    redone = run_printed(cli, undone["undo"] + " --accept skips-records")
     rig.clean_up()
     run_printed(cli, redone["undo"])
     rig.judge()
@@ -198,7 +198,7 @@ def a_deleted_subscription_is_restored_and_moved_by_time(cli: Cli, server: Pulsa
     assert [lane["subscriptionProperties"] for lane in rig.stats()] == [{"team": "a"}] * 3
     assert rig.consume(3) == [7, 8, 9]
     assert effects(run_json(cli, "group", "reset", rig.address, "earliest", "--yes")) == [("replays", 6), ("replays", 3), ("nothing", None)]
-    moved = run_json(cli, "group", "reset", rig.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--yes")
+    moved = run_json(cli, "group", "reset", rig.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--yes", "--accept=skips-records")
     assert effects(moved) == [("skips", 4), ("skips", 2), ("nothing", None)] and moved["readers"][0]["keeper"] is None, moved
     cli.run("group", "reset", rig.address, "latest", "--lane", "orders-partition-1", "--yes").ok()
     cli.run("group", "reset", rig.address, rig.places[4], "--lane", "orders-partition-0", "--yes").ok()

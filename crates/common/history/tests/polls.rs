@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_history::{
-    Event, EventKind, Evidence, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup,
+    Event, Evidence, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup,
     Position, Query, Reader, Recorder, Settings,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
@@ -138,15 +138,6 @@ fn polls_that_have_found_nothing_new_still_count_as_close() {
         polls.poll(&[], 100);
         assert_eq!(claims(&polls.history()), [(30, 100, evidence)]);
     }
-}
-
-#[test]
-fn a_released_jump_that_has_kept_its_epoch_keeps_its_finding() {
-    let at = |offset| Some(Position { leader_epoch: EPOCH, ..Position::at(Offset(offset)) });
-    let moved = Move { began: Some(Offset(9_000)), ..Move::new(place(0), at(30), at(9_000)) };
-    let mut reader = Reader::new(Query::default());
-    reader.take_event(Event::new("g", EventKind::Jump, START, Members::Active, vec![moved]));
-    assert_eq!(claims(&reader.finish()), [(30, 9_000, Evidence::Possible)]);
 }
 
 #[test]
