@@ -228,6 +228,69 @@ def test_the_undo_of_a_creation_keeps_what_the_group_has_committed_since(service
     service.check.judge(service.run)
 
 
+def undo_line(service, line):
+    return run(service, f"{line} --yes --format json").json()["undo"].removeprefix("milepost ")
+
+
+@pytest.mark.parametrize("line", ["group reset NAME latest --topic NAME", "group delete NAME"])
+def test_an_undo_line_returns_to_the_start_if_retention_has_passed_the_offset(service, line):
+    service.write(10, (0,))
+    stop_after(service, [2, 0])
+    undo = undo_line(service, line)
+    service.ask(wire_admin.delete_records, 0, 5)
+    run(service, undo).ok()
+    service.check.judge(service.run, skips=frozenset(range(2, 5)))
+
+
+def test_the_undo_line_of_a_deletion_keeps_later_offsets(service):
+    service.write(10)
+    stop_after(service, [4])
+    undo = undo_line(service, "group delete NAME")
+    service.ask(wire.commit, {(service.name, 1): (3, "")})
+    service.check.processed(range(10, 13))
+    run(service, undo).ok()
+    service.check.judge(service.run)
+
+
+@pytest.mark.parametrize("way", ["undo-line", "undo"])
+@pytest.mark.parametrize("first_offset", [2, 4])
+def test_the_undo_of_a_copy_leaves_no_partition_without_an_offset(service, way, first_offset):
+    service.write(10)
+    stop_after(service, [4])
+    stop_at(service.server, f"{service.name}-old", service.name, [first_offset, 5])
+    undo = undo_line(service, "group copy NAME-old NAME")
+    run(service, undo if way == "undo-line" else "group undo NAME --yes").ok()
+    service.check.judge(service.run)
+
+
+def test_a_restored_group_reads_all_records_of_a_new_partition(service):
+    stop_after(service, [0])
+    run(service, undo_line(service, "group delete NAME")).ok()
+    service.write(3, (1,))
+    run(service, "topic alter NAME --partitions 3 --yes").ok()
+    service.ask(wire.wait_for_leaders, 3)
+    service.write(9, (2,))
+    assert read_all(service.server, service.name, service.name) == [str(number) for number in range(3, 12)]
+
+
+@pytest.mark.parametrize("line", ["group import FILE", "group create NAME file:FILE"])
+def test_a_saved_offset_beyond_the_end_needs_a_start(service, line, tmp_path):
+    service.write(10)
+    (tmp_path / "old.csv").write_text(f"{service.name},{service.name},0,100\n{service.name},{service.name},1,0\n")
+    line = line.replace("FILE", str(tmp_path / "old.csv")) + " --yes"
+    refused = run(service, line)
+    assert refused.code == 1 and "--begin-at earliest" in refused.err, refused
+    run(service, f"{line} --begin-at earliest").ok()
+    service.check.judge(service.run)
+
+
+def test_only_back_leaves_an_offset_beyond_the_end_alone(service):
+    service.write(10)
+    stop_at(service.server, service.name, service.name, [500, 0])
+    run(service, "group reset NAME 5 --topic NAME:0 --only-back --yes").ok()
+    service.check.judge(lambda: service.run("earliest"))
+
+
 def test_a_topic_without_a_commit_counts_for_its_stopped_subscriber(service):
     other = Service(service.server, service.cli, f"{service.name}-other")
     other.write(1)
@@ -267,7 +330,8 @@ def test_a_pattern_of_a_shell_deletes_no_other_group(kafka, cli):
     service = Service(kafka, cli, "latest-prices")
     service.stop_with_backlog()
     stop_at(kafka, "test-1", service.name, [0, 0])
-    accepting(cli.run("group", "delete", "--match", "test-*", "--yes"), "shell-pattern")
+    for pattern in ("test-*", "test-*|tmp-*", "(test|tmp)-*"):
+        accepting(cli.run("group", "delete", "--match", pattern, "--yes"), "shell-pattern")
     service.check.judge(service.run)
 
 
@@ -287,6 +351,7 @@ def test_a_rewind_is_refused_while_a_consumer_with_assign_commits(kafka, cli, na
     with service.running("earliest") as step:
         for _ in range(6):
             service.read_on(step)
+        accepting(run(service, "group delete NAME --yes"), "may-be-overwritten")
         refused = run(service, "group reset NAME earliest --all-topics --yes")
         accepting(refused, "may-be-overwritten")
     wait = re.search(r"stop it and wait (\d+)m,", refused.err)
@@ -301,7 +366,7 @@ def test_a_retention_that_deletes_unread_records_needs_consent(service):
     for setting in ("retention.ms=1", "retention.bytes=1"):
         accepting(run(service, f"topic config NAME --set {setting} --yes"), "retention")
     for setting in ("retention.ms=3600000", "retention.bytes=1000000000"):
-        run(service, f"topic config NAME --set {setting} --yes").ok()
+        run(service, undo_line(service, f"topic config NAME --set {setting}") + " --yes").ok()
     service.check.judge(lambda: time.sleep(2) or service.run())
 
 

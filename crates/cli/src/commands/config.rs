@@ -4,9 +4,9 @@
 //! `--dry-run` is enough to detect an invalid value.
 
 use clap::Args;
-use milepost_client::Stop;
 use milepost_client::groups::{HOLD_BYTES, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
+use milepost_client::{Stop, topics};
 use milepost_kafka_admin::counted;
 use milepost_kafka_admin::plan::removal::{Removal, removals};
 use milepost_kafka_admin::plan::settings::{Change, plan};
@@ -153,7 +153,11 @@ impl ConfigFlags {
             settings::alter(&mut cluster, (kind, name), &pairs, Mode::Check)?;
         }
 
-        let removals = removals(&current, &changes);
+        let mut defaults = topics::Settings::new();
+        if kind == Kind::Topic && !self.unset.is_empty() {
+            defaults = topics::removal_defaults(&mut cluster)?;
+        }
+        let removals = removals(&current, &defaults, &changes);
         for (setting, _) in &removals {
             say(&format!("the new {setting} may delete records of {name}, and no undo brings them back"));
         }

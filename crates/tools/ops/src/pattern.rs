@@ -2,25 +2,37 @@
 
 pub use milepost_client::pattern::matches;
 
-/// Returns the regular expression that the user probably meant, if `expression` looks like the pattern of a
-/// shell. In such a pattern, as in `test-*` or `test-[0-9]?`, a wildcard follows no dot, and nothing but brackets
-/// has the syntax of a regular expression.
+/// Returns the regular expression that the user probably meant, if `expression` or one of its alternatives
+/// looks like the pattern of a shell.
 pub(crate) fn meant_by_shell_pattern(expression: &str) -> Option<String> {
-    let has_syntax = expression.contains(['\\', '(', '{', '+', '|'])
-        || expression.contains(".*")
-        || expression.contains(".?");
-    // After an anchor, brackets and `?` are the ordinary tools of somebody who knows regular expressions.
-    let is_deliberate = expression.starts_with('^') && expression.contains(['[', '?']);
-    if has_syntax || is_deliberate || !expression.contains(['*', '?']) {
+    // After an anchor, these are the ordinary tools of somebody who knows regular expressions.
+    let is_deliberate =
+        expression.starts_with('^') && (expression.contains(['[', '?']) || expression.contains(")*"));
+    if is_deliberate || !expression.split('|').any(is_shell_pattern) {
         return None;
     }
 
-    let without_anchors = expression.trim_start_matches('^').trim_end_matches('$');
-    let parts: Vec<String> =
-        without_anchors.split('*').map(|part| part.replace('.', "\\.").replace('?', ".")).collect();
-    let anchored = format!("^{}$", parts.join(".*"));
+    let alternatives: Vec<String> = expression.split('|').map(as_regular_expression).collect();
+    if alternatives.len() > 1 {
+        return Some(format!("^({})$", alternatives.join("|")));
+    }
     // "Anything until the end" adds nothing to a regular expression.
-    Some(anchored.trim_end_matches(".*$").to_owned())
+    Some(format!("^{}$", alternatives[0]).trim_end_matches(".*$").to_owned())
+}
+
+/// In a pattern such as `test-*` or `test-[0-9]?`, a wildcard follows no dot, and only brackets and parentheses
+/// have the syntax of a regular expression.
+fn is_shell_pattern(text: &str) -> bool {
+    let has_syntax = ["\\", "{", "+", ".*", ".?", ")?", "(?"].iter().any(|syntax| text.contains(syntax));
+    text.contains(['*', '?']) && !has_syntax
+}
+
+fn as_regular_expression(alternative: &str) -> String {
+    let text = alternative.trim_start_matches('^').trim_end_matches('$');
+    if !is_shell_pattern(text) {
+        return text.to_owned();
+    }
+    text.replace('.', "\\.").replace('?', ".").replace('*', ".*")
 }
 
 #[cfg(test)]
@@ -33,7 +45,11 @@ mod tests {
         assert_eq!(meant_by_shell_pattern("^a.b-*-eu").unwrap(), r"^a\.b-.*-eu$");
         assert_eq!(meant_by_shell_pattern("test-?").unwrap(), "^test-.$");
         assert_eq!(meant_by_shell_pattern("test-[0-9]*").unwrap(), "^test-[0-9]");
-        for expression in ["^test-", "^test-[0-9]*$", "^colou?r$", "test-.*", r"^v\d*$", "^(ab)*$"] {
+        assert_eq!(meant_by_shell_pattern("test-*|tmp-.*").unwrap(), "^(test-.*|tmp-.*)$");
+        assert_eq!(meant_by_shell_pattern("(test|tmp)-*").unwrap(), "^((test|tmp)-.*)$");
+        for expression in
+            ["a|b", "(a|b)(-eu)?", "^test-", "^test-[0-9]*$", "^colou?r$", "test-.*", r"^v\d*$", "^(ab)*$"]
+        {
             assert_eq!(meant_by_shell_pattern(expression), None, "{expression}");
         }
     }

@@ -20,6 +20,7 @@ const BROKER: i8 = 4;
 const SET_ON_THE_TOPIC: i8 = 1;
 /// The most topics in one request.
 const TOPICS_PER_REQUEST: usize = 500;
+const HOUR_MS: i64 = 3_600_000;
 
 /// A setting of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,6 +108,47 @@ pub fn inits_offsets(cluster: &mut Cluster) -> Result<bool, ClientError> {
     let brokers = cluster.metadata(Some(&[]))?.brokers;
     let Some(Ok(settings)) = settings_of_a_broker(cluster, &brokers) else { return Ok(false) };
     Ok(settings.get("milepost.init.offsets.enable").is_some_and(|value| value == "true"))
+}
+
+/// For each setting that lets a topic remove records: the broker's settings that give its default, the strongest
+/// first, each with its unit in those of the topic's setting.
+const DEFAULTS: &[(&str, &[(&str, i64)])] = &[
+    ("cleanup.policy", &[("log.cleanup.policy", 1)]),
+    ("delete.retention.ms", &[("log.cleaner.delete.retention.ms", 1)]),
+    ("max.compaction.lag.ms", &[("log.cleaner.max.compaction.lag.ms", 1)]),
+    ("min.cleanable.dirty.ratio", &[("log.cleaner.min.cleanable.ratio", 1)]),
+    ("min.compaction.lag.ms", &[("log.cleaner.min.compaction.lag.ms", 1)]),
+    ("retention.bytes", &[("log.retention.bytes", 1)]),
+    (
+        "retention.ms",
+        &[("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", HOUR_MS)],
+    ),
+    ("segment.bytes", &[("log.segment.bytes", 1)]),
+    ("segment.index.bytes", &[("log.index.size.max.bytes", 1)]),
+    ("segment.jitter.ms", &[("log.roll.jitter.ms", 1), ("log.roll.jitter.hours", HOUR_MS)]),
+    ("segment.ms", &[("log.roll.ms", 1), ("log.roll.hours", HOUR_MS)]),
+];
+
+/// Returns the defaults of the settings that let a topic remove records. Kafka's answer about a topic lacks some
+/// of them, so they come from a broker. Without the right to read its settings, there are none.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn removal_defaults(cluster: &mut Cluster) -> Result<Settings, ClientError> {
+    let brokers = cluster.metadata(Some(&[]))?.brokers;
+    let Some(Ok(settings)) = settings_of_a_broker(cluster, &brokers) else { return Ok(Settings::new()) };
+
+    let mut defaults = Settings::new();
+    for (name, sources) in DEFAULTS {
+        let found = sources.iter().find_map(|(source, unit)| Some((settings.get(*source)?, *unit)));
+        let Some((value, unit)) = found else { continue };
+        let value = match value.parse::<i64>() {
+            Ok(number) => number.saturating_mul(unit).to_string(),
+            Err(_) => value.clone(),
+        };
+        defaults.insert((*name).to_owned(), value);
+    }
+    Ok(defaults)
 }
 
 fn visible_settings(result: &DescribeConfigsResult<'_>) -> Settings {

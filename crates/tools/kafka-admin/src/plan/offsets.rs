@@ -124,6 +124,14 @@ impl Move {
         self.old.is_none() && self.log.is_some_and(|log| log.start.offset < self.new.offset)
     }
 
+    /// Whether the move comes back from beyond the end to after the start of the log. Such an offset does not
+    /// show what the group has read, so the move may skip records.
+    #[must_use]
+    pub fn is_late_return(&self) -> bool {
+        let (Some(old), Some(log)) = (&self.old, self.log) else { return false };
+        old.offset > log.end.offset && self.new.offset > log.start.offset
+    }
+
     /// Returns what the move means for the consumers.
     #[must_use]
     pub fn shift(&self) -> Shift {
@@ -422,7 +430,7 @@ impl OffsetPlan {
             let passes_records =
                 matches!(planned.shift(), Shift::Skips(1..)) || (is_forward && planned.log.is_none());
             let starts_late = may_exist && planned.is_late_first();
-            !passes_records && !starts_late
+            !passes_records && !starts_late && !planned.is_late_return()
         });
         count - self.moves.len()
     }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use milepost_client::settings::Setting;
+use milepost_client::topics::Settings;
 
 use super::settings::Change;
 
@@ -37,21 +38,26 @@ impl Removal {
 /// Returns the names of the changed settings that let the topic remove records earlier, each with those
 /// records.
 #[must_use]
-pub fn removals<'a>(settings: &BTreeMap<String, Setting>, changes: &'a [Change]) -> Vec<(&'a str, Removal)> {
-    let after = SettingsAfter { settings, changes };
+pub fn removals<'a>(
+    settings: &BTreeMap<String, Setting>,
+    defaults: &Settings,
+    changes: &'a [Change],
+) -> Vec<(&'a str, Removal)> {
+    let after = SettingsAfter { settings, defaults, changes };
     changes.iter().filter_map(|change| Some((change.name.as_str(), after.removal_by(change)?))).collect()
 }
 
 /// The settings of a topic once all changes are in effect.
 struct SettingsAfter<'a> {
     settings: &'a BTreeMap<String, Setting>,
+    defaults: &'a Settings,
     changes: &'a [Change],
 }
 
 impl SettingsAfter<'_> {
     fn removal_by(&self, change: &Change) -> Option<Removal> {
         let old = change.old.as_ref().and_then(|old| old.value.as_deref());
-        let new = change.new.as_deref();
+        let new = self.value(&change.name);
         match change.name.as_str() {
             "retention.ms" if may_be_less(new, old) => self.by_time(),
             "retention.bytes" if may_be_less(new, old) => self.by_size(),
@@ -124,10 +130,10 @@ impl SettingsAfter<'_> {
         self.value(name)?.trim().parse().ok()
     }
 
-    /// Returns `None` if the cluster hides the value, or if it returns to a default, which is not known.
+    /// Returns `None` if the cluster hides the value, or if it returns to a default that is not known.
     fn value(&self, name: &str) -> Option<&str> {
         match self.changes.iter().find(|change| change.name == name) {
-            Some(change) => change.new.as_deref(),
+            Some(change) => change.new.as_ref().or(self.defaults.get(name)).map(String::as_str),
             None => self.settings.get(name)?.value.as_deref(),
         }
     }
@@ -172,7 +178,8 @@ mod tests {
             Change { name: name.to_owned(), old: settings.get(name).cloned(), new: new.map(str::to_owned) }
         };
         let changes: Vec<Change> = changes.split(' ').map(change).collect();
-        removals(&settings, &changes).into_iter().map(|(_, removal)| removal).reduce(Removal::and)
+        let defaults = [("segment.ms".to_owned(), "60".to_owned())].into();
+        removals(&settings, &defaults, &changes).into_iter().map(|(_, removal)| removal).reduce(Removal::and)
     }
 
     #[test]
@@ -192,6 +199,7 @@ mod tests {
             ("min.cleanable.dirty.ratio=0.1", None, Some(Compaction)),
             ("segment.ms=10", Some(OlderThan(1000)), Some(Compaction)),
             ("segment.ms=60", None, None),
+            ("segment.ms", None, None),
             ("segment.ms=10 retention.ms=-1", None, Some(Compaction)),
             ("segment.bytes=10", Some(OlderThan(1000)), Some(Compaction)),
             ("segment.index.bytes=10", Some(OlderThan(1000)), Some(Compaction)),

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
+use milepost_client::offsets::Bounds;
 
-use super::offsets::{EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
+use super::offsets::{Clamped, EpochSource, LeftOut, Move, OffsetPlan, Presence, Span};
 use crate::facts::Logs;
 use crate::reason::Reason;
 
@@ -28,8 +29,8 @@ pub struct Facts {
     pub logs: Logs,
 }
 
-/// Plans the restore. Each offset is restored exactly, even if the log has moved on, because an undo must not
-/// change it. Nothing can be written for deleted topics.
+/// Plans the restore. An offset that retention has passed goes to the start of the log, because the consumer
+/// would otherwise fall back on `auto.offset.reset`. Nothing can be written for deleted topics.
 #[must_use]
 pub fn plan(facts: &Facts) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
@@ -51,26 +52,36 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
             Some(Ok(log)) => Some(*log),
             Some(Err(_)) | None => None,
         };
-        match (saved, old) {
-            (Some(new), old) => plan.moves.push(Move {
-                partition: partition.clone(),
-                old,
-                new: new.clone(),
-                epoch: EpochSource::AsGiven,
-                clamped: None,
-                log,
-                span: Span::default(),
-            }),
-            (None, Some(old)) => plan.forgets.push((partition.clone(), old)),
-            (None, None) => {}
+        let Some(saved) = saved else {
+            plan.forgets.extend(old.map(|old| (partition.clone(), old)));
+            continue;
+        };
+
+        let mut planned = Move {
+            partition: partition.clone(),
+            old,
+            new: saved.clone(),
+            epoch: EpochSource::AsGiven,
+            clamped: None,
+            log,
+            span: Span::default(),
+        };
+        if let Some(Bounds { start, .. }) = log
+            && saved.offset < start.offset
+        {
+            planned.new =
+                Committed { offset: start.offset, leader_epoch: start.leader_epoch, metadata: String::new() };
+            planned.epoch = EpochSource::Log;
+            planned.clamped = Some(Clamped { asked: saved.offset });
         }
+        plan.moves.push(planned);
     }
     plan
 }
 
 #[cfg(test)]
 mod tests {
-    use milepost_client::offsets::{Bounds, Found};
+    use milepost_client::offsets::Found;
     use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 
     use super::*;
@@ -86,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn every_offset_is_restored_exactly() {
+    fn an_offset_is_restored_exactly_unless_retention_has_passed_it() {
         let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
         let log = Bounds { start: found(10), end: found(20), stable_end: None };
         let gone = Reason { message: "gone".to_owned(), cause: Cause::Refused("UNKNOWN_TOPIC_OR_PARTITION") };
@@ -115,11 +126,12 @@ mod tests {
         let plan = plan(&facts);
         let moves: Vec<(TopicPartition, Committed)> =
             plan.moves.iter().map(|planned| (planned.partition.clone(), planned.new.clone())).collect();
-        assert_eq!(moves, [(t(0), committed(12)), (t(3), committed(5))]);
+        let start = Committed { offset: Offset(10), leader_epoch: None, metadata: String::new() };
+        assert_eq!(moves, [(t(0), committed(12)), (t(3), start)]);
         assert_eq!(plan.forgets, [(t(1), committed(20))]);
         let left_out: Vec<&str> =
             plan.left_out.iter().map(|left_out| left_out.why.message.as_str()).collect();
         assert_eq!(left_out, ["gone", "another"]);
-        assert!(plan.without_epoch().is_empty(), "an offset without an epoch gets none");
+        assert_eq!(plan.moves[0].epoch, EpochSource::AsGiven, "an offset without an epoch gets none");
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::TopicPartition;
 use milepost_client::groups::{Committed, Hold};
 use milepost_history::is_repartition_topic;
-use milepost_kafka_admin::plan::{Clamped, EpochSource, Move, OffsetPlan, Span, reset};
+use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Span, reset};
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, Reason, counted, shown_name};
 
@@ -108,6 +108,8 @@ pub(super) struct Cover<'a> {
     /// The topics that the change is about as a whole.
     pub(super) topics: BTreeSet<String>,
     pub(super) begin: Option<Begin>,
+    /// Whether the arguments name the records that the plan passes.
+    pub(super) names_loss: bool,
 }
 
 impl Cover<'_> {
@@ -125,17 +127,8 @@ impl Cover<'_> {
         for facts in self.group.partitions.iter().filter(|facts| self.is_in_scope(facts)) {
             let partition = &facts.partition;
             let Ok(log) = facts.log else { continue };
-            let mut planned = moves.get_mut(partition);
-
-            // Retention has passed a saved offset, so the start repeats nothing and skips nothing.
-            if let Some(planned) = &mut planned
-                && planned.new.offset < log.start.offset
-            {
-                let clamped = Some(Clamped { asked: planned.new.offset });
-                **planned = Move { clamped, ..move_to(facts, log, Begin::Earliest) };
-            }
-
-            let need = match planned {
+            let need = match moves.get(partition) {
+                Some(planned) if self.only_guesses_end(planned, facts, log) => Need::Offset,
                 // The end may have grown since these facts were read, but never shrinks.
                 Some(planned) if planned.new.offset <= log.end.offset => Need::Settled,
                 Some(_) => Need::Offset,
@@ -165,11 +158,17 @@ impl Cover<'_> {
         gaps
     }
 
+    /// A saved offset beyond the end belongs to another log, and says nothing about the records of this one.
+    /// With a usable offset, the move to the end is a skip like any other.
+    fn only_guesses_end(&self, planned: &Move, facts: &PartitionFacts, log: LogFacts) -> bool {
+        let is_beyond_end = planned.clamped.is_some_and(|clamped| clamped.asked > planned.new.offset);
+        is_beyond_end && !self.names_loss && !has_usable_offset(facts, log)
+    }
+
     /// Judges a partition that the plan does not touch. `left_out` says why it has no target.
     fn need_without_move(&self, facts: &PartitionFacts, log: LogFacts, left_out: Option<&Reason>) -> Need {
-        let is_usable = facts.position.next().is_some_and(|next| log.has(next));
         let has_failed = left_out.is_some_and(|why| !reset::lacks_origin(why));
-        if is_usable || has_failed {
+        if has_usable_offset(facts, log) || has_failed {
             return Need::Settled;
         }
         if !self.reading.reads(facts.position != Position::Never) || self.is_left_to_guest(facts, log) {
@@ -196,6 +195,10 @@ impl Cover<'_> {
         });
         is_read_now && !self.group.is_streams() && (log.is_empty() || self.begin.is_none())
     }
+}
+
+fn has_usable_offset(facts: &PartitionFacts, log: LogFacts) -> bool {
+    facts.position.next().is_some_and(|next| log.has(next))
 }
 
 fn move_to(facts: &PartitionFacts, log: LogFacts, begin: Begin) -> Move {

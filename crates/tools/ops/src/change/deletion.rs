@@ -11,7 +11,7 @@ use milepost_kafka_admin::{Reason, execute, few, gather, shown_name};
 
 use super::outlook::{self, Facts};
 use super::stopped::StoppedGroups;
-use super::{groups, kept};
+use super::{groups, kept, outside};
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::plan::ClusterName;
@@ -86,6 +86,17 @@ impl GroupDeletion {
         let visible_counts = deleted.iter().map(|name| (name.as_str(), offsets[*name].len())).collect();
         warn_of_hidden_offsets(session, &mut cluster, &visible_counts)?;
 
+        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        // A clean-up has seen no recent commit, and the end of the log is enough to see one.
+        if !is_clean_up {
+            let names: Vec<&str> = deleted.iter().map(|name| name.as_str()).collect();
+            let urgent = Session { is_urgent: true, ..session.clone() };
+            let stopped = StoppedGroups::read(&urgent, &mut cluster, &names)?;
+            if stopped.unseen.is_none() {
+                outside::warn(session, cluster_id.as_deref(), &stopped);
+            }
+        }
+
         let mut notes = Vec::new();
         for name in holds.keys().filter(|name| offsets.contains_key(*name)) {
             notes.push(format!(
@@ -95,7 +106,6 @@ impl GroupDeletion {
         }
         session.note_few(&notes);
 
-        let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         Ok(Self {
             session: session.clone(),
             cluster,

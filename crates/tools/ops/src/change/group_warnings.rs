@@ -82,7 +82,7 @@ pub(super) fn about_records(plan: &OffsetPlan) -> Vec<Remark> {
     warnings
 }
 
-/// A restore or a renewal writes an offset exactly, even if the log has moved on.
+/// A renewal writes an offset exactly, and so does an undo that returns to one beyond the end.
 fn outside_log(planned: &Move) -> Option<Remark> {
     let start = planned.log?.start.offset;
     let end = planned.log?.end.offset;

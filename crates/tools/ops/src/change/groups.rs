@@ -143,7 +143,8 @@ impl GroupChange {
             let plan = &self.plans[index];
             let topics =
                 cover::whole_topics(intent, plan, group, &topics_by_plan[index], holds.get(&plan.group));
-            if !self.cover(index, &Cover { group, reading: &readings[index], topics, begin: intent.begin })? {
+            let Intent { begin, names_loss, .. } = *intent;
+            if !self.cover(index, &Cover { group, reading: &readings[index], topics, begin, names_loss })? {
                 undecided.insert(index);
             }
         }

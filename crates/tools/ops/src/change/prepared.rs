@@ -119,7 +119,7 @@ impl Prepared {
 
     /// Checks what the consumers get after the change, and reports that to the session. `implied_begin` is
     /// where the target itself puts every partition.
-    pub(super) fn review(&mut self, implied_begin: Option<Begin>) -> Result<(), Error> {
+    pub(super) fn review(&mut self, implied_begin: Option<Begin>, names_loss: bool) -> Result<(), Error> {
         let options = &self.options;
         let writes_whole_topics =
             matches!(self.kind, Kind::Reset | Kind::Create | Kind::Copy | Kind::Import | Kind::Restore);
@@ -132,6 +132,7 @@ impl Prepared {
                 && !self.is_undo()
                 && !options.is_like_kafka,
             begin: options.begin.or(implied_begin),
+            names_loss,
             options,
         })
     }

@@ -127,6 +127,8 @@ pub(super) struct Intent<'a> {
     pub(super) covers_topics: bool,
     /// Where a group begins in those of them with records and no usable offset.
     pub(super) begin: Option<Begin>,
+    /// Whether the arguments name the records that the plan passes, as `latest` and `N` do.
+    pub(super) names_loss: bool,
     pub(super) options: &'a Options,
 }
 

@@ -7,6 +7,7 @@ use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition, topics};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::outside::Outside;
+use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, counted, few, gather, shown_name};
 
 use super::start::{GroupStart, reset_to_start, with_name};
@@ -90,9 +91,25 @@ impl Scope {
             || description.subscribed().is_none_or(|topics| topics.contains(&self.topic))
     }
 
-    /// Whether a group never had members, and ignores a partition with records, as `assign()` allows. After
-    /// an unfinished operation, a missing offset says nothing about the consumer.
-    fn is_partly_read_by(&self, group: &GroupFacts) -> bool {
+    /// Returns the groups that use `assign()`, and ignore a partition with records.
+    fn partial_readers(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+    ) -> Result<BTreeSet<String>, Error> {
+        let candidates: Vec<GroupFacts> =
+            groups.iter().filter(|group| self.may_be_partly_read_by(group)).cloned().collect();
+        // A restored group has no members either, so only the history tells the two apart.
+        let session = Session { is_urgent: false, ..session.clone() };
+        let readings = reading::find(&session, cluster, &candidates, false)?;
+        let assigning =
+            candidates.into_iter().zip(readings).filter(|(_, reading)| *reading == Reading::Assigned);
+        Ok(assigning.map(|(group, _)| group.group).collect())
+    }
+
+    /// After an unfinished operation, a missing offset says nothing about the consumer.
+    fn may_be_partly_read_by(&self, group: &GroupFacts) -> bool {
         let never_had_members = group.known().is_some_and(|known| {
             known.kind == GroupKind::Classic && known.protocol_type.is_empty() && known.members.is_empty()
         });
@@ -184,6 +201,7 @@ impl Survey {
     pub(super) fn take(session: &Session, cluster: &mut Cluster, scope: &Scope) -> Result<Self, Error> {
         let groups = scope.groups(session, cluster)?;
         let holds = groups::holds(cluster)?;
+        let partial_readers = scope.partial_readers(session, cluster, &groups)?;
         for name in &scope.excluded {
             if !scope.added.is_empty() && !groups.iter().any(|group| group.group == *name) {
                 let message = format!("{} is excluded, but does not read {}", shown_name(name), scope.topic);
@@ -220,7 +238,7 @@ impl Survey {
                 }
             } else if let Some(reason) = reason_to_spare(scope, &group) {
                 survey.spare(session, name, reason);
-            } else if scope.is_partly_read_by(&group) {
+            } else if partial_readers.contains(name) {
                 survey.spare(session, name, "never had members, and reads only some partitions");
             } else {
                 match survey.plan_group(session, cluster, scope, &group) {

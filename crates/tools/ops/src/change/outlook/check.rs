@@ -214,14 +214,9 @@ fn late_first_offsets(facts: &Facts<'_>) -> Option<Remark> {
     Some(Remark::new(Code::FirstOffset, message, Remedy::OnlyBack))
 }
 
-/// An offset beyond the end does not show what the group has read, so a move back from there may skip
-/// records.
 fn returns_from_beyond_end(facts: &Facts<'_>) -> Option<Remark> {
     let plan = facts.plan.filter(|plan| facts.kind == Kind::Reset && !plan.is_to_end)?;
-    let mut late = plan.moves.iter().filter(|planned| {
-        let (Some(old), Some(log)) = (&planned.old, planned.log) else { return false };
-        old.offset > log.end.offset && planned.new.offset > log.start.offset
-    });
+    let mut late = plan.moves.iter().filter(|planned| planned.is_late_return());
     let first_place = format!("{} {}", shown_name(&plan.group), late.next()?.partition);
     let place = with_others(first_place, late.count(), "more partition");
     let message = format!(

@@ -5,7 +5,7 @@ use milepost_positions::Address;
 
 use super::way_back::CHECK;
 use crate::change::steps::{Effort, Passed};
-use crate::change::{Prepared, Request};
+use crate::change::{Prepared, Request, Reset};
 use crate::log::is_targets_name;
 use crate::{Code, Error, Remark, Remedy, Session};
 
@@ -31,12 +31,12 @@ impl Forward {
     /// has warnings of its own.
     pub(super) fn from_request(session: &Session, request: &Request) -> Option<Self> {
         let arguments = match request {
-            Request::Reset(reset) => {
-                let arguments = match Target::parse(&reset.target, session.clock.now()) {
+            Request::Reset(Reset { target, .. }) | Request::Create { target, .. } => {
+                let arguments = match Target::parse(target, session.clock.now()) {
                     Ok(Target::Latest) => return None,
                     // Any other text is a place in the notation of another system.
                     Ok(Target::Earliest | Target::At(_) | Target::Shift(_)) | Err(_) => Arguments::NameLoss,
-                    Ok(Target::Since(_)) if reset.target.eq_ignore_ascii_case("@now") => Arguments::NameLoss,
+                    Ok(Target::Since(_)) if target.eq_ignore_ascii_case("@now") => Arguments::NameLoss,
                     Ok(Target::Since(_) | Target::Group(_)) => Arguments::NameNeither,
                     Ok(Target::Position(_) | Target::File(_) | Target::Snapshot(_)) => {
                         Arguments::NameSavedOffsets
@@ -60,11 +60,15 @@ impl Forward {
         Some(Self { arguments, remedy: Remedy::Manual(CHECK.to_owned()) })
     }
 
+    pub(super) fn names_loss(&self) -> bool {
+        self.arguments == Arguments::NameLoss
+    }
+
     pub(super) fn warn(self, session: &Session, prepared: &mut Prepared) -> Result<(), Error> {
         if prepared.unread().is_none() {
             return Ok(());
         }
-        let effort = if self.arguments == Arguments::NameLoss { Effort::Quick } else { Effort::Thorough };
+        let effort = if self.names_loss() { Effort::Quick } else { Effort::Thorough };
         // An undo has asked the history already.
         let passed = if prepared.is_undo() { None } else { prepared.steps.count_passed(effort)? };
         if let Some(passed) = passed {

@@ -87,6 +87,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     }
     warn_of_mistakes(session, &request);
     let forward = Forward::from_request(session, &request);
+    let names_loss = forward.as_ref().is_none_or(Forward::names_loss);
     let implied_begin = if options.only_back { None } else { implied_begin(&request) };
     // The renewer has judged the group itself, and nobody reads its plan.
     let needs_review = !matches!(request, Request::Renew { .. });
@@ -96,7 +97,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         prepared.begin_like_undo();
     }
     if needs_review {
-        prepared.review(implied_begin)?;
+        prepared.review(implied_begin, names_loss)?;
     }
     prepared.allow_live()?;
     if let Some(forward) = forward {

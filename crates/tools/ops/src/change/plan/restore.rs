@@ -203,10 +203,7 @@ fn take_back(
         let firsts = firsts.filter_map(|(partition, [_, to])| Some((partition, to?))).collect();
         by_group.insert(plan.group.clone(), firsts);
     }
-    let mut read_topics = BTreeMap::new();
-    if operation.kind == Kind::Reset {
-        read_topics = way_back::topics_read_before(session, cluster, &by_group)?;
-    }
+    let mut read_topics = way_back::topics_read_before(session, cluster, operation.kind, &by_group)?;
 
     for plan in plans.iter_mut().filter(|plan| plan.share.is_none()) {
         let topics = read_topics.remove(&plan.group).unwrap_or_default();
@@ -216,6 +213,8 @@ fn take_back(
             session.warn(warning);
         }
         if matches!(operation.kind, Kind::Delete | Kind::DeleteOffsets) {
+            // A deletion has given no offset, so any new one is the group's own.
+            plan.forgets.clear();
             way_back::warn_of_ended_replay(
                 session,
                 &gather::group(cluster, &plan.group)?,

@@ -173,10 +173,11 @@ fn plan_for_group(
     let kind = cause.map(|cause| cause.kind);
     let firsts = scope.first_offsets();
     let mut read_topics = BTreeSet::new();
-    if kind.map_or(event.kind == EventKind::Reset, |kind| kind == Kind::Reset) {
+    if kind.is_some() || event.kind == EventKind::Reset {
         let by_group = [(name.to_owned(), firsts.clone())].into();
-        read_topics
-            .extend(way_back::topics_read_before(session, &mut cluster, &by_group)?.into_values().flatten());
+        let read =
+            way_back::topics_read_before(session, &mut cluster, kind.unwrap_or(Kind::Reset), &by_group)?;
+        read_topics.extend(read.into_values().flatten());
     }
     way_back::spare_first_offsets(session, &mut cluster, &mut plan, &firsts, kind, &read_topics)?;
     // Without an offset, Kafka Streams skips nothing in a repartition topic. A reset or a skip does, and no

@@ -39,7 +39,9 @@ pub(super) fn spare_first_offsets(
     read_topics: &BTreeSet<String>,
 ) -> Result<(), Error> {
     // The undo of a creation must remove the group.
-    let is_creation = plan.moves.is_empty() && !matches!(kind, None | Some(Kind::Reset | Kind::Skip));
+    let is_creation = plan.moves.is_empty()
+        && read_topics.is_empty()
+        && !matches!(kind, None | Some(Kind::Reset | Kind::Skip));
     if first_offsets.is_empty() || is_creation {
         return Ok(());
     }
@@ -78,12 +80,16 @@ pub(super) fn spare_first_offsets(
 /// The offsets that a change has set in partitions that had none.
 pub(super) type FirstOffsets = BTreeMap<TopicPartition, Offset>;
 
-/// Returns for each group the topics that it would also read without the first offsets of a reset.
+/// Returns for each group the topics that it would also read without the first offsets of a change.
 pub(super) fn topics_read_before(
     session: &Session,
     cluster: &mut Cluster,
+    kind: Kind,
     by_group: &BTreeMap<String, FirstOffsets>,
 ) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
+    if !matches!(kind, Kind::Reset | Kind::Copy | Kind::Import) {
+        return Ok(BTreeMap::new());
+    }
     let names = by_group.iter().filter(|(_, firsts)| !firsts.is_empty()).map(|(name, _)| name.as_str());
     let mut groups = Vec::new();
     for part in names.collect::<Vec<_>>().chunks(GROUPS_AT_ONCE) {
@@ -97,7 +103,10 @@ pub(super) fn topics_read_before(
         group
             .partitions
             .retain(|facts| facts.position.next().is_some() && !firsts.contains_key(&facts.partition));
-        topics.insert(group.group.clone(), reading.topics(&group));
+        let was_created = kind != Kind::Reset && group.partitions.is_empty();
+        if !was_created {
+            topics.insert(group.group.clone(), reading.topics(&group));
+        }
     }
     Ok(topics)
 }
