@@ -25,7 +25,7 @@ def own(new_server: Any, pytestconfig: pytest.Config, against_kafka: bool) -> It
 
 
 def keep(scene: Scene, size: int) -> None:
-    scene.cli.run("topic", "config", scene.name, "--set", f"retention.bytes={size}", "--yes").ok()
+    scene.cli.run("topic", "config", scene.name, "--set", f"retention.bytes={size}", "--yes", "--accept", "retention").ok()
 
 
 def wait_for_deletion(scene: Scene) -> None:
