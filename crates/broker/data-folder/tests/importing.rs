@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Marker, build_marker, stamp};
 use milepost_config::Loader;
-use milepost_data_folder::import::{Import, ImportError, Imported, Mode, NoMetadata, Scope, Unclean, import};
+use milepost_data_folder::import::{
+    Import, ImportError, Imported, Incomplete, Mode, NoMetadata, Scope, Unclean, import,
+};
 use milepost_engine::{FlushMode, LocalEngine, LocalSettings};
 use milepost_groups::partition_for;
 use milepost_log::{FirstBatch, IsolationLevel, LogSet, LogSettings};
@@ -74,6 +76,7 @@ impl Source {
             scope: Scope::Everything,
             unclean: Unclean::Refuse,
             no_metadata: NoMetadata::Accept,
+            incomplete: Incomplete::Refuse,
             mode: Mode::Write,
         }
     }

@@ -9,8 +9,8 @@ use milepost_config::Loader;
 use milepost_config::random::Random as _;
 use milepost_data_folder::backup::Copied;
 use milepost_data_folder::import::{
-    self, Import as Order, Imported, Mode, NoMetadata, Progress, Scope, Stage, Unclean, is_data_folder,
-    read_data_folder,
+    self, Import as Order, Imported, Incomplete, Mode, NoMetadata, Progress, Scope, Stage, Unclean,
+    is_data_folder, read_data_folder,
 };
 use milepost_engine_shared::VolumeSettings;
 use milepost_kafka_admin::counted;
@@ -56,6 +56,9 @@ pub(crate) struct Import {
     /// result has no ACLs and no users, and its topics keep all records.
     #[arg(long)]
     accept_no_metadata: bool,
+    /// Import a Kafka folder even if it lacks topics or partitions that its metadata log knows
+    #[arg(long)]
+    accept_incomplete: bool,
     /// Read and check everything, but write nothing
     #[arg(long)]
     dry_run: bool,
@@ -91,6 +94,7 @@ fn into_folder(import: &Import, to: &Path, meter: &mut Meter) -> Result<Imported
         scope: if import.offsets_only { Scope::OffsetsOnly } else { Scope::Everything },
         unclean: if import.accept_unclean { Unclean::Accept } else { Unclean::Refuse },
         no_metadata: if import.accept_no_metadata { NoMetadata::Accept } else { NoMetadata::Refuse },
+        incomplete: if import.accept_incomplete { Incomplete::Accept } else { Incomplete::Refuse },
         mode: import.mode(),
     };
     let settings = Loader::default().finish().map_err(|error| Failure::Usage(error.to_string()))?;

@@ -1,10 +1,10 @@
-//! The records of `__cluster_metadata`, the log of Kafka's KRaft controllers: topics, settings, ACLs and
-//! users.
+//! The records of `__cluster_metadata`, the log of Kafka's KRaft controllers: topics, partitions,
+//! settings, ACLs and users.
 //!
 //! A record has no key. Its value is three unsigned varints (frame version, record type, schema version) and
 //! a flexible struct. The schemas are in `metadata/src/main/resources/common/metadata` of Kafka's source.
 
-use milepost_model::TopicId;
+use milepost_model::{PartitionIndex, TopicId};
 
 use crate::DecodeError;
 use crate::bytes::{Format, Reader};
@@ -13,6 +13,7 @@ use crate::metadata::{Acl, ScramCredential, ScramUser};
 const FRAME_VERSION: u32 = 1;
 
 const TOPIC: u32 = 2;
+const PARTITION: u32 = 3;
 const CONFIG: u32 = 4;
 const REMOVE_TOPIC: u32 = 9;
 const SCRAM_CREDENTIAL: u32 = 11;
@@ -35,6 +36,8 @@ pub type AclId = [u8; 16];
 pub enum Record<'a> {
     /// The topic with this name and id was created.
     Topic(&'a str, TopicId),
+    /// The topic with this id got a partition.
+    Partition(TopicId, PartitionIndex),
     /// The topic was deleted, together with its settings.
     RemoveTopic(TopicId),
     /// A setting of a topic.
@@ -55,7 +58,7 @@ pub enum Record<'a> {
     EndTransaction,
     /// The records of the transaction do not count.
     AbortTransaction,
-    /// A record about something else, such as a partition or a group's settings.
+    /// A record about something else, such as a broker or a group's settings.
     Other,
 }
 
@@ -88,6 +91,7 @@ impl<'a> Record<'a> {
             ACL => acl,
             REMOVE_ACL => remove_acl,
             REMOVE_SCRAM_CREDENTIAL => remove_scram_credential,
+            PARTITION => return partition(&mut reader),
             BEGIN_TRANSACTION => return Ok(Self::BeginTransaction),
             END_TRANSACTION => return Ok(Self::EndTransaction),
             ABORT_TRANSACTION => return Ok(Self::AbortTransaction),
@@ -109,6 +113,13 @@ impl<'a> Record<'a> {
 fn topic<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, DecodeError> {
     let name = reader.string(Format::Flexible, "topic name")?;
     Ok(Record::Topic(name, TopicId(reader.array("topic id")?)))
+}
+
+/// Reads only the first fields, which all versions have.
+fn partition<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, DecodeError> {
+    reader.unsigned_varint("the version")?;
+    let index = PartitionIndex(reader.i32("partition")?);
+    Ok(Record::Partition(TopicId(reader.array("topic id")?), index))
 }
 
 fn remove_topic<'a>(reader: &mut Reader<'a>) -> Result<Record<'a>, DecodeError> {

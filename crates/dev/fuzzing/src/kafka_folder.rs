@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use milepost_config::Loader;
-use milepost_data_folder::import::{Import, Mode, NoMetadata, Scope, Unclean, import};
+use milepost_data_folder::import::{Import, Incomplete, Mode, NoMetadata, Scope, Unclean, import};
 use milepost_server::{SystemClock, SystemRandom};
 use tempfile::tempdir;
 
@@ -43,6 +43,7 @@ fn parse(input: &[u8]) {
         scope: Scope::Everything,
         unclean: Unclean::Accept,
         no_metadata: NoMetadata::Accept,
+        incomplete: Incomplete::Refuse,
         mode: Mode::CheckOnly,
     };
     let settings = Loader::default().finish().expect("the defaults are valid");

@@ -59,6 +59,17 @@ pub enum ImportError {
          the folder __cluster_metadata-0 of this cluster again, or accept the loss with --accept-no-metadata"
     )]
     NotInKraft(String),
+    /// The folder lacks a partition that the metadata log knows.
+    #[error(
+        "the folder lacks {topic}-{missing}, which Kafka's metadata log knows; copy the partitions of all disks and \
+         brokers into one folder, or accept the loss with --accept-incomplete"
+    )]
+    NotInFolder {
+        /// The topic.
+        topic: String,
+        /// The lowest missing partition.
+        missing: PartitionIndex,
+    },
     /// The metadata log is incomplete, or has a record that this version does not understand.
     #[error("cannot read Kafka's metadata in {}: {reason}", path.display())]
     Kraft {

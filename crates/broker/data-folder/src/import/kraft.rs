@@ -3,7 +3,7 @@
 //! Kafka deletes the beginning of that log once a snapshot has its content. So the replay reads the latest
 //! snapshot, and then the batches from the snapshot's end on. It refuses a gap, which could hide a `DENY`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use milepost_batch::BatchView;
 use milepost_config::{SHARED_SETTINGS, Values, check_broker_configs, check_topic_configs};
 use milepost_metadata::{BrokerConfigs, MetadataRecord, ScramCredential};
-use milepost_model::{Offset, TopicId};
+use milepost_model::{Offset, PartitionIndex, TopicId};
 use milepost_records::kraft::{AclId, Config, Record};
 use milepost_records::metadata;
 
@@ -28,10 +28,13 @@ type Configs = BTreeMap<String, String>;
 #[derive(Clone, Default)]
 pub(super) struct KafkaMetadata {
     topic_names: BTreeMap<TopicId, String>,
+    last_partitions: BTreeMap<TopicId, PartitionIndex>,
     topic_configs: BTreeMap<String, Configs>,
     broker_configs: BTreeMap<String, Configs>,
     acls: BTreeMap<AclId, MetadataRecord>,
     credentials: BTreeMap<(String, i8), Arc<ScramCredential>>,
+    /// The users who have lost a password since the snapshot.
+    deleted_users: BTreeSet<String>,
     /// The state to which an open transaction returns if it does not end.
     before_transaction: Option<Box<Self>>,
     pub(super) torn_end: Option<TornEnd>,
@@ -116,7 +119,12 @@ impl KafkaMetadata {
             Record::Topic(name, id) => {
                 self.topic_names.insert(id, name.to_owned());
             }
+            Record::Partition(id, index) => {
+                let last = self.last_partitions.entry(id).or_insert(index);
+                *last = index.max(*last);
+            }
             Record::RemoveTopic(id) => {
+                self.last_partitions.remove(&id);
                 if let Some(name) = self.topic_names.remove(&id) {
                     self.topic_configs.remove(&name);
                 }
@@ -135,6 +143,7 @@ impl KafkaMetadata {
             }
             Record::RemoveScramCredential(of) => {
                 self.credentials.remove(&(of.user.to_owned(), of.mechanism));
+                self.deleted_users.insert(of.user.to_owned());
             }
             Record::BeginTransaction => self.before_transaction = Some(Box::new(self.clone())),
             Record::EndTransaction => self.before_transaction = None,
@@ -160,10 +169,16 @@ impl KafkaMetadata {
         users.len()
     }
 
-    /// The records that create the ACLs and the users.
+    /// The name and the last partition of each topic.
+    pub(super) fn last_partitions(&self) -> impl Iterator<Item = (&str, PartitionIndex)> {
+        self.last_partitions.iter().filter_map(|(id, last)| Some((self.topic_names.get(id)?.as_str(), *last)))
+    }
+
+    /// The records that create the ACLs and the users, and that keep deleted users out.
     pub(super) fn access_records(&self) -> impl Iterator<Item = MetadataRecord> {
         let credentials = self.credentials.values().cloned().map(MetadataRecord::ScramCredential);
-        self.acls.values().cloned().chain(credentials)
+        let deleted_users = self.deleted_users.iter().cloned().map(MetadataRecord::DeletedUser);
+        self.acls.values().cloned().chain(deleted_users).chain(credentials)
     }
 
     /// The settings of a topic. `None` if the metadata does not know the topic.

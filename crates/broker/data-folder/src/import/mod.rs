@@ -46,6 +46,8 @@ pub struct Import {
     pub unclean: Unclean,
     /// Whether to accept a folder without Kafka's metadata log.
     pub no_metadata: NoMetadata,
+    /// Whether the folder may lack topics and partitions.
+    pub incomplete: Incomplete,
     /// Whether to write anything.
     pub mode: Mode,
 }
@@ -74,6 +76,15 @@ pub enum NoMetadata {
     /// The folder is refused.
     Refuse,
     /// Those topics keep all records. The result has only the ACLs and users that a log names.
+    Accept,
+}
+
+/// Whether a folder is imported that lacks topics or last partitions which Kafka's metadata log knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Incomplete {
+    /// The folder is refused.
+    Refuse,
+    /// The result lacks them too.
     Accept,
 }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use milepost_model::{Offset, PartitionIndex, TopicId};
 
 use super::kraft::{KafkaMetadata, TopicConfigs};
-use super::{Import, ImportError, NoMetadata, Scope, Unclean};
+use super::{Import, ImportError, Incomplete, NoMetadata, Scope, Unclean};
 use milepost_config::{Values, topics};
 use milepost_metadata::OFFSETS_TOPIC;
 
@@ -91,6 +91,8 @@ pub(super) fn find(import: &Import, defaults: &Values) -> Result<Source, ImportE
         }
     }
 
+    let partition_counts: BTreeMap<String, usize> =
+        found.iter().map(|(topic, partitions)| (topic.clone(), partitions.len())).collect();
     let offsets = found.remove(OFFSETS_TOPIC).ok_or_else(|| ImportError::NoOffsets(folder.clone()))?;
     let offsets = check_topic(OFFSETS_TOPIC.to_owned(), offsets)?;
 
@@ -117,7 +119,27 @@ pub(super) fn find(import: &Import, defaults: &Values) -> Result<Source, ImportE
             topics.push(topic);
         }
     }
+    if let Some(metadata) = &metadata
+        && import.incomplete == Incomplete::Refuse
+    {
+        check_complete(metadata, &partition_counts)?;
+    }
     Ok(Source { cluster_id, node_id, metadata, offsets, topics, left_out })
+}
+
+/// Fails if Kafka had a topic or a last partition on another disk or broker, which leaves no gap in the folder.
+fn check_complete(
+    metadata: &KafkaMetadata,
+    partition_counts: &BTreeMap<String, usize>,
+) -> Result<(), ImportError> {
+    for (topic, last) in metadata.last_partitions().filter(|(topic, _)| !LEFT_OUT.contains(topic)) {
+        let count = partition_counts.get(topic).copied().unwrap_or(0);
+        let missing = PartitionIndex(i32::try_from(count).unwrap_or(i32::MAX));
+        if missing <= last {
+            return Err(ImportError::NotInFolder { topic: topic.to_owned(), missing });
+        }
+    }
+    Ok(())
 }
 
 /// The topic and the partition of a folder such as `topic-7`. `None` for other names, also for the rest of a

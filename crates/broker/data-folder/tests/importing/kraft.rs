@@ -3,7 +3,7 @@
 use std::fs;
 
 use milepost_batch::{BatchOptions, Marker, build_marker, stamp};
-use milepost_data_folder::import::{Import, ImportError, NoMetadata, Scope};
+use milepost_data_folder::import::{Import, ImportError, Incomplete, NoMetadata, Scope};
 use milepost_metadata::STORED_SETTINGS_KEY;
 use milepost_model::{LeaderEpoch, Offset, Timestamp, TopicId, TransactionEnd};
 
@@ -93,6 +93,31 @@ fn a_metadata_log_that_does_not_know_a_topic_is_refused() {
     let source = source_with(0, &[topic(TopicId([7; 16]))]);
     let order = Import { no_metadata: NoMetadata::Refuse, ..source.order(target.path()) };
     assert!(matches!(run(&order), Err(ImportError::NotInKraft(name)) if name == "orders"));
+}
+
+#[test]
+fn a_folder_that_lacks_a_topic_or_its_last_partition_is_refused() {
+    let partition = |id: TopicId, index: i32| record(3, &[&index.to_be_bytes(), &id.0]);
+    let late = TopicId([7; 16]);
+    let orders = [topic(ORDERS), partition(ORDERS, 0)];
+    let other = [record(2, &[&text("late"), &late.0]), partition(late, 0)];
+    let deleted = [&orders[..], &other, &[record(9, &[&late.0])]].concat();
+    source_with(0, &deleted).import(tempfile::tempdir().unwrap().path()).unwrap();
+
+    for (added, missing) in [(&[partition(ORDERS, 1)][..], "orders-1"), (&other, "late-0")] {
+        let source = source_with(0, &[&orders[..], added].concat());
+        assert!(refusal(&source).contains(&format!("the folder lacks {missing}")));
+        let target = tempfile::tempdir().unwrap();
+        run(&Import { incomplete: Incomplete::Accept, ..source.order(target.path()) }).unwrap();
+    }
+}
+
+#[test]
+fn a_user_whom_kafka_has_deleted_stays_deleted() {
+    let target = tempfile::tempdir().unwrap();
+    source_with(0, &[topic(ORDERS), record(22, &[&text("bob"), &[1]])]).import(target.path()).unwrap();
+    let (_, metadata) = opened(target.path());
+    assert!(metadata.image().credentials().was_deleted("bob"));
 }
 
 #[test]
