@@ -22,7 +22,8 @@ pub(super) const OWN_PREFIX: &str = "MILEPOST_";
 /// dash.
 pub(super) fn kafka_name(variable: &str) -> Option<String> {
     let name = variable.strip_prefix("KAFKA_CFG_").or_else(|| variable.strip_prefix("KAFKA_"))?;
-    let name = name.to_ascii_lowercase();
+    // Bitnami's image has a variable of its own for this setting.
+    let name = if name == "TLS_CLIENT_AUTH" { "SSL_CLIENT_AUTH" } else { name }.to_ascii_lowercase();
     Some(name.replace("___", "-").replace("__", "\0").replace('_', ".").replace('\0', "_"))
 }
 

@@ -289,7 +289,8 @@ impl Loader {
     /// Sets the values that follow from others.
     fn complete(&mut self) -> Result<(), ConfigError> {
         // In reverse order, log.retention.minutes comes before log.retention.hours, and Kafka prefers it.
-        for ((_, source), (setting, value)) in std::mem::take(&mut self.indirect).into_iter().rev() {
+        for ((name, source), (setting, value)) in std::mem::take(&mut self.indirect).into_iter().rev() {
+            self.check_units(name, source, setting, &value)?;
             self.values.set_indirectly(setting, value, source);
         }
         if let Some((_, folders)) = self.data_folders.pop_last() {
@@ -308,6 +309,27 @@ impl Loader {
             self.values.set(broker_setting(OVERRIDES), "", overrides, source);
         }
         Ok(())
+    }
+
+    /// Refuses a time in a coarse unit beside another in a finer unit from a weaker source. Kafka would take the
+    /// finer unit, and the order of sources says the opposite, so either choice could delete records.
+    fn check_units(
+        &self,
+        name: &str,
+        source: Source,
+        setting: &Setting,
+        value: &str,
+    ) -> Result<(), ConfigError> {
+        let (finer, finer_source) = self.values.get(setting);
+        let is_overridden = Source::Default < finer_source && finer_source < source;
+        if !is_overridden || !setting.name.ends_with(".ms") || finer.trim() == value {
+            return Ok(());
+        }
+        Err(ConfigError::Value {
+            name: setting.name.to_owned(),
+            value: finer.to_owned(),
+            why: format!("{name} gives another time; remove one of the two"),
+        })
     }
 
     /// The value that the server uses for this one; `None` for its default. `name` is the one that was given.

@@ -191,6 +191,22 @@ fn log_dirs_wins_over_log_dir_as_in_kafka() {
 }
 
 #[test]
+fn a_coarser_unit_does_not_override_a_finer_one_from_a_weaker_source() {
+    let load = |variable: &str, flag: &str| {
+        let mut loader = Loader::default();
+        loader.kafka_environment([(variable.to_owned(), "-1".to_owned())].into_iter()).unwrap();
+        loader.flag(flag).unwrap();
+        loader.finish().map(|_| ()).map_err(|error| error.to_string())
+    };
+    for variable in ["KAFKA_LOG_RETENTION_MS", "KAFKA_LOG_RETENTION_MINUTES"] {
+        let refusal = load(variable, "log.retention.hours=168").unwrap_err();
+        assert!(refusal.contains("log.retention.hours gives another time"), "{refusal}");
+        assert_eq!(load(variable, "log.retention.hours=-1"), Ok(()));
+    }
+    assert_eq!(load("KAFKA_LOG_RETENTION_HOURS", "log.retention.ms=5"), Ok(()));
+}
+
+#[test]
 fn the_finer_unit_of_a_time_wins_as_in_kafka() {
     for (said, expected_ms) in [
         (&["log.retention.hours=1", "log.retention.minutes=2"][..], "120000"),

@@ -437,6 +437,11 @@ impl MetadataImage {
         self.brokers.get(broker)
     }
 
+    /// The settings that were changed for single brokers.
+    pub fn configs_of_single_brokers(&self) -> impl Iterator<Item = &Arc<BrokerConfigs>> {
+        self.brokers.values().filter(|set| !set.broker.is_empty() && set.broker != STORED_SETTINGS_KEY)
+    }
+
     /// The limits of clients.
     pub fn client_quotas(&self) -> impl ExactSizeIterator<Item = &Arc<ClientQuotas>> {
         self.quotas.values()

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use milepost_history::{
-    Event, Evidence, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup,
-    Position, Query, Reader, Recorder, Settings,
+    Event, Evidence, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup, Position,
+    Query, Reader, Recorder, Settings,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 

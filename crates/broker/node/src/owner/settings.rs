@@ -76,6 +76,15 @@ impl StartValues {
             });
         }
 
+        // The data must not lose its retention because the next server has another `node.id`.
+        let former = image.configs_of_single_brokers().filter(|set| set.broker != self.broker);
+        for (name, value) in former.flat_map(|set| &set.configs) {
+            let stored = shared.get(name).map(String::as_str);
+            if SHARED_SETTINGS.contains(&name.as_str()) && keeps_as_much(name, value, stored) {
+                shared.insert(name.clone(), value.clone());
+            }
+        }
+
         let is_new_cluster = image.takeovers().is_empty();
         for (name, value) in given {
             let stored = shared.get(&name).map(String::as_str);

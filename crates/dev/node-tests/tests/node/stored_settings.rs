@@ -57,6 +57,14 @@ fn a_change_overrides_the_stored_retention() {
 }
 
 #[test]
+fn a_change_for_one_broker_keeps_the_records_under_another_node_id() {
+    let mut broker = single_with_record(&[]);
+    assert_eq!(change(&mut broker, "1", &[("log.retention.ms", SET, Some("7776000000"))]), Ok(()));
+    broker.kill_and_set(&["node.id=5"]);
+    assert!(has_record_after(&mut broker, 20));
+}
+
+#[test]
 fn a_server_that_starts_on_a_full_disk_stores_its_retention_once_there_is_room() {
     let mut broker = single_with_record(&[]);
     broker.set_space(milepost_engine::Space::Full);
