@@ -45,7 +45,7 @@ def proxy(new_server, pytestconfig, against_kafka):
         proxy.daemon_threads, proxy.before_commit, proxy.hides_log = True, [], False
         proxy.bootstrap = f"127.0.0.1:{proxy.server_address[1]}"
         settings = {"advertised.listeners": f"PLAINTEXT://{proxy.bootstrap}", "group.initial.rebalance.delay.ms": "0"}
-        proxy.real = new_server(settings=settings).start()
+        proxy.real = new_server(settings=settings | {"offsets.retention.minutes": "10080"}).start()
         proxy.connect = proxy.real.connect
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
         proxy.cli = Cli(pytestconfig.getoption("--cli"), proxy)
