@@ -342,7 +342,8 @@ def test_a_topic_that_a_deployment_adds_in_a_pause_is_read_from_its_start(group)
 def test_held_needs_a_commit(group):
     stuck(group)
     group.blocked.add(11)
-    assert "11, written and assigned, no commit yet: still at 11" in group.run("skip", "--topic", group.name, "--offset", "10", "--watch", "1s", "--yes").ok()
+    skipped = group.run("skip", "--topic", group.name, "--offset", "10", "--watch", "1s", "--yes")
+    assert "11, written and assigned, no commit yet: still at 11" in skipped.ok()
     group.blocked = {15}
     group.reach(15)
     group.blocked.add(12)

@@ -65,7 +65,7 @@ def test_the_limit_has_a_warning_and_the_end_says_what_goes(own: tuple[Any, Cli]
     scene.ask(wire_admin.delete_records, 0, READ + 5)
     unconfirmed = cli.run("group", "protect", "g", "--off")
     assert unconfirmed.code != 0 and f"deletes up to {WAITING - 5} unread records" in unconfirmed.err
-    cli.run("group", "protect", "g", "--off", "--yes").ok()
+    cli.run("group", "protect", "g", "--off", "--yes", "--accept", "retention").ok()
     wait_until(lambda: cli.run("consume", "g", "--from", "earliest", "--until-end").out == "", "retention still waits")
     assert cli.run("group", "retention", "g", "--format", "json").json()["retention_minutes"] == 30 * 24 * 60
 

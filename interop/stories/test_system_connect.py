@@ -31,7 +31,8 @@ def findings(cli: Cli, *addresses: str) -> dict[str, dict[str, Any]]:
 
 def move(cli: Cli, address: str, target: str) -> list[str]:
     """Returns the arguments of the undo."""
-    return shlex.split(cli.run("group", "reset", address, target, "--yes", "--accept", "skips-records", "--format", "json").json()["undo"])[1:]
+    moved = cli.run("group", "reset", address, target, "--yes", "--accept", "skips-records", "--format", "json")
+    return shlex.split(moved.json()["undo"])[1:]
 
 
 def logins(cli: Cli, worker: Worker) -> None:

@@ -198,7 +198,8 @@ def a_deleted_subscription_is_restored_and_moved_by_time(cli: Cli, server: Pulsa
     assert [lane["subscriptionProperties"] for lane in rig.stats()] == [{"team": "a"}] * 3
     assert rig.consume(3) == [7, 8, 9]
     assert effects(run_json(cli, "group", "reset", rig.address, "earliest", "--yes")) == [("replays", 6), ("replays", 3), ("nothing", None)]
-    moved = run_json(cli, "group", "reset", rig.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--yes", "--accept=skips-records")
+    target = time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between))
+    moved = run_json(cli, "group", "reset", rig.address, target, "--yes", "--accept=skips-records")
     assert effects(moved) == [("skips", 4), ("skips", 2), ("nothing", None)] and moved["readers"][0]["keeper"] is None, moved
     cli.run("group", "reset", rig.address, "latest", "--lane", "orders-partition-1", "--yes").ok()
     cli.run("group", "reset", rig.address, rig.places[4], "--lane", "orders-partition-0", "--yes").ok()
