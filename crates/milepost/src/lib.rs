@@ -22,8 +22,8 @@
 //!
 //! // Another worker takes over. If the first one is still running, its commits fail.
 //! let newer = store.rebalance("billing")?;
-//! let late = store.commit("billing", generation, [NextOffset::new("orders", PartitionIndex(0), Offset(43))]);
-//! assert_eq!(late, Err(Error::StaleGeneration { current: newer }));
+//! let late = store.commit("billing", generation, [NextOffset::new("orders", PartitionIndex(0),
+//! Offset(43))]); assert_eq!(late, Err(Error::StaleGeneration { current: newer }));
 //! # Ok(())
 //! # }
 //! ```

@@ -1,8 +1,8 @@
 //! Questions that go through the store, because a link cannot answer them.
 //!
 //! ```text
-//! cluster/knock/<run>      a probe: another server asks whether this process lives; it has a random number, and the process deletes it
-//! cluster/answer/<random>  the process has seen the probe with this number
+//! cluster/knock/<run>      a probe: another server asks whether this process lives; it has a random number,
+//! and the process deletes it cluster/answer/<random>  the process has seen the probe with this number
 //! cluster/probe/<random>   a server tests whether it can write (`probe_store`)
 //! ```
 //!

@@ -311,8 +311,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Refuses a time in a coarse unit beside another in a finer unit from a weaker source. Kafka would take the
-    /// finer unit, and the order of sources says the opposite, so either choice could delete records.
+    /// Refuses a time in a coarse unit beside another in a finer unit from a weaker source. Kafka would take
+    /// the finer unit, and the order of sources says the opposite, so either choice could delete records.
     fn check_units(
         &self,
         name: &str,

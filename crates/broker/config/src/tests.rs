@@ -154,6 +154,8 @@ fn the_variables_of_kafkas_images_are_settings_and_others_are_ignored_with_one_n
     assert_eq!(kafka_name("KAFKA_LISTENER_NAME_A___B__C_SSL").unwrap(), "listener.name.a-b_c.ssl");
 }
 
+type Load<'a> = dyn Fn(&mut Loader) -> Result<(), ConfigError> + 'a;
+
 #[test]
 fn a_setting_that_would_open_or_empty_the_server_is_refused_from_any_source() {
     for (name, value, words) in [
@@ -165,7 +167,7 @@ fn a_setting_that_would_open_or_empty_the_server_is_refused_from_any_source() {
         ("principal.builder.class", "a.B", "does not load Java classes"),
     ] {
         let variable = |prefix: &str| format!("{prefix}_{}", name.to_uppercase().replace('.', "_"));
-        let sources: [&dyn Fn(&mut Loader) -> Result<(), ConfigError>; 4] = [
+        let sources: [&Load<'_>; 4] = [
             &|loader| loader.properties(Path::new("server.properties"), variables(&[(name, value)])),
             &|loader| loader.kafka_environment(variables(&[(&variable("KAFKA"), value)])),
             &|loader| loader.environment(variables(&[(&variable("MILEPOST"), value)])),

@@ -1,11 +1,10 @@
 //! The objects of a volume as bytes.
 //!
 //! ```text
-//! magic "MPob" · version u8 · kind u8 (1 opening, 2 round, 3 seal) · attempt u128 · epoch u32 · round u64 · trimmed below u64 ·
-//! checkpoint (volume u64, count u64; 0 for none) · in version 2: settled below u64 · body · CRC u32
-//! body of an opening: node, about          (each a length u32 and bytes)
-//! body of a round: entries u32 × (stream 20 · tag u8 · length u32) · payloads
-//! body of a seal: the same as of an opening
+//! magic "MPob" · version u8 · kind u8 (1 opening, 2 round, 3 seal) · attempt u128 · epoch u32 · round u64 ·
+//! trimmed below u64 · checkpoint (volume u64, count u64; 0 for none) · in version 2: settled below u64 ·
+//! body · CRC u32 body of an opening: node, about          (each a length u32 and bytes) body of a round:
+//! entries u32 × (stream 20 · tag u8 · length u32) · payloads body of a seal: the same as of an opening
 //! ```
 
 use bytes::{Buf, BufMut, Bytes};

@@ -19,7 +19,7 @@ use crate::offsets::is_leftover_start;
 use crate::tombstones::{group_tombstones, offset_tombstone};
 use crate::view::GroupView;
 use crate::walk::SweptGroup;
-use crate::within_log::is_within_log;
+use crate::within_log::{Logs, is_within_log};
 use crate::{CommittedOffset, Expiry, GroupState, OffsetsRetention};
 
 /// A step looks at this many offsets of a group even beyond its budget. Reading the subscriptions of a large
@@ -96,13 +96,13 @@ fn expire_group(
             continue;
         }
         if within_log_ms.is_some_and(|ms| !is_older_than(ms)) {
-            let Some(is_any_within) = swept.search.is_any_within_log(decision, offsets, log_ranges, budget)
-            else {
+            let logs = Logs { topics: decision.topics, ranges: log_ranges, settings: decision.settings };
+            let Some(is_any_within) = swept.search.is_any_within_log(&logs, offsets, budget) else {
                 next = Some(offsets.key(partition));
                 break;
             };
             // Somebody may have committed this offset since an earlier step of the search.
-            if is_any_within || is_within_log(decision, offsets, partition, committed.offset(), log_ranges) {
+            if is_any_within || is_within_log(&logs, offsets, partition, committed.offset()) {
                 continue;
             }
         }

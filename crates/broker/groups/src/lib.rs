@@ -63,7 +63,6 @@ pub use error::{EmbeddedRefusal, GroupError, OffsetError, OffsetRefused};
 pub use group_state::GroupState;
 pub use migration::MigrationPolicy;
 pub use milepost_model::partition_for;
-pub use offsets::{CommitStarts, Starts, StartsPosition};
 pub use pauses::Pauses;
 pub use planted_bug::PlantedBug;
 pub use rebalance_notes::{Departure, RebalanceNote};
@@ -71,14 +70,14 @@ pub use record::{ClassicGroup, CommittedOffset, GroupRecord, Member, Members, Of
 pub use reply::{
     CollectedGroup, CollectedGroups, CollectedOffsets, ConsumerHeartbeat, DescribedConsumer,
     DescribedConsumerGroup, DescribedGroup, DescribedMember, Expiry, FetchedPartition, FetchedTopic,
-    JoinRefused, Joined, JoinedMember, ListedGroup, Reply, Synced,
+    JoinRefused, Joined, JoinedMember, ListedGroup, Reply, Starts, Synced,
 };
 pub use request::{
-    CollectGroups, ConsumerGroupHeartbeat, DeleteGroups, DescribeGroup, EmbeddedRequest, GroupType,
-    Heartbeat, HeartbeatStep, HowToLeave, JoinGroup, JoinProtocol, LeaveGroup, LeavingMember, ListGroups,
-    MemberAssignment, MissingGroup, NewMember, OffsetCommit, OffsetDelete, OffsetFetch, OffsetToCommit,
-    PartitionToDelete, PartitionToFetch, PartitionsToFetch, Request, Stability, StaticLeader, SyncGroup,
-    TxnOffsetCommit,
+    CollectGroups, CommitStarts, ConsumerGroupHeartbeat, DeleteGroups, DescribeGroup, EmbeddedRequest,
+    GroupType, Heartbeat, HeartbeatStep, HowToLeave, JoinGroup, JoinProtocol, LeaveGroup, LeavingMember,
+    ListGroups, MemberAssignment, MissingGroup, NewMember, OffsetCommit, OffsetDelete, OffsetFetch,
+    OffsetToCommit, PartitionToDelete, PartitionToFetch, PartitionsToFetch, Request, Stability,
+    StartsPosition, StaticLeader, SyncGroup, TxnOffsetCommit,
 };
 pub use settings::GroupSettings;
 pub use shard::{Groups, MemberClient};

@@ -15,6 +15,5 @@ pub(crate) use delete::offset_delete;
 pub(crate) use deleted_topics::remove_offsets_of_topics;
 pub(crate) use fetch::offset_fetch;
 pub(crate) use limits::check_offset;
-pub use starts::{CommitStarts, Starts, StartsPosition};
 pub(crate) use starts::{commit_starts, is_leftover_start};
 pub(crate) use transactional::txn_offset_commit;

@@ -7,7 +7,8 @@ use milepost_model::{Generation, Offset, PartitionIndex, TopicId};
 
 use crate::consumer::{Assignment, Assignor, ConsumerMember, Epoch};
 use crate::{
-    CommittedOffset, EmbeddedRefusal, GroupError, GroupState, GroupType, OffsetRefused, SuspectCommits,
+    CommittedOffset, EmbeddedRefusal, GroupError, GroupState, GroupType, OffsetRefused, StartsPosition,
+    SuspectCommits,
 };
 
 /// A reply. Each request has its own variant.
@@ -41,7 +42,7 @@ pub enum Reply {
     /// To a request for metrics.
     CollectGroups(CollectedGroups),
     /// To a request for the starts of new partitions.
-    CommitStarts(crate::Starts),
+    CommitStarts(Starts),
     /// To DescribeGroups.
     DescribeGroup(Result<DescribedGroup, GroupError>),
     /// To DescribeSuspectCommits: at most one entry for each reason, the oldest first.
@@ -256,4 +257,15 @@ pub struct Expiry {
     pub outside_log: milepost_model::Timestamp,
     /// The time if one of them does.
     pub within_log: milepost_model::Timestamp,
+}
+
+/// The result of a part of the starts. Its commits are durable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Starts {
+    /// All groups of the shard have their starts.
+    Complete,
+    /// The next part begins here.
+    Continue(StartsPosition),
+    /// The server has no memory for more offsets.
+    NoMemory,
 }

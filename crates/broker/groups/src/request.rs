@@ -37,7 +37,7 @@ pub enum Request<'a> {
     /// Collects groups and offsets for metrics.
     CollectGroups(CollectGroups),
     /// Commits the starts of partitions that are about to be added.
-    CommitStarts(crate::CommitStarts<'a>),
+    CommitStarts(CommitStarts<'a>),
     /// Describes one group.
     DescribeGroup(DescribeGroup<'a>),
     /// Describes the suspect commits of one group.
@@ -470,4 +470,26 @@ pub struct CollectGroups {
     pub after: Option<Arc<str>>,
     /// The size of the part: groups and committed offsets. The last group may exceed it.
     pub entries_max: usize,
+}
+
+/// Asks for the next part of the starts, which are the first offsets in new partitions.
+#[derive(Clone, Debug)]
+pub struct CommitStarts<'a> {
+    /// The topics, each with the number of partitions that it will have.
+    pub topics: &'a [(TopicId, i32)],
+    /// Where the last part has ended.
+    pub from: StartsPosition,
+    /// The size of the part: topics, groups and commits.
+    pub entries_max: usize,
+}
+
+/// How far the starts have come in one shard. The default is their beginning.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StartsPosition {
+    /// The number of topics that are complete.
+    pub(crate) topics_done: usize,
+    /// The last group that is complete in the next topic.
+    pub(crate) last_group: Option<Arc<str>>,
+    /// A group that has only some of its starts, and its first partition without one.
+    pub(crate) unfinished: Option<(Arc<str>, i32)>,
 }

@@ -4,12 +4,19 @@ use std::sync::Arc;
 
 use milepost_model::{Budget, LogRanges, Offset, PartitionIndex, TopicPartition};
 
-use crate::PlantedBug;
-use crate::decision::Decision;
+use crate::consumer::ClusterTopics;
 use crate::hard::TopicOffsets;
+use crate::{GroupSettings, PlantedBug};
 
 /// A step looks up this many logs even beyond its budget, so that the search always advances.
 const LOGS_PER_STEP_MIN: usize = 250;
+
+/// What a search knows about the logs.
+pub(crate) struct Logs<'a> {
+    pub(crate) topics: &'a ClusterTopics,
+    pub(crate) ranges: LogRanges<'a>,
+    pub(crate) settings: &'a GroupSettings,
+}
 
 /// How far a search has come. The default has not begun.
 #[derive(Clone, Debug, Default)]
@@ -24,13 +31,12 @@ impl Search {
     /// Whether any of these offsets lies within its log. `None` if the budget ends before that is known.
     pub(crate) fn is_any_within_log(
         &mut self,
-        decision: &Decision<'_>,
+        logs: &Logs<'_>,
         offsets: &TopicOffsets,
-        log_ranges: LogRanges<'_>,
         budget: &mut Budget<'_>,
     ) -> Option<bool> {
         // The offsets of a deleted topic must not disturb the search in a new topic of its name.
-        if decision.topics.topic_of(offsets).is_none() {
+        if logs.topics.topic_of(offsets).is_none() {
             return Some(false);
         }
         if self.topic.as_ref() != Some(offsets.topic()) {
@@ -44,7 +50,7 @@ impl Search {
             if !budget.take() && looked_up >= LOGS_PER_STEP_MIN {
                 return None;
             }
-            if is_within_log(decision, offsets, partition, offset, log_ranges) {
+            if is_within_log(logs, offsets, partition, offset) {
                 self.is_found = true;
                 return Some(true);
             }
@@ -56,18 +62,17 @@ impl Search {
 
 /// The end of a log counts, because the next record gets that offset. So does a log that cannot be read now.
 pub(crate) fn is_within_log(
-    decision: &Decision<'_>,
+    logs: &Logs<'_>,
     offsets: &TopicOffsets,
     partition: PartitionIndex,
     offset: Offset,
-    log_ranges: LogRanges<'_>,
 ) -> bool {
-    let Some(topic) = decision.topics.topic_of(offsets) else { return false };
+    let Some(topic) = logs.topics.topic_of(offsets) else { return false };
     if partition.0 >= topic.partition_count {
         return false;
     }
-    let Some(range) = log_ranges(TopicPartition { topic: topic.id, partition }) else { return true };
-    if *range.end() == offset && decision.settings.planted.is(PlantedBug::EndOfLogExcluded) {
+    let Some(range) = (logs.ranges)(TopicPartition { topic: topic.id, partition }) else { return true };
+    if *range.end() == offset && logs.settings.planted.is(PlantedBug::EndOfLogExcluded) {
         return false;
     }
     range.contains(&offset)

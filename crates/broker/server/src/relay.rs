@@ -5,7 +5,8 @@
 //! ```text
 //! owner → forwarder   the length −1
 //! forwarder → owner   the end of its direction (close_notify)
-//! owner → forwarder   a line of JSON with the login; all bytes that it has not admitted; the end of its direction
+//! owner → forwarder   a line of JSON with the login; all bytes that it has not admitted; the end of its
+//! direction
 //! ```
 //!
 //! So each request is handled exactly once, and the forwarder keeps no copies.

@@ -61,6 +61,7 @@ fn the_address_of_a_group_gets_the_answer_of_its_name() {
     // These commands run beside another cluster, so only the address can lead them to the first one.
     let other = Server::start();
     let snapshots = server.folder.path().join("snapshots").display().to_string();
+    let duration = Regex::new(r"\d+m?s\b").unwrap();
     for (command, code) in [
         ("group describe GROUP --format csv --columns group,topic,partition,committed,lag", 0),
         ("group members GROUP", 0),
@@ -89,7 +90,7 @@ fn the_address_of_a_group_gets_the_answer_of_its_name() {
             let line = command.replace("GROUP", group).replace("SNAPSHOTS", &snapshots);
             let ran = other.run(&[&line.split(' ').collect::<Vec<_>>(), more].concat());
             assert_eq!(ran.code, code, "{line}: {ran:?}");
-            Regex::new(r"\d+m?s\b").unwrap().replace_all(&ran.stdout, "TIME").into_owned()
+            duration.replace_all(&ran.stdout, "TIME").into_owned()
         };
         let by_name = run("g", &["--bootstrap", &server.bootstrap]);
         assert_eq!(run(&address, &[]), by_name, "{command}");

@@ -49,7 +49,8 @@ struct Losses {
     remote_readers: Arc<Mutex<Option<RemoteReaders>>>,
 }
 
-/// Stands for the queue of a broker with tiered storage, which rejects the searches by time that find no place.
+/// Stands for the queue of a broker with tiered storage, which rejects the searches by time that find no
+/// place.
 #[derive(Debug)]
 struct RemoteReaders {
     /// The timestamp that the searches find.
@@ -59,8 +60,8 @@ struct RemoteReaders {
 }
 
 impl RemoteReaders {
-    /// Sets the error UNKNOWN_SERVER_ERROR, which precedes the timestamp, in the rejected results of an answer.
-    /// Returns their number.
+    /// Sets the error UNKNOWN_SERVER_ERROR, which precedes the timestamp, in the rejected results of an
+    /// answer. Returns their number.
     fn reject(&mut self, answer: &mut [u8]) -> usize {
         let result = [&[0, 0], &self.found_ms.to_be_bytes()[..]].concat();
         let starts: Vec<usize> =

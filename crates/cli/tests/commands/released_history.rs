@@ -24,10 +24,12 @@ const SETTINGS: &[&str] = &[
 /// The word in a source which says that the commands may not read `__consumer_offsets`.
 const HIDDEN_LOG: &str = "hidden-log";
 
+type EventCount = (&'static str, usize);
+
 /// The releases, and their sources of events with the number of events in each. A source names a data folder,
 /// and then what the commands use beside it: the folder of a recorder, and a log of operations. The killed
 /// folder and the backup have the same events as `folder`.
-const SOURCES: &[(&[&str], &[(&str, usize)])] = &[
+const SOURCES: &[(&[&str], &[EventCount])] = &[
     (&["66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"], &[("folder", 7), ("folder recorded", 7)]),
     (
         &["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"],

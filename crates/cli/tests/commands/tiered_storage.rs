@@ -7,7 +7,8 @@ use crate::commands::proxy::Proxied;
 const PARTITIONS: usize = 150;
 const WRITTEN_MS: i64 = 1_700_000_000_000;
 
-/// Rewinds a group over one record in each partition. Returns the exit code, and how many records it then gets.
+/// Rewinds a group over one record in each partition. Returns the exit code, and how many records it then
+/// gets.
 fn rewind(proxied: &Proxied, free_places: &[usize]) -> (i32, usize) {
     let run = |line: &str| proxied.server.run(&line.split(' ').collect::<Vec<_>>());
     run(&format!("topic create t --partitions {PARTITIONS} --config retention.ms=-1")).ok();

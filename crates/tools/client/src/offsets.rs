@@ -117,7 +117,7 @@ pub fn look_up(
 fn repeat_rejected<Query: Clone, T>(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Query>,
-    search: fn(&mut Cluster, &BTreeMap<TopicPartition, Query>) -> Result<PerPartition<T>, ClientError>,
+    search: impl Fn(&mut Cluster, &BTreeMap<TopicPartition, Query>) -> Result<PerPartition<T>, ClientError>,
 ) -> Result<PerPartition<T>, ClientError> {
     let mut found = search(cluster, asked)?;
     for pause in SEARCH_RETRY_PAUSES {

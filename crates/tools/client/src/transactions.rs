@@ -164,8 +164,8 @@ fn list_ids(
 }
 
 /// Brokers leave the ids that a user may not describe out of their lists, without an error. Returns ids whose
-/// description shows whether that concerns this user: one that only a rule for all ids allows, and the name or
-/// prefix of each rule that denies anything.
+/// description shows whether that concerns this user: one that only a rule for all ids allows, and the name
+/// or prefix of each rule that denies anything.
 fn ids_that_may_be_hidden(cluster: &mut Cluster) -> Result<BTreeSet<String>, ClientError> {
     let rules = match acls::list(cluster) {
         Ok(listed) => listed.rules,

@@ -42,8 +42,8 @@ pub(crate) fn expires_after_stop(
     Some(Timestamp(commits.last.0.saturating_add(lifetime_ms(facts, group, partition)?)))
 }
 
-/// For how long a group keeps an offset that it does not use: the retention time of its commit, or else that of its group
-/// in this topic. `None` if for ever, and if unknown.
+/// For how long a group keeps an offset that it does not use: the retention time of its commit, or else that
+/// of its group in this topic. `None` if for ever, and if unknown.
 #[must_use]
 pub fn lifetime_ms(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<i64> {
     let commits = partition.commits?;

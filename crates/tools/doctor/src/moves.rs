@@ -64,8 +64,8 @@ pub(crate) fn fit(fix: Fix, group: &GroupFacts) -> Fix {
         return command.into();
     }
 
-    // A removed consumer forgets its position where it has no usable offset. An undo begins at the start there
-    // by itself.
+    // A removed consumer forgets its position where it has no usable offset. An undo begins at the start
+    // there by itself.
     let command = command.flag("--live");
     if command.name == RESET && group.partitions.iter().any(has_records_but_no_usable_offset) {
         return command.with(BEGIN_AT, "earliest").into();

@@ -20,8 +20,8 @@ pub(crate) fn meant_by_shell_pattern(expression: &str) -> Option<String> {
     Some(format!("^{}$", alternatives[0]).trim_end_matches(".*$").to_owned())
 }
 
-/// In a pattern such as `test-*` or `test-[0-9]?`, a wildcard follows no dot, and only brackets and parentheses
-/// have the syntax of a regular expression.
+/// In a pattern such as `test-*` or `test-[0-9]?`, a wildcard follows no dot, and only brackets and
+/// parentheses have the syntax of a regular expression.
 fn is_shell_pattern(text: &str) -> bool {
     let has_syntax = ["\\", "{", "+", ".*", ".?", ")?", "(?"].iter().any(|syntax| text.contains(syntax));
     text.contains(['*', '?']) && !has_syntax

@@ -13,7 +13,6 @@ use milepost_batch::BatchView;
 use milepost_model::Offset;
 
 use super::ImportError;
-use super::source::SourcePartition;
 
 /// How many bytes of a segment are read at once.
 const READ_BYTES: usize = 256 << 10;
@@ -50,6 +49,13 @@ struct OpenSegment {
     reader: BufReader<File>,
     position: u64,
     size_bytes: u64,
+}
+
+/// A partition's folder.
+pub(super) struct SourcePartition {
+    pub(super) path: PathBuf,
+    /// The log start offset from the broker's checkpoint. DeleteRecords moves it.
+    pub(super) log_start: Option<Offset>,
 }
 
 impl Batches {

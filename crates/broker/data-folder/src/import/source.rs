@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use milepost_model::{Offset, PartitionIndex, TopicId};
 
+use super::batches::SourcePartition;
 use super::kraft::{KafkaMetadata, TopicConfigs};
 use super::{Import, ImportError, Incomplete, NoMetadata, Scope, Unclean};
 use milepost_config::{Values, topics};
@@ -41,13 +42,6 @@ pub(super) struct SourceTopic {
     pub(super) partitions: Vec<SourcePartition>,
     /// `None` if its settings are unknown.
     pub(super) configs: Option<TopicConfigs>,
-}
-
-/// A partition's folder.
-pub(super) struct SourcePartition {
-    pub(super) path: PathBuf,
-    /// The log start offset from the broker's checkpoint. DeleteRecords moves it.
-    pub(super) log_start: Option<Offset>,
 }
 
 impl Source {
@@ -127,7 +121,8 @@ pub(super) fn find(import: &Import, defaults: &Values) -> Result<Source, ImportE
     Ok(Source { cluster_id, node_id, metadata, offsets, topics, left_out })
 }
 
-/// Fails if Kafka had a topic or a last partition on another disk or broker, which leaves no gap in the folder.
+/// Fails if Kafka had a topic or a last partition on another disk or broker, which leaves no gap in the
+/// folder.
 fn check_complete(
     metadata: &KafkaMetadata,
     partition_counts: &BTreeMap<String, usize>,

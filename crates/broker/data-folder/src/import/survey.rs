@@ -13,8 +13,9 @@ use milepost_groups::{CollectGroups, GroupSettings, Groups, Reply, Request, part
 use milepost_model::{LeaderEpoch, Now, Offset, PartitionIndex, ProducerId, Shard as _, Ticket};
 use milepost_records::offsets::{DONE_MAP_PREFIX, OffsetCommitKey, OffsetCommitValue, Record};
 
+use super::batches::SourcePartition;
 use super::batches::{Batches, TornEnd};
-use super::source::{Source, SourcePartition, SourceTopic};
+use super::source::{Source, SourceTopic};
 use super::{ImportError, Progress, Stage};
 
 /// The totals of the source, and what the second pass needs.

@@ -20,8 +20,9 @@ use milepost_metadata::{
 use milepost_model::{LeaderEpoch, Now, Offset, ProducerId, Secret, Timestamp, TopicPartition};
 
 use super::batches::Batches;
+use super::batches::SourcePartition;
 use super::error::{append_error, read_error};
-use super::source::{Source, SourcePartition, SourceTopic};
+use super::source::{Source, SourceTopic};
 use super::survey::Survey;
 use super::{ImportError, Progress, Stage};
 use milepost_config::log_settings;

@@ -1,12 +1,11 @@
 //! What one manifest says about the files, and its bytes. A manifest of version 1 or 2 has everything whole.
 //!
 //! ```text
-//! changes of version 3:  files u32 × (name · kept bytes u64 · extents) · folders u32 × (folder · whole u8 · parts) · parts to erase
-//! cuts of version 3:     cuts u32 × (name · kept bytes u64), first the own ones, then those of the manifest before
-//! versions 1 and 2:      files u32 × (name · extents) · in version 2: folders u32 × (folder · parts) · parts to erase
-//! name: folder · file (each a length u32 and bytes)
-//! extents: u32 × (volume u64 · count u64 · at u64 · length u64)
-//! parts: u32 × (volume u64 · count u64)
+//! changes of version 3:  files u32 × (name · kept bytes u64 · extents) · folders u32 × (folder · whole u8 ·
+//! parts) · parts to erase cuts of version 3:     cuts u32 × (name · kept bytes u64), first the own ones,
+//! then those of the manifest before versions 1 and 2:      files u32 × (name · extents) · in version 2:
+//! folders u32 × (folder · parts) · parts to erase name: folder · file (each a length u32 and bytes) extents:
+//! u32 × (volume u64 · count u64 · at u64 · length u64) parts: u32 × (volume u64 · count u64)
 //! ```
 
 use std::collections::BTreeMap;

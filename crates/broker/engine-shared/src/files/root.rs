@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! versions 1 and 2:  magic "MPck" · version u8 · document (length u32, bytes) · changes · CRC u32
-//! root:              magic "MPck" · 3 · files u64 · bytes u64 · earlier manifests u32 × (volume u64 · count u64) ·
+//! root:              magic "MPck" · 3 · files u64 · bytes u64 · earlier manifests u32 × (volume u64 · count
+//! u64) ·
 //!                    document · cuts · changes · CRC u32
 //! each of these:     0 · length u32 · bytes;  or  1 · pieces u32 × (volume u64 · count u64)
 //! piece:             magic "MPpc" · 3 · bytes · CRC u32

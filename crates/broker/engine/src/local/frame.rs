@@ -14,7 +14,8 @@
 //!
 //! ```text
 //! magic "MPfr" · epoch u32 · file number u64 · round u64 · durable u64 · chain u32 · entries u32 ·
-//! payload bytes u64 · payload CRC u32 · header CRC u32 · entries × (stream 20 · tag u8 · length u32) · payloads
+//! payload bytes u64 · payload CRC u32 · header CRC u32 · entries × (stream 20 · tag u8 · length u32) ·
+//! payloads
 //! ```
 //!
 //! The header CRC covers the fixed part and the entry table, and starts from the CRC of the file's header. So

@@ -14,43 +14,10 @@ use crate::consumer::ClusterTopics;
 use crate::decision::Decision;
 use crate::hard::{Hard, HardGroup, TopicOffsets};
 use crate::view::GroupView;
-use crate::{CommittedOffset, GroupState, OffsetRecord, Record, Reply};
+use crate::{CommitStarts, CommittedOffset, GroupState, OffsetRecord, Record, Reply, Starts, StartsPosition};
 
 /// A start whose partition does not exist after this time is left over from a request that has failed.
 const LEFTOVER_AFTER_MS: i64 = 86_400_000;
-
-/// Asks for the next part of the starts.
-#[derive(Clone, Debug)]
-pub struct CommitStarts<'a> {
-    /// The topics, each with the number of partitions that it will have.
-    pub topics: &'a [(TopicId, i32)],
-    /// Where the last part has ended.
-    pub from: StartsPosition,
-    /// The size of the part: topics, groups and commits.
-    pub entries_max: usize,
-}
-
-/// How far the starts have come in one shard. The default is their beginning.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StartsPosition {
-    /// The number of topics that are complete.
-    topics_done: usize,
-    /// The last group that is complete in the next topic.
-    last_group: Option<Arc<str>>,
-    /// A group that has only some of its starts, and its first partition without one.
-    unfinished: Option<(Arc<str>, i32)>,
-}
-
-/// The result of a part. Its commits are durable.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Starts {
-    /// All groups of the shard have their starts.
-    Complete,
-    /// The next part begins here.
-    Continue(StartsPosition),
-    /// The server has no memory for more offsets.
-    NoMemory,
-}
 
 /// Handles a request for the next part.
 pub(crate) fn commit_starts(decision: &mut Decision<'_>, ticket: Ticket, request: &CommitStarts<'_>) {

@@ -22,8 +22,9 @@
 //! 100 -> 200   (does not matter)               All                       nothing
 //! 200 -> 600   nobody                          Nothing    500            skipped 200..500
 //! 100 -> 600   nobody                          Part       500            skipped up to 100..500
-//! 200 -> 600   a client of the group `audit`   Nothing    500            skipped 200..500, because A fetched on both sides
-//! 200 -> 600   a client without a group        All                       nothing, but `billing` counts as not checked
+//! 200 -> 600   a client of the group `audit`   Nothing    500            skipped 200..500, because A fetched
+//! on both sides 200 -> 600   a client without a group        All                       nothing, but
+//! `billing` counts as not checked
 //! ```
 //!
 //! Had A fetched only 500..600, the fourth answer would be `ToOthers`, and the skip only possible: the client

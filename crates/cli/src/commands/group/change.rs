@@ -71,6 +71,7 @@ impl ChangeFlags {
     /// Plans the change, shows the plan, asks for confirmation, applies the change and prints the result.
     ///
     /// These flags replace the corresponding fields of `options`.
+    #[expect(clippy::needless_pass_by_value, reason = "every command hands over its request")]
     pub(crate) fn run_with(
         &self,
         session: &Session,
@@ -111,7 +112,8 @@ impl ChangeFlags {
         let refusals = prepared.refusals();
         plan_view::check_columns(&self.report, &document.change)?;
 
-        // A refused change shows its plan too, if it moves readers by address or if the refusal is about its rows.
+        // A refused change shows its plan too, if it moves readers by address or if the refusal is about its
+        // rows.
         let is_move_by_address = matches!(document.change, Document::Moves(_));
         let shows_refused_plan =
             refusals.iter().any(|refusal| is_about_rows(refusal.code) || is_move_by_address);

@@ -76,8 +76,8 @@ pub(crate) struct Reset {
     /// Move all topics with committed offsets
     ///
     /// --all-topics resets every partition in which the group has a committed offset, except in the
-    /// repartition topics of Kafka Streams. The targets `earliest` and `latest` also apply to the other partitions
-    /// that the group reads; with any other target, see --begin-at. --all is short for this flag.
+    /// repartition topics of Kafka Streams. The targets `earliest` and `latest` also apply to the other
+    /// partitions that the group reads; with any other target, see --begin-at. --all is short for this flag.
     ///
     /// When you reset a group to saved offsets, --all-topics resets every partition for which an offset was
     /// saved. This applies to offsets from a file, a snapshot, another group or the offset history.

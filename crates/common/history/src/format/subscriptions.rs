@@ -1,5 +1,5 @@
-//! Subscriptions are notes among the events, with a notation of their own. The group is the name of the entry,
-//! and the topics reach to the end of the body.
+//! Subscriptions are notes among the events, with a notation of their own. The group is the name of the
+//! entry, and the topics reach to the end of the body.
 
 use milepost_model::Timestamp;
 

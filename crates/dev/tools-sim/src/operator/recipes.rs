@@ -51,8 +51,8 @@ impl Case {
         self.confirm(&line, plan, risk).await
     }
 
-    /// Runs a command whose plan the operator has read, with `--yes`. The operator accepts no code, and gives up
-    /// a change that needs consent.
+    /// Runs a command whose plan the operator has read, with `--yes`. The operator accepts no code, and gives
+    /// up a change that needs consent.
     pub(super) async fn confirm(&mut self, line: &str, plan: Option<Ran>, risk: Risk) -> Option<Value> {
         if let Some(plan) = &plan
             && risk == Risk::Harmless

@@ -110,8 +110,8 @@ pub fn inits_offsets(cluster: &mut Cluster) -> Result<bool, ClientError> {
     Ok(settings.get("milepost.init.offsets.enable").is_some_and(|value| value == "true"))
 }
 
-/// For each setting that lets a topic remove records: the broker's settings that give its default, the strongest
-/// first, each with its unit in those of the topic's setting.
+/// For each setting that lets a topic remove records: the broker's settings that give its default, the
+/// strongest first, each with its unit in those of the topic's setting.
 const DEFAULTS: &[(&str, &[(&str, i64)])] = &[
     ("cleanup.policy", &[("log.cleanup.policy", 1)]),
     ("delete.retention.ms", &[("log.cleaner.delete.retention.ms", 1)]),
@@ -129,8 +129,8 @@ const DEFAULTS: &[(&str, &[(&str, i64)])] = &[
     ("segment.ms", &[("log.roll.ms", 1), ("log.roll.hours", HOUR_MS)]),
 ];
 
-/// Returns the defaults of the settings that let a topic remove records. Kafka's answer about a topic lacks some
-/// of them, so they come from a broker. Without the right to read its settings, there are none.
+/// Returns the defaults of the settings that let a topic remove records. Kafka's answer about a topic lacks
+/// some of them, so they come from a broker. Without the right to read its settings, there are none.
 ///
 /// # Errors
 /// If the cluster does not answer.

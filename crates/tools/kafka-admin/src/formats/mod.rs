@@ -97,7 +97,8 @@ fn parse_row(group: Option<&str>, topic: &str, partition: &str, offset: &str) ->
     })
 }
 
-/// pandas writes a column of whole numbers as `0.0` if it has a gap. Beyond 2^53 such a number has lost digits.
+/// pandas writes a column of whole numbers as `0.0` if it has a gap. Beyond 2^53 such a number has lost
+/// digits.
 fn without_zero_fraction(number: &str) -> &str {
     const EXACT_DIGITS_MAX: usize = 15;
     match number.split_once('.') {

@@ -16,6 +16,7 @@ use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, Reaso
 use super::request::Begin;
 use super::steps::Intent;
 use super::unread::with_others;
+use crate::log::Kind;
 use crate::{Code, Remark, Remedy, Session};
 
 /// The partitions of one group that have records and no usable offset.
@@ -215,4 +216,22 @@ fn move_to(facts: &PartitionFacts, log: LogFacts, begin: Begin) -> Move {
         log: Some(log),
         span: Span::default(),
     }
+}
+
+/// Refuses a change that could move only a part of its partitions. A renewal or a deletion has no
+/// target, and an undo has nothing to bring back in a topic that was deleted.
+pub(super) fn missing_targets(plans: &[OffsetPlan], intent: &Intent<'_>) -> Option<Remark> {
+    if matches!(intent.kind, Kind::DeleteOffsets | Kind::Retention) {
+        return None;
+    }
+    let moving = plans.iter().filter(|plan| !plan.is_renewal());
+    let left_out = moving.flat_map(|plan| &plan.left_out);
+    let is_undo = intent.undoes.is_some() || intent.kind == Kind::Undelete;
+    let count = left_out.filter(|left_out| !is_undo || !left_out.why.is_gone()).count();
+    if count == 0 || plans.iter().all(OffsetPlan::is_noop) {
+        return None;
+    }
+    let message =
+        format!("nothing was changed, because the target is missing in {}", counted(count, "partition"));
+    Some(Remark::manual(Code::NoTarget, message, "mend that, or choose the other partitions with --topic"))
 }

@@ -220,7 +220,7 @@ impl Steps for GroupDeletion {
         if parts.is_empty() {
             return Ok(None);
         }
-        let mut saved = groups::capture(&self.session, &mut self.cluster, header, &parts)?;
+        let mut saved = super::capture::capture(&self.session, &mut self.cluster, header, &parts)?;
         snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot)?;
         Ok(Some(saved))
     }

@@ -14,9 +14,10 @@ use milepost_kafka_admin::ledger::Replaced;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{Deletion, OffsetPlan, Presence};
 use milepost_kafka_admin::reading::Reading;
-use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot, StoreError};
+use milepost_kafka_admin::snapshot::{Header, Scope, StoreError};
 use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
 
+use super::capture::capture;
 use super::cover::{self, Cover};
 use super::live::LiveMoves;
 use super::outlook::{self, Expiries, Facts};
@@ -149,7 +150,7 @@ impl GroupChange {
             }
         }
         if !intent.options.is_like_kafka {
-            self.refusals.extend(missing_targets(&self.plans, intent));
+            self.refusals.extend(cover::missing_targets(&self.plans, intent));
         }
 
         let mut expiries = self.settle(&groups)?;
@@ -551,24 +552,6 @@ impl Steps for GroupChange {
     }
 }
 
-/// Refuses a change that could move only a part of its partitions. A renewal or a deletion has no
-/// target, and an undo has nothing to bring back in a topic that was deleted.
-fn missing_targets(plans: &[OffsetPlan], intent: &Intent<'_>) -> Option<Remark> {
-    if matches!(intent.kind, Kind::DeleteOffsets | Kind::Retention) {
-        return None;
-    }
-    let moving = plans.iter().filter(|plan| !plan.is_renewal());
-    let left_out = moving.flat_map(|plan| &plan.left_out);
-    let is_undo = intent.undoes.is_some() || intent.kind == Kind::Undelete;
-    let count = left_out.filter(|left_out| !is_undo || !left_out.why.is_gone()).count();
-    if count == 0 || changed(plans).next().is_none() {
-        return None;
-    }
-    let message =
-        format!("nothing was changed, because the target is missing in {}", counted(count, "partition"));
-    Some(Remark::manual(Code::NoTarget, message, "mend that, or choose the other partitions with --topic"))
-}
-
 /// Whether a change of this kind, without `--topic`, is meant for all that a group reads.
 const fn is_for_all_topics(kind: Kind) -> bool {
     matches!(
@@ -592,40 +575,6 @@ fn partition_state(outcome: &Outcome) -> State {
         // Without a refusal, the commit may have taken effect.
         State::Incomplete
     }
-}
-
-/// Reads the given offsets of each group into one snapshot. It fails if any of them cannot be read.
-pub(super) fn capture(
-    session: &Session,
-    cluster: &mut Cluster,
-    header: Header,
-    groups: &[(&str, Scope)],
-) -> Result<Capture, Error> {
-    let mut whole = Snapshot { header, ..Snapshot::default() };
-
-    let mut notes = BTreeSet::new();
-    for (group, scope) in groups {
-        let part = snapshot::capture(cluster, whole.header.clone(), &[group], scope)?;
-        notes.extend(part.notes.into_iter().map(|note| note.message));
-        if let Some(Reason { message, cause }) = part.lacking.into_iter().next() {
-            let group = shown_name(group);
-            let message =
-                format!("cannot save the committed offsets of {group}, so nothing was changed: {message}");
-            return Err(Reason { message, cause }.into());
-        }
-        whole.header.cluster_id = part.snapshot.header.cluster_id;
-        whole.rows.extend(part.snapshot.rows);
-    }
-    for note in &notes {
-        session.note(note);
-    }
-
-    Ok(Capture {
-        snapshot: whole,
-        targets: Vec::new(),
-        restore_flags: session.cluster_flags(),
-        can_be_undone: true,
-    })
 }
 
 /// Refuses a plan if a committed offset of the group is no longer the one that the plan has `shown`.

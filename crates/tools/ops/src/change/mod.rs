@@ -5,6 +5,7 @@
 //! `readers`, `replay`, `deletion`, `keepers`, `members`, `protection`, `retention` and `init_offsets` each
 //! implement those steps.
 
+mod capture;
 mod collector;
 mod condition;
 mod cover;

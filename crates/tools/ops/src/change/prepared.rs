@@ -142,8 +142,8 @@ impl Prepared {
         self.undoes.is_some() || self.kind == Kind::Undelete
     }
 
-    /// An undo must work as it was printed, and is meant to bring records back. So where it interrupts a group
-    /// without a usable offset, it begins at the start.
+    /// An undo must work as it was printed, and is meant to bring records back. So where it interrupts a
+    /// group without a usable offset, it begins at the start.
     pub(super) fn begin_like_undo(&mut self) {
         self.options.begin.get_or_insert(Begin::Earliest);
     }
@@ -256,7 +256,7 @@ impl Prepared {
     /// Returns a note that there is nothing to write, if the reason is that the positions are already as
     /// requested.
     pub fn noop_note(&self) -> Option<&'static str> {
-        if !self.is_noop() {
+        if !self.is_noop() || !self.refused.is_empty() {
             return None;
         }
         match self.steps.document(&Report::default()) {

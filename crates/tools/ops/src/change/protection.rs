@@ -271,7 +271,7 @@ impl Steps for ProtectionChange {
             return Ok(None);
         }
         let parts = [(self.subject.name.as_str(), Scope::Everything)];
-        super::groups::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
+        super::capture::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {

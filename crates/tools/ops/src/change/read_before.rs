@@ -109,7 +109,8 @@ fn remove_moves_without_records(cluster: &mut Cluster, moves: &mut Vec<Forward<'
 }
 
 /// Whether a reader has come to the target of a move by itself: the first logged operation that names this
-/// position has moved the reader away from it. An undo does not count, because it goes back for missed records.
+/// position has moved the reader away from it. An undo does not count, because it goes back for missed
+/// records.
 pub(super) fn was_reached_by_reader(log: &Log, reader: &str, planned: &LaneChange) -> bool {
     for operation in &log.operations {
         let subjects = operation.subjects.iter();

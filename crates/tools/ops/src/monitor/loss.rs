@@ -30,7 +30,8 @@
 //! 171.3     713            from 147.5 to 171.3
 //! 159.4     594            from 147.5 to 159.4
 //! 153.4     535            from 147.5 to 153.4
-//! 150.5     505            from 147.5 to 150.5: this range is below a tenth of the 47.5 minutes that are left
+//! 150.5     505            from 147.5 to 150.5: this range is below a tenth of the 47.5 minutes that are
+//! left
 //! ```
 //!
 //! So the next record counts as 52.5 minutes old, and a stopped group would lose it in 47.5 minutes. The 500

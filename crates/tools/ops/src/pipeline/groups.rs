@@ -16,8 +16,8 @@ pub struct KafkaGroups {
     pub names: Vec<String>,
 }
 
-/// Returns the groups behind addresses that each name one group, all in the same Kafka cluster. Returns `None`
-/// for other addresses, and for names that are groups of the session's cluster already.
+/// Returns the groups behind addresses that each name one group, all in the same Kafka cluster. Returns
+/// `None` for other addresses, and for names that are groups of the session's cluster already.
 pub fn kafka_groups(session: &Session, names: &[String]) -> Result<Option<KafkaGroups>, Error> {
     let Some(pipeline) = Pipeline::resolve_each(session, names)? else { return Ok(None) };
     let Some(first) = pipeline.addresses.first() else { return Ok(None) };
@@ -34,7 +34,8 @@ pub fn kafka_groups(session: &Session, names: &[String]) -> Result<Option<KafkaG
     Ok(Some(KafkaGroups { session, names }))
 }
 
-/// Returns the group that a name means beside `--bootstrap`. It refuses the address of a group at other brokers.
+/// Returns the group that a name means beside `--bootstrap`. It refuses the address of a group at other
+/// brokers.
 pub fn group_at_brokers(brokers: &str, name: &str) -> Result<String, Error> {
     if !name.starts_with("kafka://") {
         return Ok(name.to_owned());

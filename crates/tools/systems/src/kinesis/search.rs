@@ -9,7 +9,8 @@
 //! 11:59:59    nothing             08:00 and 11:59:59
 //! 10:00       records of 10:00    10:00 and 11:59:59
 //! 11:00       nothing             10:00 and 11:00
-//! ...                             until a read reaches the end, or one second is left, which is then read whole
+//! ...                             until a read reaches the end, or one second is left, which is then read
+//! whole
 //! ```
 //!
 //! Kinesis needs many empty reads to cross a time without records. A search therefore remembers the *silence*

@@ -11,7 +11,8 @@
 //!    until all members are back.
 //! 3. **Rebase.** The group has committed while a person read the plan, so the plan gets the present offsets.
 //!    The targets stay, unless the group has passed a forward target by itself. An offset that has gone back
-//!    refuses the change, which could skip more than shown. So does one that other members have moved forward.
+//!    refuses the change, which could skip more than shown. So does one that other members have moved
+//!    forward.
 //! 4. **Write.** After the snapshot is saved, the guest commits.
 //! 5. **Resume.** The guest leaves. After a rewind it first stays for a moment, to catch programs that commit
 //!    offsets of their own.

@@ -55,8 +55,8 @@ pub(super) fn plan(
     options.check_for_groups()?;
     let source_reader =
         Pipeline::resolve(session, &names)?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
-    // Beside an address, a plain name means a group in the same cluster. That is probably a mistake in a copy by
-    // record, and if the settings name another cluster.
+    // Beside an address, a plain name means a group in the same cluster. That is probably a mistake in a copy
+    // by record, and if the settings name another cluster.
     if source_reader.is_none()
         && from_profile.is_none()
         && is_address(&names[0]) != is_address(&names[1])
@@ -174,7 +174,8 @@ fn sessions(
     Ok((Some(source), target))
 }
 
-/// Replaces the only address among the names by the name of its group, and returns the session of its cluster.
+/// Replaces the only address among the names by the name of its group, and returns the session of its
+/// cluster.
 fn resolve_address(session: &Session, names: &mut [String]) -> Result<Session, Error> {
     if let Some(name) = names.iter_mut().find(|name| is_address(name))
         && let Some(mut groups) = kafka_groups(session, std::slice::from_ref(name))?

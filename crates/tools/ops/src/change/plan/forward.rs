@@ -9,38 +9,36 @@ use crate::change::{Prepared, Request, Reset};
 use crate::log::is_targets_name;
 use crate::{Code, Error, Remark, Remedy, Session};
 
-/// What the arguments of a request say about its moves forward.
+/// What the arguments of a request name, as far as its moves forward are concerned.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Arguments {
+enum Named {
     /// They name the loss.
-    NameLoss,
+    Loss,
     /// They name saved offsets, which may be the group's own from before a rewind.
-    NameSavedOffsets,
+    SavedOffsets,
     /// They name a time or another group, which meets an earlier offset only by chance.
-    NameNeither,
+    Neither,
 }
 
 /// What a request says about moves forward.
 pub(super) struct Forward {
-    arguments: Arguments,
+    arguments: Named,
     remedy: Remedy,
 }
 
 impl Forward {
-    /// Returns `None` if the request needs no such warning, because its target is the end, or because its plan
-    /// has warnings of its own.
+    /// Returns `None` if the request needs no such warning, because its target is the end, or because its
+    /// plan has warnings of its own.
     pub(super) fn from_request(session: &Session, request: &Request) -> Option<Self> {
         let arguments = match request {
             Request::Reset(Reset { target, .. }) | Request::Create { target, .. } => {
                 let arguments = match Target::parse(target, session.clock.now()) {
                     Ok(Target::Latest) => return None,
                     // Any other text is a place in the notation of another system.
-                    Ok(Target::Earliest | Target::At(_) | Target::Shift(_)) | Err(_) => Arguments::NameLoss,
-                    Ok(Target::Since(_)) if target.eq_ignore_ascii_case("@now") => Arguments::NameLoss,
-                    Ok(Target::Since(_) | Target::Group(_)) => Arguments::NameNeither,
-                    Ok(Target::Position(_) | Target::File(_) | Target::Snapshot(_)) => {
-                        Arguments::NameSavedOffsets
-                    }
+                    Ok(Target::Earliest | Target::At(_) | Target::Shift(_)) | Err(_) => Named::Loss,
+                    Ok(Target::Since(_)) if target.eq_ignore_ascii_case("@now") => Named::Loss,
+                    Ok(Target::Since(_) | Target::Group(_)) => Named::Neither,
+                    Ok(Target::Position(_) | Target::File(_) | Target::Snapshot(_)) => Named::SavedOffsets,
                 };
                 return Some(Self { arguments, remedy: Remedy::OnlyBack });
             }
@@ -48,20 +46,20 @@ impl Forward {
             Request::Restore { snapshot, .. } | Request::RestoreGroup { snapshot, .. }
                 if is_targets_name(snapshot) =>
             {
-                Arguments::NameLoss
+                Named::Loss
             }
             Request::Restore { .. } | Request::RestoreGroup { .. } | Request::Import(_) => {
-                Arguments::NameSavedOffsets
+                Named::SavedOffsets
             }
-            Request::Copy { from, to, .. } if is_same_group_in_zookeeper(from, to) => Arguments::NameLoss,
-            Request::Copy { .. } => Arguments::NameNeither,
+            Request::Copy { from, to, .. } if is_same_group_in_zookeeper(from, to) => Named::Loss,
+            Request::Copy { .. } => Named::Neither,
             _ => return None,
         };
         Some(Self { arguments, remedy: Remedy::Manual(CHECK.to_owned()) })
     }
 
     pub(super) fn names_loss(&self) -> bool {
-        self.arguments == Arguments::NameLoss
+        self.arguments == Named::Loss
     }
 
     pub(super) fn warn(self, session: &Session, prepared: &mut Prepared) -> Result<(), Error> {
@@ -84,9 +82,9 @@ impl Forward {
 
     fn code(&self, prepared: &Prepared, passed: Option<Passed>) -> Code {
         let may_return = match self.arguments {
-            Arguments::NameLoss => return Code::NamedSkip,
-            Arguments::NameSavedOffsets => true,
-            Arguments::NameNeither => false,
+            Named::Loss => return Code::NamedSkip,
+            Named::SavedOffsets => true,
+            Named::Neither => false,
         };
         let is_harmless = match passed {
             Some(passed) if passed.count == 0 => return Code::FirstOffset,
@@ -98,7 +96,8 @@ impl Forward {
     }
 }
 
-/// Whether a copy takes a group's own offsets from ZooKeeper, so that it passes what its old consumers have read.
+/// Whether a copy takes a group's own offsets from ZooKeeper, so that it passes what its old consumers have
+/// read.
 fn is_same_group_in_zookeeper(from: &str, to: &str) -> bool {
     let (Ok(source), Ok(target)) = (Address::parse(from), Address::parse(to)) else { return false };
     Address::scheme_of(from).as_deref() == Some("zookeeper") && source.name() == target.name()

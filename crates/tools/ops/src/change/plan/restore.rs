@@ -34,7 +34,8 @@ pub(super) fn plan(
 ) -> Result<Prepared, Error> {
     let snapshot = session.store()?.load(name)?;
     let change = match choose(session, &snapshot, names)? {
-        Chosen::Groups(KafkaGroups { session, names }) => {
+        Chosen::Groups(groups) => {
+            let KafkaGroups { session, names } = *groups;
             let (change, passes) = plan_for_groups(&session, &snapshot, &names, options)?;
             return into_prepared(&session, name, options, change, passes);
         }
@@ -78,8 +79,8 @@ fn into_prepared(
     Ok(prepared)
 }
 
-/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. Also returns what the plan
-/// passes if it goes forward.
+/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. Also returns what the
+/// plan passes if it goes forward.
 pub(super) fn plan_for_groups(
     session: &Session,
     snapshot: &Snapshot,

@@ -12,7 +12,7 @@ use crate::{Error, Session};
 /// What a restore moves.
 pub(super) enum Chosen {
     /// Without names, these are all groups that the snapshot has in the cluster.
-    Groups(KafkaGroups),
+    Groups(Box<KafkaGroups>),
     Readers(Vec<Saved>),
 }
 
@@ -22,11 +22,11 @@ pub(super) fn choose(session: &Session, snapshot: &Snapshot, names: &[String]) -
     if names.iter().any(|name| is_address(name))
         && let Some(groups) = named_by_address(session, names)?
     {
-        return Ok(Chosen::Groups(groups));
+        return Ok(Chosen::Groups(Box::new(groups)));
     }
     if snapshot.readers.is_empty() {
         check_groups(session, names)?;
-        return Ok(Chosen::Groups(KafkaGroups { session: session.clone(), names: names.to_vec() }));
+        return Ok(Chosen::Groups(Box::new(KafkaGroups { session: session.clone(), names: names.to_vec() })));
     }
 
     // Beside `--bootstrap`, the name of a saved Kafka group means the group at those brokers.
@@ -35,7 +35,7 @@ pub(super) fn choose(session: &Session, snapshot: &Snapshot, names: &[String]) -
         snapshot.readers.iter().any(|saved| is_kafka(&saved.address) && saved.address.name() == name)
     };
     if names_brokers && !names.is_empty() && names.iter().all(is_saved_group) {
-        return Ok(Chosen::Groups(KafkaGroups { session: session.clone(), names: names.to_vec() }));
+        return Ok(Chosen::Groups(Box::new(KafkaGroups { session: session.clone(), names: names.to_vec() })));
     }
 
     let readers = named_readers(&snapshot.readers, names)?;
@@ -53,7 +53,7 @@ pub(super) fn choose(session: &Session, snapshot: &Snapshot, names: &[String]) -
     if !names.is_empty() {
         groups.extend(readers.iter().map(|saved| saved.address.name().to_owned()));
     }
-    Ok(Chosen::Groups(KafkaGroups { session, names: groups }))
+    Ok(Chosen::Groups(Box::new(KafkaGroups { session, names: groups })))
 }
 
 /// Returns the groups that `kafka://HOST/GROUP` names, or the cluster that a single `kafka://HOST` names.

@@ -22,8 +22,8 @@ pub struct Record {
     pub lane: String,
     /// Its sequence, `LEDGER:ENTRY` or LSN. The messages of a batch share one.
     pub offset: String,
-    /// `before`, `next` or `ahead`. A later record may also be `acknowledged`, or `delivered` if NATS does not
-    /// tell whether it is acknowledged.
+    /// `before`, `next` or `ahead`. A later record may also be `acknowledged`, or `delivered` if NATS does
+    /// not tell whether it is acknowledged.
     pub place: &'static str,
     /// When it was written, in milliseconds since 1970; null in PostgreSQL.
     pub timestamp: Option<i64>,

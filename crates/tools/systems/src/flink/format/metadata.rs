@@ -112,7 +112,8 @@ impl<'a> Metadata<'a> {
                 }
             }
 
-            // Raw operator state, managed and raw keyed state, and the buffers of inputs and of outputs follow.
+            // Raw operator state, managed and raw keyed state, and the buffers of inputs and of outputs
+            // follow.
             handles::read_operator_state(input)?;
             handles::skip_keyed_state(input, 0)?;
             handles::skip_keyed_state(input, 0)?;
