@@ -18,6 +18,7 @@ from typing import Any
 from harness.packages import run
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import free_port
+from harness.web import ready_addresses
 
 PROGRAMS = ("etcd", "helm", "kube-apiserver", "kube-controller-manager", "kubectl")
 # OpenShift gives a pod such a user, which the image does not know.
@@ -180,7 +181,7 @@ class Container:
         with self.process.stdout as out:
             line = out.readline()
         assert line.startswith("milepost ready ui="), self.log_path.read_text()
-        self.addresses = dict(word.removesuffix("/").split("=") for word in line.replace("http://", "").split()[2:])
+        self.addresses, _ = ready_addresses(line.replace("http://", ""))
 
         for probe in (container["livenessProbe"]["httpGet"], container["readinessProbe"]["httpGet"]):
             wait_until(lambda probe=probe: self.get(probe["port"], probe["path"])[0] == 200, f"{probe} did not succeed")

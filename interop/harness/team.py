@@ -25,6 +25,7 @@ from harness.cli import Cli
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.secured import FIXTURES
 from harness.server import Server
+from harness.web import ready_addresses
 
 NGINX = shutil.which("nginx", path=os.environ["PATH"] + ":/usr/sbin")
 # nginx connects from here, so that other requests of this machine are not the proxy's.
@@ -56,7 +57,7 @@ class Ui:
         with self.process.stdout as out:
             line = out.readline()
         assert line.startswith("milepost ready ui="), self.log()
-        self.addresses = dict(word.split("=") for word in line.split()[2:])
+        self.addresses, self.token = ready_addresses(line)
 
     def log(self) -> str:
         return self.log_path.read_text()

@@ -110,14 +110,13 @@ class ByPage(Way):
         status, planned = self.web.get("/plan?" + urllib.parse.urlencode({key: value for key, value in query.items() if value}))
         assert status == 200, planned
         plan = visible("".join(re.findall(r"(?s)<tbody>.*?</tbody>", planned)))
-        form = re.search(r'name="plan" value="([^"]+)"', planned)
-        if not form:
+        if 'name="plan"' not in planned:
             return Outcome('class="notice bad"' not in planned.partition("<h1")[2], plan, visible(planned))
         if meanwhile:
             meanwhile()
-        status, applied = self.web.post("/apply", plan=form[1], **({"reason": request.reason} if request.reason else {}))
-        assert status in (200, 409), applied
-        return Outcome(status == 200, plan, visible(planned + applied if status == 200 else applied))
+        applied = self.web.apply(planned, **({"reason": request.reason} if request.reason else {}))
+        is_applied = "The plan was applied" in applied
+        return Outcome(is_applied, plan, visible(planned + applied if is_applied else applied))
 
     def doctor(self) -> str:
         return self.web.get(f"/api/doctor?name={self.group}")[1]

@@ -169,8 +169,7 @@ def test_the_page_offers_a_live_move(group):
     stuck(group)
     web = Web(group.cli, "--allow-changes")
     link = wait_until(lambda: re.search(r'href="([^"]+)">Plan a live reset', web.get(f"/plan?name={group.name}&to=20")[1]))
-    plan = re.search(r'name="plan" value="([^"]+)"', web.get("/" + html.unescape(link[1]))[1])
-    assert "records past the target" in web.post("/apply", plan=plan[1])[1]
+    assert "records past the target" in web.apply(web.get("/" + html.unescape(link[1]))[1])
     group.judge(skips=frozenset(range(10, 20)))
 
 

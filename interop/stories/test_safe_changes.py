@@ -415,7 +415,8 @@ def test_a_flink_state_with_records_in_flight_needs_consent(kafka, cli):
 
 def plan_on_page(web, query):
     page = web.get(f"/plan?{query}")[1]
-    return re.search(r'name="plan" value="([^"]+)"', page)[1], visible(page)
+    assert 'name="plan"' in page, page
+    return page, visible(page)
 
 
 @pytest.mark.parametrize("mode", ["eager", "consumer"])
@@ -432,8 +433,8 @@ def test_an_old_live_plan_is_shown_anew_after_the_change_of_a_colleague(kafka, c
     group.move("reset", "1000", "--all-topics").ok()
     group.write(2)
     group.reach(1002)
-    status, page = web.post("/apply", plan=old_plan)
-    assert status == 409 and 'name="plan"' in page and "990" in page, visible(page)
+    page = web.apply(old_plan)
+    assert "This is a new plan" in page and 'name="plan"' in page and "990" in page, visible(page)
     group.judge(skips=frozenset(range(17, 1000)))
     group.stop()
 
@@ -469,7 +470,7 @@ def test_a_deletion_takes_no_offset_that_the_user_cannot_see(pytestconfig, tmp_p
         web = Web(kafka.machine("application"), "--allow-changes")
         plan, page = plan_on_page(web, "name=billing&delete=group")
         assert "topics that you may not describe" in page, page
-        refused = visible(web.post("/apply", plan=plan)[1])
+        refused = visible(web.apply(plan))
         assert "The plan was not applied" in refused and "Undo" not in refused, refused
         assert read_all(kafka.server, "billing", "payroll") == ["record 8", "record 9"]
 

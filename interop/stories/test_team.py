@@ -276,6 +276,6 @@ def test_the_rights_of_the_manual_are_enough(pytestconfig, new_server, tmp_path,
             return ["a consumer with assign()" in one["error"] for one in unseen] == [True]
 
         wait_until(lacks_no_permission, pause_seconds=0.5)
-        assert "polls" not in ui.log() and "TOPIC_AUTHORIZATION_FAILED" in ui.request("GET /api/peek?name=billing")[1]
+        assert "polls" not in ui.log() and "TOPIC_AUTHORIZATION_FAILED" in ui.request(f"GET /api/peek?name=billing&token={ui.token}")[1]
     finally:
         cli.end()

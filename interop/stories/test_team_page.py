@@ -33,7 +33,7 @@ user_groups = ["platform"]
 move = ["*"]
 """
 SUBJECT = f"name={BIG}&cluster=eu&rule=skipped-records&to=earliest"
-PRIVILEGED = ["GET /api/peek", "GET /plan", "POST /plan", "GET /api/plan", "GET /acknowledge", "POST /withdraw"]
+PRIVILEGED = ["GET /api/peek", "GET /record", "GET /plan", "POST /plan", "GET /api/plan", "GET /acknowledge", "POST /withdraw"]
 LOOKING = ["GET /", "GET /reader", *(f"GET /api/{name}" for name in ("list", "describe", "members", "history", "forecast", "doctor"))]
 
 

@@ -101,8 +101,11 @@ def plan(page: Page, target: str) -> None:
 
 
 def apply(page: Page, result: str = "The plan was applied") -> None:
+    for box in page.get_by_role("checkbox").all():
+        box.check()
     page.get_by_role("button", name="Apply this plan").click()
-    page.wait_for_url("**/apply")
+    page.wait_for_url("**/operation?*")
+    expect(page.locator("h1")).not_to_have_text("The change is running")
     assert page.locator("h1").inner_text() == result, page.locator("main").inner_text()
 
 
@@ -359,6 +362,8 @@ def test_the_list_is_live_honest_and_works_by_keyboard(page: Page, own: Cli, own
     expect(page.locator("h1")).to_contain_text("done")
     page.wait_for_load_state()
     page.keyboard.press("Escape")
+    expect(page).to_have_url(re.compile(r"\?sort=lag&q=ne$"))
+    page.get_by_role("link", name="milepost").click()
     expect(page.locator("tbody th")).to_have_count(3)
     own_server.kill()
     expect(page.locator("tr.grey")).to_have_count(3)

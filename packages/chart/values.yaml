@@ -53,7 +53,7 @@ signOn:
     limits:
       memory: 128Mi
 
-# The next three need signOn. `roles` is the text of roles.toml; without it, everybody who logs in has the rights of the clusters' users.
+# The next three need signOn. `roles` is the text of roles.toml; without it, nobody sees records, and allowChanges lets everybody who logs in change offsets.
 roles: ""
 allowChanges: false
 ingress:

@@ -34,8 +34,8 @@ services:
       page:
         ipv4_address: 172.30.96.3
     restart: unless-stopped
-    # A message on its way takes up to 10 seconds.
-    stop_grace_period: 30s
+    # milepost waits up to 90 seconds for a change that is running, and 10 for a message on its way.
+    stop_grace_period: 120s
     healthcheck:
       test: [CMD, wget, -qO-, "http://127.0.0.1:9645/readyz"]
       interval: 10s

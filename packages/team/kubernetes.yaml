@@ -44,6 +44,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # milepost waits up to 90 seconds for a change that is running.
+      terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
         # On OpenShift, which chooses the group itself, remove fsGroup.

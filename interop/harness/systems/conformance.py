@@ -13,8 +13,9 @@ import urllib.request
 from typing import Any
 
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.server import free_port
+from harness.web import ready_addresses
 
 RECORDS = 10
 READ = 4
@@ -129,14 +130,17 @@ class Suite:
         """The web page lists the reader, shows its position, and offers a move if the system has one."""
         [lane] = self.reader()["lanes"]
         page = self.cli.start("ui", self.rig.address, "--listen", "0", "--interval", "0.5")
-        url = page.line().split("ui=")[1]
+        addresses, token = ready_addresses(page.line())
+        url = addresses["ui"]
 
         def checked_rows() -> list[dict[str, Any]]:
             return [one for one in json.loads(scraped(f"{url}/api/list") or "")["readers"] if one["findings"] is not None]
 
         [row] = wait_until(checked_rows, "the page lists no checked reader", 0.2)
         view = f"{url}/reader?{urllib.parse.urlencode({'name': row['name']})}"
-        text = html.unescape(wait_until(lambda: scraped(view), "the page has no view of the reader"))
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(urllib.request.Request(view, headers={"Authorization": f"Bearer {token}"}), timeout=PATIENCE_SECONDS) as answer:
+            text = html.unescape(answer.read().decode())
         assert lane["position"]["text"] in text and ("Show the plan" in text) == isinstance(self.rig, MovableRig), text
         # A reader that stands still meets a limit of time when the clock says so.
         lefts = [one["left"] for one in lane["margins"] if one["loses"] == "records"]

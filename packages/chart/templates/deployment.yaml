@@ -37,6 +37,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      # milepost waits up to 90 seconds for a change that is running.
+      terminationGracePeriodSeconds: 120
       securityContext: {{ toJson .Values.podSecurityContext }}
       {{- range $key, $value := pick .Values "serviceAccountName" "nodeSelector" "tolerations" "affinity" }}
       {{- if $value }}

@@ -37,3 +37,20 @@ fn the_records_around_a_committed_offset_are_shown() {
     let nothing = server.run(&["group", "peek", "nobody"]);
     assert!(nothing.code == 1 && nothing.stderr.contains("nobody: the group does not exist"), "{nothing:?}");
 }
+
+#[test]
+fn any_record_is_printed_whole_and_cannot_drive_the_terminal() {
+    let server = server();
+    let value = format!("{}\nthe end \u{202e}", "long ".repeat(100));
+    let record = json!({ "key": "k", "value": value, "headers": [{ "key": "trace", "value": "7" }] });
+    server.run_with(&["produce", "t", "--partition", "0", "--format", "json"], &format!("{record}\n")).ok();
+    commit(&server, "g", &[(0, 4, None, "")]);
+
+    let lines = server.run(&["group", "peek", "g", "--topic", "t:0", "--offset", "10", "--whole"]).lines();
+    assert_eq!(lines[0], "t:0 offset 10, ahead");
+    let long_line = format!("value: {}", "long ".repeat(100));
+    assert_eq!(lines[2..], ["header: trace=7", "key: k", &long_line, "the end \\u{202e}"]);
+
+    let vague = server.run(&["group", "peek", "g", "--topic", "t", "--offset", "10"]);
+    assert!(vague.code == 2 && vague.stderr.contains("needs exactly one partition"), "{vague:?}");
+}

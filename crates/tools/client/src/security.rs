@@ -23,6 +23,15 @@ pub struct Security {
     pub login: Option<Login>,
 }
 
+impl Security {
+    /// Whether the client shows who it is, with a login or a certificate.
+    #[must_use]
+    pub fn has_credentials(&self) -> bool {
+        let has_certificate = |tls: &Tls| tls.0.client_auth_cert_resolver.has_certs();
+        self.login.is_some() || self.tls.as_ref().is_some_and(has_certificate)
+    }
+}
+
 /// How the client shows who it is: a SASL mechanism with what it needs.
 #[derive(Clone, Debug)]
 pub enum Login {

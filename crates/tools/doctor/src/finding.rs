@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::{PartitionIndex, Timestamp};
 
+use crate::time::moment;
+
 /// How severe a finding is, from the least to the most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -42,10 +44,101 @@ pub struct Subject {
 /// How to solve the problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fix {
-    /// With this command of milepost.
+    /// With this change of committed offsets.
+    Move(Move),
+    /// With any other command of milepost.
     Milepost(Command),
     /// With these steps, because no command can do it.
     ByHand(String),
+}
+
+/// A change of the committed offsets of Kafka groups. The command line prints it as a command, and the web UI
+/// plans it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The groups.
+    pub groups: Vec<String>,
+    /// Where their offsets go.
+    pub kind: MoveKind,
+    /// The topics or partitions, such as `orders:0,2`; all if empty.
+    pub topics: Vec<String>,
+    /// The offsets from which a partition may move, or `invalid`; any if empty.
+    pub if_at: Vec<String>,
+    /// A partition stays if it was moved to the target after this time.
+    pub once_since: Option<Timestamp>,
+    /// Whether the groups move while their consumers run.
+    pub is_live: bool,
+    /// Whether partitions without a usable offset get the start of their log.
+    pub begins_at_earliest: bool,
+}
+
+/// Where a [`Move`] takes the offsets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MoveKind {
+    /// To this target of `group reset`.
+    Reset(String),
+    /// To before the event with this id.
+    Undo(String),
+    /// Back to the removed offsets, where the group has none.
+    Undelete,
+    /// Nowhere: they are committed again, so that they expire later.
+    Renew,
+}
+
+impl Move {
+    pub(crate) fn new(group: &str, kind: MoveKind) -> Self {
+        Self {
+            groups: vec![group.to_owned()],
+            kind,
+            topics: Vec::new(),
+            if_at: Vec::new(),
+            once_since: None,
+            is_live: false,
+            begins_at_earliest: false,
+        }
+    }
+
+    /// Limits the move to this topic or partition.
+    pub(crate) fn with_topic(mut self, topic: impl Into<String>) -> Self {
+        self.topics.push(topic.into());
+        self
+    }
+
+    /// Returns the command that makes the move.
+    #[must_use]
+    pub fn command(&self) -> Command {
+        let groups: Vec<&str> = self.groups.iter().map(String::as_str).collect();
+        let reset = |target: &str| Command::new("group reset", &[&groups[..], &[target]].concat());
+        let mut command = match &self.kind {
+            MoveKind::Reset(target) => reset(target),
+            MoveKind::Undo(event) => Command::new("group undo", &groups).with("--event", event),
+            MoveKind::Undelete => Command::new("group undelete", &groups),
+            MoveKind::Renew => reset("+0").flag("--keep-metadata").flag("--all-topics").flag("--renew"),
+        };
+
+        for topic in &self.topics {
+            command = command.with_topic(topic);
+        }
+        if !self.if_at.is_empty() {
+            command = command.with(IF_AT, self.if_at.join(","));
+        }
+        if let Some(since) = self.once_since {
+            command = command.with("--once-since", moment(since));
+        }
+        if self.is_live {
+            command = command.flag("--live");
+        }
+        if self.begins_at_earliest {
+            command = command.with("--begin-at", "earliest");
+        }
+        command
+    }
+}
+
+impl From<Move> for Fix {
+    fn from(change: Move) -> Self {
+        Self::Move(change)
+    }
 }
 
 /// A command of milepost in parts. Names that users have chosen may need quotes for the shell.
@@ -99,6 +192,16 @@ impl From<Command> for Fix {
 }
 
 impl Fix {
+    /// Returns the command that does the fix, if there is one.
+    #[must_use]
+    pub fn command(&self) -> Option<Command> {
+        match self {
+            Self::Move(change) => Some(change.command()),
+            Self::Milepost(command) => Some(command.clone()),
+            Self::ByHand(_) => None,
+        }
+    }
+
     /// A command of milepost without flags.
     pub(crate) fn milepost(name: &'static str, operands: &[&str]) -> Self {
         Self::Milepost(Command::new(name, operands))
@@ -118,10 +221,11 @@ impl Fix {
 /// The flag with which commands select topics.
 const TOPIC: &str = "--topic";
 /// The flag with the offsets from which a reset may move a partition.
-pub(crate) const IF_AT: &str = "--if-at";
+const IF_AT: &str = "--if-at";
 
 impl Fix {
-    /// Merges the fixes for several findings of a rule. `None` if they differ in more than their partitions.
+    /// Merges the fixes for several findings of a rule into one command. `None` if they differ in more than
+    /// their partitions.
     ///
     /// For example, the same command with `--topic t:0` and with `--topic t:2` becomes one command with
     /// `--topic t:0,2`.
@@ -134,8 +238,7 @@ impl Fix {
 
         let mut commands = Vec::new();
         for fix in fixes {
-            let Self::Milepost(command) = fix else { return None };
-            commands.push(command.clone());
+            commands.push(fix.command()?);
         }
 
         let topics = take_topics(&mut commands);

@@ -1,6 +1,7 @@
 //! What every operation gets from its caller: the cluster or profile, who acts, the folders, and the signal
 //! to stop.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -84,6 +85,8 @@ pub struct Session {
     pub is_brief: bool,
     /// Whether facts and causes leave out the names of Kafka's users, because roles limit what people see.
     pub hides_users: bool,
+    /// The only topics in which a change may give a group offsets, if roles limit the person.
+    pub writable_topics: Option<BTreeSet<String>>,
     /// Who connects.
     pub identity: Identity,
     /// The means to log in with Kerberos, if the program was built with them.
@@ -120,6 +123,7 @@ impl Session {
             is_urgent: false,
             is_brief: false,
             hides_users: false,
+            writable_topics: None,
             identity: Identity::default(),
             kerberos: None,
             environment,
@@ -248,6 +252,12 @@ impl Session {
     pub fn check(&self) -> Result<(), Error> {
         self.brokers_and_options(Options::default().timeout)?;
         Ok(())
+    }
+
+    /// Whether the session connects to Kafka with a login or a certificate of its own.
+    pub fn has_credentials(&self) -> Result<bool, Error> {
+        let settings = ClientSettings::new(self.client_settings()?, self.kerberos.as_ref())?;
+        Ok(settings.security.has_credentials())
     }
 
     /// Returns the brokers and the options of a connection. The brokers come from the session, or else from

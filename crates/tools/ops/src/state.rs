@@ -19,9 +19,11 @@ const FILE_BYTES_MAX: u64 = 512 << 20;
 
 /// A whole file.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Versioned<T> {
-    pub(crate) version: u32,
-    pub(crate) content: T,
+pub struct Versioned<T> {
+    /// The version of its format.
+    pub version: u32,
+    /// What the file holds.
+    pub content: T,
 }
 
 /// Why a file gives no value.
@@ -54,7 +56,8 @@ impl Files {
     }
 
     /// Returns the same files in a later version of their format. Earlier versions are still read.
-    pub(crate) fn with_version(self, version: u32) -> Self {
+    #[must_use]
+    pub fn with_version(self, version: u32) -> Self {
         Self { version, ..self }
     }
 
@@ -81,10 +84,8 @@ impl Files {
         Ok(self.read_with_version(name)?.map(|file| file.content))
     }
 
-    pub(crate) fn read_with_version<T: DeserializeOwned>(
-        &self,
-        name: &str,
-    ) -> Result<Option<Versioned<T>>, Unread> {
+    /// The content of a file with its version; `None` if it does not exist.
+    pub fn read_with_version<T: DeserializeOwned>(&self, name: &str) -> Result<Option<Versioned<T>>, Unread> {
         let mut bytes = Vec::new();
         let read =
             File::open(self.path(name)).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));

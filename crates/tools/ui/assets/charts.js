@@ -176,6 +176,30 @@ function fitted(name, width) {
   return name.length <= 2 * half + 1 ? name : `${name.slice(0, half)}…${name.slice(-half)}`;
 }
 
+/**
+ * Shortens different names to different labels. Names that would look alike lose their common beginning.
+ * @param {string[]} names @param {number} width @returns {string[]}
+ */
+function fittedApart(names, width) {
+  return names.map((name) => {
+    const label = fitted(name, width);
+    const alike = [...new Set(names)].filter((other) => fitted(other, width) === label);
+    const difference = name.split("").findIndex((letter, index) => alike.some((other) => other[index] !== letter));
+    const shared = difference < 0 ? name.length : difference;
+    if (alike.length < 2 || shared === 0) return label;
+    const rests = alike.map((other) => other.slice(Math.max(1, shared - 2)));
+    return `…${fittedApart(rests, width)[alike.indexOf(name)]}`.replace("……", "…");
+  });
+}
+
+/** The rows of one topic get one label, before the number of each partition. @param {string[]} names @param {number} width */
+function rowLabels(names, width) {
+  const numbers = names.map((name) => /:\d+$/.exec(name)?.[0] ?? "");
+  const topics = names.map((name, index) => name.slice(0, name.length - numbers[index].length));
+  const room = width - largest([numbers.map((number) => number.length)]) * CHARACTER_WIDTH;
+  return fittedApart(topics, Math.max(room, 5 * CHARACTER_WIDTH)).map((label, index) => label + numbers[index]);
+}
+
 /** @param {Element} parent @param {string} tag @param {Record<string, string | number>} attributes */
 function add(parent, tag, attributes, text = "") {
   const element = document.createElementNS(tag === "svg" ? "http://www.w3.org/2000/svg" : parent.namespaceURI, tag);
@@ -346,6 +370,7 @@ class Drawing {
       add(chart, "text", { class: "darkest", x: x + 65, y: top - 11 }, amount(most, unit, true));
     }
 
+    const labels = rowLabels(rows.map((row) => row.name), this.left - 14);
     for (const [index, row] of rows.entries()) {
       const group = add(chart, "g", { class: row.offlineSince ? "row is-offline" : "row" });
       const shades = lags[index].map((lag) => (lag === null ? "" : opacity(lag / most)));
@@ -358,7 +383,7 @@ class Drawing {
       const sign = (/** @type {number} */ column) => (row.isPartial[column] && row.lag[column] !== null ? "≥ " : "");
       const y = top + (index + 0.5) * height + 3.5;
       add(group, "title", {}, `${row.name} ${row.related}`);
-      add(group, "text", { class: "name end", x: this.left - 8, y }, fitted(row.name, this.left - 14));
+      add(group, "text", { class: "name end", x: this.left - 8, y }, labels[index]);
       const { times } = this.data;
       const isOffline = (/** @type {number} */ column) => row.offlineSince && times[column] >= Math.min(row.offlineSince, this.until);
       const lagText = (/** @type {number} */ column) => (isOffline(column) ? "offline" : sign(column) + amount(lags[index][column], unit, this.isNarrow));

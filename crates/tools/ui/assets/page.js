@@ -15,12 +15,12 @@ let shownAt = Date.now();
 /** Counts requests, so that a late answer does not replace a newer one. */
 let asked = 0;
 
-/** @param {number} ms */
+/** Names the zone, because the sentences beside it have UTC. @param {number} ms */
 function localTime(ms) {
   const time = new Date(ms);
   const isToday = time.toDateString() === new Date().toDateString();
   const day = isToday ? "" : `${time.toLocaleDateString(undefined, { dateStyle: "medium" })} `;
-  return day + time.toLocaleTimeString(undefined, { hourCycle: "h23" });
+  return day + time.toLocaleTimeString(undefined, { hourCycle: "h23", timeZoneName: "short" });
 }
 
 /** @param {ParentNode} part */
@@ -32,6 +32,20 @@ function localise(part) {
   for (const zone of part.querySelectorAll("[data-zone]")) {
     zone.textContent = ` (${Intl.DateTimeFormat().resolvedOptions().timeZone})`;
   }
+  const up = part.querySelector("#up");
+  if (up) up.setAttribute("href", `./${sessionStorage.getItem("list-query") ?? ""}`);
+}
+
+/** Lets Esc and the link Overview return to the filter, the order and the scroll position of the list. */
+function rememberList() {
+  if (!document.getElementById("search")) return;
+  const isReturn = sessionStorage.getItem("is-returning") && sessionStorage.getItem("list-query") === location.search;
+  if (isReturn) window.scrollTo(0, Number(sessionStorage.getItem("list-scroll")));
+  sessionStorage.removeItem("is-returning");
+  window.addEventListener("pagehide", () => {
+    sessionStorage.setItem("list-query", location.search);
+    sessionStorage.setItem("list-scroll", String(window.scrollY));
+  });
 }
 
 /**
@@ -101,6 +115,8 @@ async function keepLive() {
     if (isPaused) showAge("Paused.");
     else if (!document.hidden) await refresh();
   }
+  // The view of a change stands still once it has its result.
+  document.getElementById("pause")?.remove();
 }
 
 /** @returns {HTMLAnchorElement[]} */
@@ -130,6 +146,7 @@ function onKey(event) {
 
 /** @param {MouseEvent} event */
 async function onClick({ target }) {
+  if (target instanceof Element && target.id === "up") sessionStorage.setItem("is-returning", "yes");
   if (!(target instanceof HTMLButtonElement)) return;
   if (target.id === "theme") {
     const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
@@ -167,6 +184,7 @@ function onInput({ target }) {
 
 document.addEventListener("DOMContentLoaded", () => {
   localise(document);
+  rememberList();
   document.addEventListener("keydown", onKey);
   document.addEventListener("click", (event) => void onClick(event));
   document.addEventListener("input", onInput);

@@ -11,18 +11,18 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::{COOKIE, HeaderValue, SET_COOKIE};
+use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue, SET_COOKIE};
 use hyper::{Method, Request, StatusCode};
 use milepost_metrics::Health;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::collector::Collector;
-use crate::people::{Rights, SESSION_LIFETIME};
-use crate::responses::{Refusal, Response, as_json, not_found, parse, redirect, response, text};
+use crate::people::{Lack, Rights, SESSION_LIFETIME, is_same_secret};
+use crate::responses::{Refusal, Response, as_json, forbidden, not_found, parse, redirect, response, text};
 use crate::routes::Visit;
 use crate::site::Site;
-use crate::views::{self, Frame};
+use crate::views::{self, Frame, Link};
 use crate::{Access, Backend, LogIn, Problem, Proxy, metrics};
 
 /// The path, the content type and the content of each static file.
@@ -36,6 +36,12 @@ const ASSETS: [(&str, &str, &str); 4] = [
 /// second.
 const LOGINS_MAX: usize = 4;
 const FAILURE_PAUSE: Duration = Duration::from_millis(500);
+/// The parameter of a URL that has the token.
+const TOKEN_PARAMETER: &str = "token";
+/// How long a browser keeps the token. The token itself ends with the process.
+const TOKEN_COOKIE_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
+/// The views to which a login may lead.
+const VIEWS: [&str; 7] = ["/?", "/reader?", "/record?", "/trace?", "/plan?", "/operation?", "/findings"];
 
 #[derive(Deserialize)]
 struct LoginForm {
@@ -83,8 +89,17 @@ impl Site {
         let mut user = None;
         let mut user_groups = Vec::new();
         let mut collector = &self.shared;
+        let mut lack = None;
         match &self.access {
             Access::Open => {}
+            Access::Token(token) => {
+                if let Some(response) = self.keep_token_in_cookie(request, token) {
+                    return response;
+                }
+                if !self.has_token(request, token) {
+                    lack = Some(Lack::Token);
+                }
+            }
             Access::SignOn(sign_on) => match sign_on.person(peer, request.headers()) {
                 Ok(person) => {
                     user = Some(person.name);
@@ -98,7 +113,8 @@ impl Site {
             Access::Login(log_in) => {
                 if path == "/login" && is_post {
                     let answer = self.log_in(log_in, request, &from);
-                    return answer.unwrap_or_else(|refusal| self.refuse(request, &self.frame(None), refusal));
+                    return answer
+                        .unwrap_or_else(|refusal| self.refuse(request, &self.frame(None), refusal, None));
                 }
                 let Some(session) = &session else { return self.ask_for_login(request) };
                 user = Some(session.user.as_str());
@@ -106,7 +122,13 @@ impl Site {
             }
         }
 
-        let rights = Rights::new(self.roles.as_ref(), user, &user_groups);
+        // Only the cluster's own ACLs can stand in for roles.
+        let has_own_login = !Arc::ptr_eq(collector, &self.shared);
+        if user.is_some() && !has_own_login && self.roles.is_none() {
+            lack = Some(Lack::Roles);
+        }
+        let mut rights = Rights::new(self.roles.as_ref(), user, &user_groups);
+        rights.lack = lack;
         if let (Access::SignOn(sign_on), Some(name)) = (&self.access, user) {
             let roles = rights.role_names();
             let is_login = sign_on.note_request(name, roles.as_deref());
@@ -125,7 +147,43 @@ impl Site {
             }
             return self.with_cookie(redirect("./"), "", Duration::ZERO);
         }
-        self.route(request, collector, Frame { rights, ..self.frame(user) })
+        // The cluster never hears of an acknowledgement or a silence, so its ACLs cannot allow one.
+        let may_mark = !has_own_login || self.roles.is_some();
+        self.route(request, collector, Frame { rights, may_mark, ..self.frame(user) })
+    }
+
+    /// Answers a view whose URL has a token: the browser gets it as a cookie, and goes to the same view
+    /// without it, so that a copied link gives nothing away.
+    fn keep_token_in_cookie(&self, request: &Request<Bytes>, token: &str) -> Option<Response> {
+        let path = request.uri().path();
+        if request.method() != Method::GET || path.rfind('/') != Some(0) {
+            return None;
+        }
+        let mut parameters = parameters(request);
+        let (_, sent) = parameters.extract_if(.., |(name, _)| name == TOKEN_PARAMETER).last()?;
+
+        if !is_same_secret(sent.trim(), token) {
+            let mut frame = self.frame(None);
+            frame.rights.lack = Some(Lack::Token);
+            let why = "this is not the token of this web UI, which makes a new one at each start";
+            return Some(self.refuse(request, &frame, forbidden(why), None));
+        }
+        let rest = serde_urlencoded::to_string(parameters).expect("it has only text");
+        let link = if rest.is_empty() { format!(".{path}") } else { format!(".{path}?{rest}") };
+        Some(self.with_cookie(redirect(&link), token, TOKEN_COOKIE_LIFETIME))
+    }
+
+    /// Whether the request has the token in its cookie, its URL or its header `Authorization`.
+    fn has_token(&self, request: &Request<Bytes>, token: &str) -> bool {
+        let parameters = parameters(request);
+        let in_url =
+            parameters.iter().find(|(name, _)| name == TOKEN_PARAMETER).map(|(_, sent)| sent.as_str());
+        let authorization = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let in_header = authorization.and_then(|value| value.strip_prefix("Bearer "));
+        [self.session_id(request), in_url, in_header]
+            .into_iter()
+            .flatten()
+            .any(|sent| is_same_secret(sent, token))
     }
 
     /// Passes the request of a person who has been let in to its route, and turns a refusal into a response.
@@ -150,7 +208,7 @@ impl Site {
             self.log
                 .event("refused", &[("user", visit.frame.user), ("path", Some(path)), ("why", Some(&why))]);
         }
-        self.refuse(request, &visit.frame, Refusal(status, why))
+        self.refuse(request, &visit.frame, Refusal(status, why), visit.way_back(request))
     }
 
     /// Answers `/readyz`. A page that polls only for its visitors has nothing to wait for.
@@ -170,6 +228,7 @@ impl Site {
             rights: Rights::default(),
             has_session: matches!(self.access, Access::Login(_)),
             allows_changes: self.allows_changes,
+            may_mark: false,
             interval: self.shared.interval,
             now_ms: self.shared.clock.now().0,
         }
@@ -187,17 +246,23 @@ impl Site {
         } else {
             not_found(path)
         };
-        self.refuse(request, &self.frame(None), refusal)
+        self.refuse(request, &self.frame(None), refusal, None)
     }
 
     /// Shows a refusal: as JSON for programs, as the form of the login if a login would help, and otherwise
-    /// as a page with the reason.
-    fn refuse(&self, request: &Request<Bytes>, frame: &Frame<'_>, Refusal(status, why): Refusal) -> Response {
+    /// as a page with the reason and the way on.
+    fn refuse(
+        &self,
+        request: &Request<Bytes>,
+        frame: &Frame<'_>,
+        Refusal(status, why): Refusal,
+        way_on: Option<Link>,
+    ) -> Response {
         if request.uri().path().starts_with("/api/") {
             return as_json(status, &json!({ "error": why }));
         }
         if status != StatusCode::UNAUTHORIZED {
-            return self.html(status, views::refusal(frame, &why));
+            return self.html(status, views::refusal(frame, &why, way_on.as_ref()));
         }
 
         // The login ends with a redirect, which can repeat only a GET.
@@ -226,8 +291,7 @@ impl Site {
             .event("login", &[("user", Some(&form.user)), ("from", Some(from)), ("roles", roles.as_deref())]);
 
         // Only a view of this page may follow, so that no link leads through the login to another site.
-        let is_view =
-            ["/?", "/reader?", "/plan?", "/findings"].iter().any(|view| form.next.starts_with(view));
+        let is_view = VIEWS.iter().any(|view| form.next.starts_with(view));
         let next = if is_view { format!(".{}", form.next) } else { "./".to_owned() };
         Ok(self.with_cookie(redirect(&next), &session_id, SESSION_LIFETIME))
     }
@@ -266,7 +330,7 @@ impl Site {
         cookies.find_map(|cookie| cookie.trim().strip_prefix(&self.cookie_name)?.strip_prefix('='))
     }
 
-    /// Adds the cookie of a session to a response. A lifetime of zero deletes the cookie.
+    /// Adds the cookie with a session or the token to a response. A lifetime of zero deletes the cookie.
     fn with_cookie(&self, mut response: Response, id: &str, lifetime: Duration) -> Response {
         let has_tls = self.guard.has_tls || self.guard.proxy.as_ref().is_some_and(Proxy::has_tls);
         let secure = if has_tls { "; Secure" } else { "" };
@@ -281,4 +345,9 @@ impl Site {
         response.headers_mut().insert(SET_COOKIE, HeaderValue::try_from(cookie).expect("it is ASCII"));
         response
     }
+}
+
+/// Returns the names and values in the query of a request.
+fn parameters(request: &Request<Bytes>) -> Vec<(String, String)> {
+    serde_urlencoded::from_str(request.uri().query().unwrap_or_default()).expect("any text is a form")
 }

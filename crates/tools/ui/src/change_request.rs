@@ -30,6 +30,13 @@ pub struct ChangeRequest {
     pub begin: Option<Begin>,
 }
 
+impl ChangeRequest {
+    /// Whether the change may pause running consumers, as a skip always does.
+    pub(crate) const fn is_live(&self) -> bool {
+        self.live || self.skip.is_some()
+    }
+}
+
 /// What a deletion removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]

@@ -27,7 +27,7 @@ use crate::findings::Findings;
 use crate::listing::Index;
 use crate::model::{Checks, Key, Period, SKIPPED, Statuses, Story, WatchedCluster};
 use crate::shared::{Pace, Seen, Shared};
-use crate::{Backend, Document, Marks, Problem, lock};
+use crate::{Backend, Document, Excerpt, Marks, Problem, RecordPermit, lock};
 
 /// The most entries in each cache of details about single readers: stories, documents and records.
 const DETAILS_MAX: usize = 64;
@@ -46,6 +46,10 @@ const UNVISITED_INTERVAL: Duration = Duration::from_secs(60);
 const DETAIL_PACE: Pace = Pace { interval: Duration::from_secs(5), rest: 10, cpu_rest: 50, wait: WAIT };
 /// A program that asks for a document waits until it is there.
 const DOCUMENT_PACE: Pace = Pace { wait: Duration::from_secs(60), cpu_rest: 0, ..DETAIL_PACE };
+/// Older records are not shown, because the cluster may have revoked the right to read them.
+const RECORDS_AGE_MAX_MS: i64 = 10_000;
+/// How long a view waits for records that replace too old ones.
+const RECORDS_WAIT: Duration = Duration::from_secs(2);
 /// How often a watching thread looks whether a refresh is due.
 const TICK: Duration = Duration::from_millis(50);
 
@@ -147,8 +151,8 @@ pub(crate) struct Collector {
     /// The stories, by reader and span of time.
     stories: Details<(Key, Period), Story>,
     documents: Details<(Key, Document), Value>,
-    /// The records around a position, by reader and lane.
-    records: Details<(Key, String), GroupPeek>,
+    /// The records around a position, by permit and lane.
+    records: Details<(RecordPermit, String), GroupPeek>,
 }
 
 impl Collector {
@@ -363,13 +367,28 @@ impl Collector {
     }
 
     /// Returns the records around a reader's position in one lane, after a short wait for a refresh if one is
-    /// due.
-    pub(crate) fn records(&self, key: &Key, lane: String) -> Result<Seen<GroupPeek>, Problem> {
-        let shared = find_or_add(&self.records, (key.clone(), lane.clone()), DETAIL_PACE, &self.clock)?;
+    /// due. Unlike other values, records are dropped if they are old, or if their refresh has failed.
+    pub(crate) fn records(&self, permit: &RecordPermit, lane: String) -> Result<Seen<GroupPeek>, Problem> {
+        let shared = find_or_add(&self.records, (permit.clone(), lane.clone()), DETAIL_PACE, &self.clock)?;
+        let is_too_old = |seen: &Seen<GroupPeek>| self.clock.now().0 - seen.time_ms > RECORDS_AGE_MAX_MS;
+        let earlier = shared.peek();
+        let must_replace = earlier.value.is_some() && earlier.problem.is_none() && is_too_old(&earlier);
+        if must_replace {
+            shared.outdate();
+        }
+
         let source = Arc::clone(&self.source);
-        let key = key.clone();
-        shared.refresh(move || source.records(&key, &lane));
-        Ok(shared.get())
+        let permit = permit.clone();
+        shared.refresh(move || source.records(&permit, Excerpt::AtPosition(&lane)));
+        if must_replace {
+            shared.wait_for_refresh(RECORDS_WAIT);
+        }
+
+        let mut seen = shared.get();
+        if seen.problem.is_some() || is_too_old(&seen) {
+            seen.value = None;
+        }
+        Ok(seen)
     }
 
     /// Makes the next request read a place and one of its readers again, so that no view shows the state
@@ -380,7 +399,7 @@ impl Collector {
 
         if let Some(reader) = reader {
             lock(&self.stories).retain(|(key, _), _| key != reader);
-            lock(&self.records).retain(|(key, _), _| key != reader);
+            lock(&self.records).retain(|(permit, _), _| permit.key() != reader);
             lock(&self.documents).retain(|(key, _), _| key != reader);
         }
     }

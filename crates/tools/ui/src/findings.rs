@@ -12,8 +12,8 @@ use milepost_ops::assess::visibility::{self, Obstacles};
 use milepost_ops::doctor::FixFlags;
 use milepost_ops::select::Selection;
 
-use crate::marks::Marks;
-use crate::model::{Check, Checks, Finding, Statuses, WatchedCluster};
+use crate::marks::{Acknowledgement, Marks};
+use crate::model::{Acknowledged, Check, Checks, Finding, Statuses, WatchedCluster};
 use crate::shared::Seen;
 
 /// In the list of each reader, the most severe finding comes first, and acknowledged or silenced findings
@@ -27,6 +27,8 @@ pub(crate) struct Findings {
     merged: BTreeMap<String, Vec<Finding>>,
     /// The findings about the place itself.
     general: Vec<Finding>,
+    /// The recent final acknowledgements, whose findings are gone.
+    accepted: Vec<Acknowledgement>,
 }
 
 impl Findings {
@@ -60,7 +62,15 @@ impl Findings {
             }
         }
         marks.apply(place, None, &mut general, now_ms);
-        Self { checks: checks.value.clone(), merged, general }
+        let is_accepted = |mark: &&Acknowledgement| mark.is_final() && mark.address == place.address;
+        let accepted = marks.acknowledgements.iter().filter(is_accepted).cloned().collect();
+        Self { checks: checks.value.clone(), merged, general, accepted }
+    }
+
+    /// Returns who has last ended the findings of a rule about a reader with a final acknowledgement.
+    pub(crate) fn accepted_by(&self, reader: Option<&str>, rule: &str) -> Option<&Acknowledged> {
+        let marks = self.accepted.iter().filter(|mark| mark.reader.as_deref() == reader && mark.rule == rule);
+        marks.map(|mark| &mark.acknowledged).max_by_key(|by| by.time_ms)
     }
 
     /// Returns the findings about a reader, or without a reader those about the place.

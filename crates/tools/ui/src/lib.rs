@@ -11,12 +11,14 @@ mod charts;
 mod collector;
 mod findings;
 mod guard;
+mod line;
 mod listing;
 mod log;
 mod marks;
 mod metrics;
 pub mod model;
 mod notify;
+mod operations;
 mod packed_number;
 mod patterns;
 mod people;
@@ -29,8 +31,10 @@ mod shared;
 mod site;
 mod source;
 mod stepped;
+mod summary;
 #[cfg(test)]
 mod tests;
+mod trouble;
 mod views;
 
 use milepost_ops::state::stable_hash;
@@ -41,10 +45,10 @@ pub use guard::Proxy;
 pub use log::Log;
 pub use marks::{Marks, Silence};
 pub use notify::{Notifications, Webhooks};
-pub use people::{Access, LogIn, Network, Roles, SignOn};
+pub use people::{Access, LogIn, Network, Reach, RecordPermit, Roles, SignOn};
 pub use rustls::sign::CertifiedKey;
 pub use server::{Options, Page};
-pub use source::{Apply, Backend, Change, Document, Problem, Reach, Traced};
+pub use source::{Apply, Backend, Cause, Change, Document, Excerpt, Grant, Problem, Search, Traced};
 pub use stepped::SteppedPage;
 
 /// Locks a mutex, also a poisoned one. That is safe because no holder leaves its value half changed.

@@ -8,10 +8,17 @@
 use std::collections::BTreeSet;
 
 use milepost_doctor::over_time::STOPPED;
-use milepost_ops::pattern;
+use milepost_doctor::{LOST_OFFSETS, OVERWRITTEN_MOVE};
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Acknowledged, Finding, Severity, WatchedCluster};
+use crate::model::{Acknowledged, Finding, SKIPPED, Severity, WatchedCluster};
+use crate::patterns::Patterns;
+
+/// Whether an acknowledgement of this rule about a reader goes into the history. It then holds for everybody,
+/// and cannot be withdrawn.
+pub(crate) fn is_final(place: &WatchedCluster, rule: &str) -> bool {
+    place.is_kafka() && [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE].contains(&rule)
+}
 
 /// The findings of one rule about one reader, or about a place, that a person has accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -19,24 +26,26 @@ pub(crate) struct Acknowledgement {
     pub(crate) address: String,
     pub(crate) reader: Option<String>,
     pub(crate) rule: String,
-    /// See [`Finding::identity`] and [`Finding::dropped_topic`].
+    /// See [`Finding::identity`] and [`Finding::dropped_topic`]. It is empty for a final acknowledgement,
+    /// whose findings the history ends. That one is kept only to tell the webhooks its reason.
     pub(crate) findings: BTreeSet<u64>,
     #[serde(flatten)]
     pub(crate) acknowledged: Acknowledged,
 }
 
 /// A time in which some findings of a place notify nobody.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub struct Silence {
+    /// Its name in forms, and that of its file.
+    pub(crate) id: String,
     /// The address of the place.
-    pub address: String,
-    /// A pattern of the names of readers. `*` also covers the findings about the place itself.
-    pub readers: String,
+    pub(crate) address: String,
+    /// A list that takes all readers also covers the findings about the place itself.
+    pub(crate) readers: Patterns,
     /// The only rule to silence, or `None` for all rules.
-    pub rule: Option<String>,
+    pub(crate) rule: Option<String>,
     /// Who has made the silence, why, and until when.
-    #[serde(flatten)]
-    pub by: Acknowledged,
+    pub(crate) by: Acknowledged,
 }
 
 /// All acknowledgements and silences of a page.
@@ -49,6 +58,10 @@ pub struct Marks {
 }
 
 impl Acknowledgement {
+    pub(crate) fn is_final(&self) -> bool {
+        self.findings.is_empty()
+    }
+
     pub(crate) fn covers(&self, finding: &Finding) -> bool {
         finding.rule == self.rule && self.findings.contains(&finding.identity)
     }
@@ -60,11 +73,11 @@ impl Acknowledgement {
 }
 
 impl Silence {
-    /// The name of the silence in forms and files. A second silence for the same readers and rule replaces
-    /// the first.
-    pub(crate) fn id(&self) -> String {
-        let parts = [&*self.address, &self.readers].into_iter().chain(self.rule.as_deref());
-        format!("{:016x}", crate::stable_hash(parts))
+    /// Makes a silence with an id of its own, so that it never replaces another.
+    pub(crate) fn new(address: String, readers: Patterns, rule: Option<String>, by: Acknowledged) -> Self {
+        let details = format!("{readers} {rule:?} {:?} {} {:?}", by.user, by.time_ms, by.until_ms);
+        let id = format!("{:016x}", crate::stable_hash([address.as_str(), &details]));
+        Self { id, address, readers, rule, by }
     }
 
     pub(crate) fn is_active(&self, now_ms: i64) -> bool {
@@ -73,10 +86,7 @@ impl Silence {
 
     /// Whether the silence covers this reader. `None` stands for the place itself.
     pub(crate) fn covers_reader(&self, reader: Option<&str>) -> bool {
-        match reader {
-            Some(reader) => pattern::matches(&self.readers, reader),
-            None => self.readers == "*",
-        }
+        self.readers.covers(reader.into())
     }
 
     fn covers_rule(&self, rule: &str) -> bool {
@@ -128,8 +138,12 @@ impl Marks {
             }
         }
 
-        // A finding shows only one mark: its acknowledgement if it has one, and otherwise the first silence.
-        for silence in self.active_silences(place, now_ms).filter(|silence| silence.covers_reader(reader)) {
+        // A finding shows only one mark: its acknowledgement if it has one, and otherwise the silence that
+        // ends last.
+        let mut silences: Vec<&Silence> =
+            self.active_silences(place, now_ms).filter(|silence| silence.covers_reader(reader)).collect();
+        silences.sort_by_key(|silence| std::cmp::Reverse(silence.by.until_ms));
+        for silence in silences {
             for finding in findings.iter_mut() {
                 if finding.is_open() && silence.covers_rule(finding.rule) {
                     finding.acknowledged = Some(Box::new(silence.by.clone()));

@@ -17,6 +17,8 @@ pub use milepost_ops::monitor::{Bound, CatchUp, Lag, Lane, Member, Point, Reader
 
 /// The rule of `doctor` about records that a reader has passed.
 pub(crate) const SKIPPED: &str = "skipped-records";
+/// The kind of the [`Event`] that stands for an acknowledgement in the history.
+pub(crate) const ACKNOWLEDGED: &str = "acknowledged";
 
 /// A cluster or another server that the page shows.
 #[derive(Clone, Debug)]
@@ -32,6 +34,8 @@ pub struct WatchedCluster {
     /// The targets of a move in words, each between backticks; `None` if milepost only reads the positions of
     /// this system.
     pub targets: Option<&'static str>,
+    /// Whether a move can go to the first record of a time.
+    pub seeks_times: bool,
     /// The state of its recorder, if this process runs one.
     pub recorder: Option<Freshness>,
     /// The state of the renewals that keep its offsets from expiring, if this process makes any.
@@ -41,11 +45,6 @@ pub struct WatchedCluster {
 impl WatchedCluster {
     pub(crate) fn is_kafka(&self) -> bool {
         self.system == "kafka"
-    }
-
-    /// Whether a move can go to the first record of a time.
-    pub(crate) fn seeks_times(&self) -> bool {
-        self.targets.is_some_and(|targets| targets.contains("`@"))
     }
 
     /// Returns the topic of a Kafka lane such as `orders:3`. In other systems, each lane is a topic of its
@@ -389,6 +388,8 @@ pub struct Story {
     pub rebalances: Vec<Rebalances>,
     /// The warnings and critical findings that polls have raised.
     pub alerts: Vec<Alert>,
+    /// The lanes that the polls have seen stand still while records wait.
+    pub standing: BTreeSet<String>,
     /// From when on the history has positions to which the reader can go back.
     pub recorded_since_ms: Option<i64>,
     /// The topics in which the history has offsets of a Kafka group.
@@ -418,9 +419,10 @@ pub struct Event {
 }
 
 impl Event {
-    /// Whether the charts mark the event. They show a first commit and a gap by their values.
+    /// Whether the charts mark the event. They show a first commit and a gap by their values, and an
+    /// acknowledgement moves nothing.
     pub(crate) fn is_marked(&self) -> bool {
-        self.has_skipped || !matches!(self.kind, "start" | "gap")
+        self.has_skipped || !matches!(self.kind, "start" | "gap" | ACKNOWLEDGED)
     }
 }
 

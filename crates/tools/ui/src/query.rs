@@ -32,8 +32,13 @@ pub(crate) struct Query {
     pub(crate) lane: Option<String>,
     /// The offset or the key of a record to trace.
     pub(crate) record: Option<String>,
+    /// The offset of the record to show whole; by default the next one.
+    pub(crate) offset: Option<String>,
+    /// The id of an operation.
+    pub(crate) id: Option<String>,
     /// The rule whose findings to acknowledge or silence.
     pub(crate) rule: Option<String>,
+    /// How far back the charts reach, or the search for a key.
     pub(crate) span: Option<Span>,
     /// The range to which the charts are zoomed, in milliseconds since 1970. It overrides `span`.
     pub(crate) from: Option<i64>,
@@ -144,6 +149,14 @@ impl Span {
     }
 }
 
+/// Parses an offset as people type it, or copy it from the page with its separators.
+pub(crate) fn parse_offset(text: &str) -> Result<i64, String> {
+    match text.trim().replace(',', "").parse() {
+        Ok(offset @ 0..) => Ok(offset),
+        _ => Err(format!("invalid offset {text:?}: expected a number from 0 on")),
+    }
+}
+
 impl Query {
     /// Returns the time that the charts cover. `incident_ms` is for how long the reader has had a finding.
     pub(crate) fn period(&self, incident_ms: i64) -> Result<Period, &'static str> {
@@ -216,6 +229,11 @@ impl Query {
         }
     }
 
+    /// Whether the query names this topic, or none.
+    pub(crate) fn selects_topic(&self, topic: &str) -> bool {
+        self.topic.as_deref().is_none_or(|chosen| chosen == topic)
+    }
+
     /// Returns the page that the query asks for, or the nearest one that a table with this many rows has.
     pub(crate) fn page_within(&self, rows: usize, rows_per_page: usize) -> usize {
         let last_page = rows.div_ceil(rows_per_page).max(1);
@@ -225,7 +243,12 @@ impl Query {
     /// Returns a link to `path` with this query. The link is relative, so it also works below the path of a
     /// proxy.
     pub(crate) fn link(&self, path: &str) -> String {
-        let query = serde_urlencoded::to_string(self).expect("it has only text and numbers");
+        let query = self.encoded();
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
+    }
+
+    /// Returns the query as a URL has it.
+    pub(crate) fn encoded(&self) -> String {
+        serde_urlencoded::to_string(self).expect("it has only text and numbers")
     }
 }

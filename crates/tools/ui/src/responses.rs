@@ -6,7 +6,7 @@ use hyper::header::{HeaderName, HeaderValue, LOCATION};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::Problem;
+use crate::{Cause, Problem};
 
 pub(crate) type Response = hyper::Response<Bytes>;
 
@@ -29,7 +29,14 @@ pub(crate) struct Refusal(pub(crate) StatusCode, pub(crate) String);
 
 impl From<Problem> for Refusal {
     fn from(problem: Problem) -> Self {
-        let status = if problem.is_denied { StatusCode::UNAUTHORIZED } else { StatusCode::BAD_GATEWAY };
+        let status = match problem.cause {
+            Cause::Denied => StatusCode::UNAUTHORIZED,
+            Cause::Invalid => StatusCode::BAD_REQUEST,
+            Cause::Forbidden => StatusCode::FORBIDDEN,
+            Cause::NotFound => StatusCode::NOT_FOUND,
+            Cause::Busy => StatusCode::SERVICE_UNAVAILABLE,
+            Cause::Unreachable | Cause::Failed => StatusCode::BAD_GATEWAY,
+        };
         Self(status, problem.message)
     }
 }
@@ -38,6 +45,10 @@ impl From<Problem> for Refusal {
 pub(crate) fn parse<T: DeserializeOwned>(form: &[u8]) -> Result<T, Refusal> {
     serde_urlencoded::from_bytes(form)
         .map_err(|error| Refusal(StatusCode::BAD_REQUEST, format!("invalid request: {error}")))
+}
+
+pub(crate) fn forbidden(why: impl Into<String>) -> Refusal {
+    Refusal(StatusCode::FORBIDDEN, why.into())
 }
 
 pub(crate) fn not_found(what: &str) -> Refusal {

@@ -15,6 +15,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use milepost_client::Stop;
+use milepost_ops::state::Files;
 use rustls::ServerConfig;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -27,6 +28,7 @@ use crate::collector::Collector;
 use crate::guard::Guard;
 use crate::metrics::Metrics;
 use crate::notify::Notifier;
+use crate::operations::Operations;
 use crate::site::Site;
 use crate::{Access, Backend, Log, Notifications, Proxy, Roles, responses};
 
@@ -53,7 +55,7 @@ pub struct Options {
     pub source: Arc<dyn Backend>,
     /// Who may see the page.
     pub access: Access,
-    /// What each person may do. Without roles, everybody may do everything.
+    /// What each person may do.
     pub roles: Option<Roles>,
     /// The port for metrics, and the most series about the groups and topics of one cluster.
     pub metrics: Option<(TcpListener, usize)>,
@@ -63,6 +65,8 @@ pub struct Options {
     pub log: Log,
     /// Whether people may apply plans, acknowledge findings and silence them.
     pub allows_changes: bool,
+    /// Where the results of changes are kept.
+    pub results: Result<Files, milepost_ops::Error>,
     /// The time between two polls.
     pub interval: Duration,
     /// Its certificate, for HTTPS.
@@ -73,17 +77,19 @@ pub struct Options {
     pub visible: fn(&str) -> Cow<'_, str>,
 }
 
-/// A page that is being served. Dropping it closes its port, and waits for notifications that are on their
-/// way.
+/// A page that is being served. Dropping it closes its port, and waits for the changes and the
+/// notifications that are on their way.
 pub struct Page {
     /// The thread of the page ends when this sender is dropped.
     _closing: tokio::sync::oneshot::Sender<()>,
     stop: Stop,
     notifier: Notifier,
+    operations: Arc<Operations>,
 }
 
 impl Drop for Page {
     fn drop(&mut self) {
+        self.operations.finish();
         self.stop.set();
         self.notifier.finish();
     }
@@ -123,6 +129,7 @@ impl Page {
             milepost_metrics::serve(port, Arc::new(metrics))?;
         }
 
+        let operations = Arc::new(Operations::load(options.results, &log));
         let site = Arc::new(Site {
             guard: Guard { has_tls: tls.is_some(), proxy },
             access,
@@ -132,15 +139,17 @@ impl Page {
             deliveries: notifier.deliveries.clone(),
             sessions: Default::default(),
             plans: Default::default(),
+            operations: Arc::clone(&operations),
+            applying: Default::default(),
             running_logins: Default::default(),
-            running_traces: Default::default(),
+            running_reads: Default::default(),
             cookie_name: format!("milepost-{}", socket.local_addr()?.port()),
             allows_changes,
             log,
             visible,
         });
         let closing = start_listening(socket, tls, site)?;
-        Ok(Self { _closing: closing, stop, notifier })
+        Ok(Self { _closing: closing, stop, notifier, operations })
     }
 }
 

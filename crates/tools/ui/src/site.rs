@@ -1,8 +1,8 @@
 //! The settings and the state that all requests to a page share.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex};
 
 use hyper::StatusCode;
 use maud::Markup;
@@ -10,6 +10,7 @@ use maud::Markup;
 use crate::collector::Collector;
 use crate::guard::Guard;
 use crate::notify::Deliveries;
+use crate::operations::Operations;
 use crate::people::Sessions;
 use crate::plans::Plans;
 use crate::responses::{Response, response};
@@ -26,10 +27,13 @@ pub(crate) struct Site {
     pub(crate) deliveries: Deliveries,
     pub(crate) sessions: Sessions,
     pub(crate) plans: Plans,
+    pub(crate) operations: Arc<Operations>,
+    /// Held while a plan becomes an operation, so that a second click always finds one of the two.
+    pub(crate) applying: Mutex<()>,
     /// The number of passwords that are being checked.
     pub(crate) running_logins: AtomicUsize,
-    /// The number of traces that are being read.
-    pub(crate) running_traces: AtomicUsize,
+    /// The number of requests that are reading records.
+    pub(crate) running_reads: AtomicUsize,
     /// Browsers send a cookie to all ports of a host, so this name has the port.
     pub(crate) cookie_name: String,
     pub(crate) allows_changes: bool,

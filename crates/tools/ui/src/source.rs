@@ -14,33 +14,70 @@ use milepost_ops::{Remark, Remedy};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::model::{Acknowledged, Check, Checks, Finding, Key, Period, Statuses, Story, WatchedCluster};
-use crate::{ChangeRequest, Marks, Silence};
+use crate::model::{Acknowledged, Check, Checks, Key, Period, Statuses, Story, WatchedCluster};
+use crate::{ChangeRequest, Marks, Reach, RecordPermit, Silence};
 
 /// Why something could not be read or done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// What is wrong, and what to do.
     pub message: String,
-    /// Whether the name or the password was refused.
-    pub is_denied: bool,
+    /// Its kind, which decides the status of the response.
+    pub cause: Cause,
+}
+
+/// The kinds of problems.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// The name or the password was refused.
+    Denied,
+    /// The request is invalid.
+    Invalid,
+    /// The person's roles do not reach that far.
+    Forbidden,
+    /// The request names a group or a partition that does not exist.
+    NotFound,
+    /// Too many such requests are running.
+    Busy,
+    /// A server does not answer.
+    Unreachable,
+    /// Any other failure.
+    Failed,
 }
 
 impl Problem {
-    /// Makes any problem but a refused login.
+    /// Makes a problem of no special kind.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), is_denied: false }
+        Self::with_cause(Cause::Failed, message)
+    }
+
+    pub(crate) fn with_cause(cause: Cause, message: impl Into<String>) -> Self {
+        Self { message: message.into(), cause }
+    }
+
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::with_cause(Cause::Invalid, message)
     }
 
     /// Makes the problem of a refused login. It has the same words for a wrong name and for a wrong password.
     pub(crate) fn denied() -> Self {
-        Self { message: "the name or the password is wrong".to_owned(), is_denied: true }
+        Self::with_cause(Cause::Denied, "the name or the password is wrong")
+    }
+
+    pub(crate) fn is_denied(&self) -> bool {
+        self.cause == Cause::Denied
     }
 }
 
 impl<E: Into<Error>> From<E> for Problem {
     fn from(error: E) -> Self {
-        Self::new(error.into().to_string())
+        let error = error.into();
+        let cause = match error {
+            Error::Usage(_) | Error::Target(_) => Cause::Invalid,
+            Error::Unreachable(_) => Cause::Unreachable,
+            Error::Failed(_) | Error::Refused(_) | Error::Stopped => Cause::Failed,
+        };
+        Self::with_cause(cause, error.to_string())
     }
 }
 
@@ -96,31 +133,24 @@ pub trait Backend: Send + Sync {
     /// If the command would print nothing.
     fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem>;
 
-    /// The records around the position in a partition.
+    /// Some records of the permit's reader.
     ///
     /// # Errors
-    /// If they cannot be read.
-    fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem>;
+    /// If the permit does not cover their topic, or they cannot be read.
+    fn records(&self, permit: &RecordPermit, excerpt: Excerpt<'_>) -> Result<GroupPeek, Problem>;
 
-    /// What a group has done with a record. `text` is an offset if `lane` is a partition, and a key if it is
-    /// a topic.
+    /// What the permit's group has done with a record.
     ///
     /// # Errors
-    /// If the group does not read the topic, or the record cannot be looked up.
-    fn trace(&self, key: &Key, lane: &str, text: &str) -> Result<Traced, Problem>;
+    /// If the permit does not cover the topic, or the record cannot be looked up.
+    fn trace(&self, permit: &RecordPermit, search: Search<'_>) -> Result<Traced, Problem>;
 
-    /// Plans a change. It also returns the function that applies the plan, if `may_apply` is set and nothing
-    /// speaks against the plan.
-    fn plan(
-        &self,
-        key: &Key,
-        request: &ChangeRequest,
-        reach: Reach,
-        may_apply: bool,
-    ) -> (Change, Option<Apply>);
+    /// Plans a change. It also returns the function that applies the plan, if the grant allows that and
+    /// nothing speaks against the plan.
+    fn plan(&self, key: &Key, request: &ChangeRequest, grant: &Grant) -> (Change, Option<Apply>);
 
-    /// Acknowledges the findings of one rule about a reader, or without a reader about the place.
-    /// Returns a sentence for each skip that this ends.
+    /// Acknowledges all findings in `shown`, which are of one rule and about a reader, or without a reader
+    /// about the place. Returns a sentence for each skip or offset that the history has accepted.
     ///
     /// # Errors
     /// If the acknowledgement cannot be stored.
@@ -128,7 +158,7 @@ pub trait Backend: Send + Sync {
         &self,
         source: usize,
         reader: Option<&Key>,
-        findings: &[&Finding],
+        shown: &Check,
         acknowledged: Acknowledged,
     ) -> Result<Vec<String>, Problem>;
 
@@ -157,18 +187,53 @@ pub trait Backend: Send + Sync {
     fn metrics(&self, source: usize) -> Option<Arc<Polled>>;
 }
 
-/// From where a change may take its positions. The limit matters because a target can name another group or a
-/// snapshot, and because the page would show the records of a new topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reach {
-    /// Any topic, group or snapshot.
-    Everything,
-    /// Only the reader's own topics and past.
-    Limited,
+/// What a person may do in a change.
+#[derive(Debug)]
+pub struct Grant {
+    /// From where the change may take its positions.
+    pub reach: Reach,
+    /// Whether the plan may be applied.
+    pub may_apply: bool,
+    /// The plan of a skip shows the record, and so needs this.
+    pub records: Option<RecordPermit>,
+    /// Whether a change of this reader on this page has saved the snapshot that the request names.
+    pub is_own_snapshot: bool,
 }
 
 /// Applies exactly the plan with which it came, unless a position has moved. Dropping it changes nothing.
-pub type Apply = Box<dyn FnOnce(Approval) -> Change + Send>;
+/// Before the write, it passes the name of the snapshot to its second argument.
+pub type Apply = Box<dyn FnOnce(Approval, &dyn Fn(&str)) -> Change + Send>;
+
+/// Which records of a group to read.
+#[derive(Clone, Copy, Debug)]
+pub enum Excerpt<'a> {
+    /// The document of `group peek`, for this topic or partition, or for all.
+    Document(Option<&'a str>),
+    /// The records around the position in this partition, and the first unusual one ahead.
+    AtPosition(&'a str),
+    /// The records around an offset of this partition.
+    AtOffset(&'a str, i64),
+}
+
+impl<'a> Excerpt<'a> {
+    pub(crate) const fn lane(self) -> Option<&'a str> {
+        match self {
+            Self::Document(lane) => lane,
+            Self::AtPosition(lane) | Self::AtOffset(lane, _) => Some(lane),
+        }
+    }
+}
+
+/// What a trace looks for.
+#[derive(Clone, Copy, Debug)]
+pub struct Search<'a> {
+    /// A partition for an offset, or a topic for a key.
+    pub lane: &'a str,
+    /// The offset or the key, as it was typed.
+    pub text: &'a str,
+    /// How far back a key is sought.
+    pub span_ms: i64,
+}
 
 /// The commands whose documents the page serves.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -181,8 +246,6 @@ pub enum Document {
     History,
     /// `group forecast`
     Forecast,
-    /// `group peek`, of one lane or of all.
-    Peek(Option<String>),
     /// `doctor`
     Doctor,
 }
@@ -225,9 +288,9 @@ pub struct Change {
     /// The command that sends the good records that a skip has passed to a topic.
     #[serde(skip)]
     pub resend: Option<String>,
-    /// The request of a plan that was not applied, because somebody may have moved its group since.
+    /// Whether the plan was not applied, because somebody may have moved its group since.
     #[serde(skip)]
-    pub outdated: Option<ChangeRequest>,
+    pub is_outdated: bool,
     /// Why the plan or the change has failed.
     pub error: Option<String>,
 }

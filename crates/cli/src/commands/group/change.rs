@@ -182,7 +182,7 @@ impl ChangeFlags {
     }
 
     fn tell_before_write(&self, notice: &Notice, document: &Document) {
-        if matches!(notice, Notice::Undo(_)) && self.prints_undo_last(document) {
+        if matches!(notice, Notice::Undo { .. }) && self.prints_undo_last(document) {
             return;
         }
         self.tell(&notice.to_string());
@@ -201,7 +201,7 @@ impl ChangeFlags {
             && *state != State::Unchanged
             && self.prints_undo_last(&document.change)
         {
-            self.tell(&Notice::Undo(undo.clone()).to_string());
+            self.tell(&format!("undo: {}", Notice::for_people(undo)));
         }
         if let Some(resend) = &report.resend {
             self.tell(&format!("to send the other skipped records to a TOPIC: {resend}"));

@@ -18,7 +18,7 @@ use milepost_config::{Endpoint, parse_metrics_address};
 use milepost_keys::Passwords;
 use milepost_ops::recorded::{ClusterRecorder, Freshness, RecorderSettings};
 use milepost_ops::{KeptConnection, Session};
-use milepost_ui::{CertifiedKey, Log, Options, Page, Proxy, Recorded, Setup, Webhooks};
+use milepost_ui::{Access, CertifiedKey, Log, Options, Page, Proxy, Recorded, Setup, Webhooks};
 
 use super::exporter::{self, SERIES_MAX};
 use super::record::RecordingFlags;
@@ -58,6 +58,9 @@ pub(crate) struct Ui {
     ///
     /// To listen on an address other than localhost, the web UI needs TLS (--tls-cert) and authentication
     /// (--login or --users). If a reverse proxy provides both, pass --behind-proxy instead.
+    ///
+    /// If the web UI has credentials or a proxy, but no login of its own, records and changes need the token
+    /// in the address that it prints.
     #[arg(long, value_name = "[HOST:]PORT", default_value = "127.0.0.1:9645")]
     listen: String,
     /// Let the web UI apply the plans that it shows
@@ -173,8 +176,8 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     let setup = Arc::new(setup);
     let certificate = ui.certificate()?;
     let source = setup.source();
-    let access = ui.people.access(&setup, &source, &log)?;
-    let roles = ui.people.roles(&setup, &log)?;
+    let access = ui.people.access(&setup, &source, ui.behind_proxy.as_ref())?;
+    let roles = ui.people.roles(&setup)?;
 
     let unserved = |error: io::Error| {
         let flag = if ui.of_server { "--ui" } else { "--listen" };
@@ -185,8 +188,9 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
     let socket = TcpListener::bind(address).map_err(unserved)?;
     let address = socket.local_addr().map_err(unserved)?;
     let metrics = ui.metrics.as_ref().map(exporter::listen).transpose()?;
+    let token = if let Access::Token(token) = &access { format!("/?token={token}") } else { String::new() };
     let ready = format!(
-        "milepost ready ui={}://{address}{}\n",
+        "milepost ready ui={}://{address}{token}{}\n",
         ui.scheme(),
         metrics.as_ref().map(|(address, _)| format!(" metrics={address}")).unwrap_or_default()
     );
@@ -201,6 +205,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         log,
         certificate,
         allows_changes: ui.allow_changes,
+        results: Setup::result_files(&session),
         interval: ui.interval,
         proxy: ui.behind_proxy.clone(),
         visible: visible::visible_lines,

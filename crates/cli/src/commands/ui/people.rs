@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use milepost_properties::input;
-use milepost_ui::{Access, Backend, Log, MECHANISMS, Network, Roles, Setup, SignOn};
+use milepost_ui::{Access, Backend, MECHANISMS, Network, Proxy, Roles, Setup, SignOn};
 
 use super::SECURITY;
 use crate::failure::Failure;
@@ -26,10 +26,10 @@ pub(super) struct PeopleFlags {
     /// Let the people in this file log in: NAME=PASSWORD
     ///
     /// With --users, people log in with a password from the file, and the web UI connects to Kafka with its
-    /// own credentials for all of them. Use --roles to limit what each person may do.
+    /// own credentials for all of them. Only --roles lets them see records.
     ///
     /// To keep plain passwords out of the --users file, write placeholders such as ${env:PASSWORD}. Or add
-    /// the line `[hashed]`, and put the output of `htpasswd -nB NAME` (a bcrypt hash) below it.
+    /// the output of `htpasswd -nB NAME`, which is a bcrypt hash.
     #[arg(long, value_name = "FILE", conflicts_with = "login", help_heading = SECURITY, hide_short_help = true)]
     users: Option<PathBuf>,
     /// Take the user from this header of the proxy
@@ -55,8 +55,8 @@ pub(super) struct PeopleFlags {
     proxy_secret: Option<PathBuf>,
     /// The roles in this file say who may look, see records and move
     ///
-    /// With --roles, a person who has no role can by default see the groups, but cannot view records or
-    /// change anything.
+    /// With --roles, a person who has no role cannot view records or change anything, and sees no group if any
+    /// role limits `look`. With --users or --user-header, only a role lets people view records.
     #[arg(long, value_name = "FILE", help_heading = SECURITY, hide_short_help = true)]
     roles: Option<PathBuf>,
 }
@@ -76,7 +76,7 @@ impl PeopleFlags {
         &self,
         setup: &Arc<Setup>,
         source: &Arc<dyn Backend>,
-        log: &Log,
+        proxy: Option<&Proxy>,
     ) -> Result<Access, Failure> {
         if let Some(user_header) = &self.user_header {
             let secret = self.proxy_secret.as_deref().map(read_secret).transpose()?;
@@ -85,20 +85,25 @@ impl PeopleFlags {
             return Ok(Access::SignOn(sign_on));
         }
         if let Some(path) = &self.users {
-            return Ok(Access::with_users_file(path, Arc::clone(source), log)?);
+            return Ok(Access::with_users_file(path, Arc::clone(source))?);
         }
         if self.uses_own_logins() {
             return Ok(Access::with_cluster_logins(setup, self.login.clone())?);
         }
-        Ok(Access::Open)
+        // Without a login nobody has a role, so roles leave nothing for a token to guard. Behind a proxy, the
+        // token keeps the records from everybody whom the proxy lets in.
+        if self.has_roles() || !(proxy.is_some() || setup.has_credentials()?) {
+            return Ok(Access::Open);
+        }
+        Access::with_new_token().map_err(|problem| Failure::Failed(problem.message))
     }
 
     pub(super) const fn has_roles(&self) -> bool {
         self.roles.is_some()
     }
 
-    pub(super) fn roles(&self, setup: &Setup, log: &Log) -> Result<Option<Roles>, Failure> {
-        Ok(self.roles.as_deref().map(|path| Roles::read(path, setup.places(), log)).transpose()?)
+    pub(super) fn roles(&self, setup: &Setup) -> Result<Option<Roles>, Failure> {
+        Ok(self.roles.as_deref().map(|path| Roles::read(path, setup.places())).transpose()?)
     }
 }
 

@@ -41,6 +41,9 @@ pub(in crate::commands) struct PageFlags {
     /// People who may log in, on a server without SASL: NAME=PASSWORD
     #[arg(long, value_name = "FILE", requires = "ui", help_heading = HEADING, hide_short_help = true)]
     ui_users: Option<PathBuf>,
+    /// The roles in this file say who may look, see records and move
+    #[arg(long, value_name = "FILE", requires = "ui", help_heading = HEADING, hide_short_help = true)]
+    ui_roles: Option<PathBuf>,
     /// A proxy at this address provides TLS and authentication
     #[arg(long, value_name = "URL", requires = "ui", help_heading = HEADING, hide_short_help = true)]
     ui_behind_proxy: Option<Proxy>,
@@ -170,6 +173,7 @@ impl PageFlags {
             ("--tls-cert", &self.ui_tls_cert),
             ("--tls-key", &self.ui_tls_key),
             ("--users", &self.ui_users),
+            ("--roles", &self.ui_roles),
             ("--client-config", &self.ui_client_config),
         ];
         for (flag, path) in files {

@@ -85,7 +85,7 @@ mod tests {
     fn the_fix_skips_no_record_of_a_recreated_topic() {
         let mut facts = well();
         facts.groups[0].partitions = vec![partition(0, 11)];
-        let Fix::Milepost(command) = RULE.find(&facts).remove(0).fix else { panic!("no command") };
+        let command = RULE.find(&facts).remove(0).fix.command().unwrap();
         assert_eq!(command.operands, ["g", "earliest"]);
     }
 }

@@ -133,7 +133,7 @@ mod tests {
             "lost its offset 5 of t:0 and 1 more with the expiry; it has yet to read up to 10 records, of which retention has deleted 2"
         );
         assert_eq!(finding.severity, Severity::Critical);
-        assert_eq!(finding.fix, Command::new("group undo", &["gone"]).with("--event", "1").into());
+        assert_eq!(finding.fix.command(), Command::new("group undo", &["gone"]).with("--event", "1").into());
         assert_eq!(found("gone", vec![RemovedFacts { waiting_records: 0, ..removed(0) }]), None);
     }
 
@@ -152,7 +152,7 @@ mod tests {
             assert_eq!(found(group, vec![removed.clone()]), None);
             let finding = found(group, vec![RemovedFacts { has_reader: true, ..removed }]).unwrap();
             assert_eq!(
-                finding.fix,
+                finding.fix.command(),
                 Command::new("group undo", &[group]).with("--event", "1").flag("--live").into()
             );
         }
@@ -178,10 +178,7 @@ mod tests {
             facts.removed.insert("g".to_owned(), vec![deleted]);
             let [finding] = &crate::examine(&facts)[..] else { panic!("{:?}", crate::examine(&facts)) };
             assert_eq!(finding.severity, Severity::Notice);
-            assert!(
-                !matches!(&finding.fix, Fix::Milepost(command) if command.name != "group reset"),
-                "{finding:?}"
-            );
+            assert!(finding.fix.command().is_none_or(|command| command.name == "group reset"), "{finding:?}");
         }
     }
 
@@ -195,20 +192,29 @@ mod tests {
         };
         let replaying = RemovedFacts { waiting_records: 0, repeated_records: 3, ..removed(0) };
         assert!(matches!(fix(vec![replaying.clone()]), Fix::ByHand(_)));
-        assert_eq!(fix(vec![replaying, removed(1)]), Command::new("group undelete", &["gone"]).into());
+        assert_eq!(
+            fix(vec![replaying, removed(1)]).command(),
+            Command::new("group undelete", &["gone"]).into()
+        );
     }
 
     #[test]
     fn the_fix_is_live_while_members_read_other_topics() {
         let fix = found("g", vec![removed(0)]).unwrap().fix;
-        assert_eq!(fix, Command::new("group undo", &["g"]).with("--event", "1").flag("--live").into());
+        assert_eq!(
+            fix.command(),
+            Command::new("group undo", &["g"]).with("--event", "1").flag("--live").into()
+        );
     }
 
     #[test]
     fn one_command_restores_the_offsets_of_several_deletions() {
         let later = RemovedFacts { event: "2".to_owned(), is_deletion: true, ..removed(1) };
         assert_eq!(
-            found("gone", vec![RemovedFacts { is_deletion: true, ..removed(0) }, later]).unwrap().fix,
+            found("gone", vec![RemovedFacts { is_deletion: true, ..removed(0) }, later])
+                .unwrap()
+                .fix
+                .command(),
             Command::new("group undelete", &["gone"]).into()
         );
     }

@@ -398,8 +398,8 @@ mod tests {
         assert_eq!(examine_positions(facts.groups[0].clone()), found[..1]);
         assert_eq!(found[0].subject.group.as_deref(), Some("g"));
         assert_eq!(
-            found[0].fix,
-            Fix::from(
+            found[0].fix.command(),
+            Some(
                 Command::new("group reset", &["g", "earliest"])
                     .with_topic("t:2")
                     .with("--if-at", "invalid")

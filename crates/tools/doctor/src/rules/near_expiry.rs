@@ -124,11 +124,9 @@ mod tests {
             group.partitions[0].commits.as_mut().unwrap().last = Timestamp(NOW.0 - 7 * DAY_MS);
             RULE.find(&facts).remove(0).fix
         };
-        let again = Command::new("group reset", &["g", "+0"])
-            .flag("--keep-metadata")
-            .flag("--all-topics")
-            .flag("--renew");
-        let again = Fix::from(again);
+        let command = Command::new("group reset", &["g", "+0"]).flag("--keep-metadata").flag("--all-topics");
+        let again = Fix::from(moves::renew("g"));
+        assert_eq!(again.command(), Some(command.flag("--renew")));
         assert_eq!(fix(GroupKind::OffsetsOnly), again);
         assert_eq!(fix(GroupKind::Consumer), again);
         assert_eq!(fix(GroupKind::Classic), again);

@@ -7,7 +7,7 @@ use milepost_model::{Offset, PartitionIndex};
 
 use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, Log, PartitionFacts, SkipFacts};
-use crate::finding::{Command, Extent, Fix, Severity};
+use crate::finding::{Command, Extent, Fix, Move, Severity};
 use crate::info::{Need, RuleInfo};
 use crate::moves;
 use crate::time::moment;
@@ -230,7 +230,7 @@ fn continuing_loss(mut steps: Vec<Hit>, overtakings: usize) -> Option<Hit> {
 fn fixes<'a>(
     group: &str,
     skips: impl Iterator<Item = &'a Skip<'a>>,
-) -> BTreeMap<(&'a str, PartitionIndex), Command> {
+) -> BTreeMap<(&'a str, PartitionIndex), Move> {
     let mut recoverable: Vec<&SkipFacts> = Vec::new();
     for skip in skips {
         let first = skip.first_remaining().unwrap_or(skip.facts.offsets.start);
@@ -259,7 +259,7 @@ fn fixes<'a>(
 
 /// Describes one skip. `go_back` is the command that returns to the oldest remaining records of its
 /// partition.
-fn hit(group: &GroupFacts, skip: &Skip<'_>, total: &EventTotal, go_back: Option<&Command>) -> Hit {
+fn hit(group: &GroupFacts, skip: &Skip<'_>, total: &EventTotal, go_back: Option<&Move>) -> Hit {
     let facts = &skip.facts;
     let read = read_command(skip);
     // Without these flags, the command would also end the findings about skips that an undo can repair.
@@ -433,7 +433,7 @@ mod tests {
         assert!(found[0].message.contains("(offsets 1 to 4; 10 in all 2 partitions)"), "{found:?}");
         assert!(found[1].message.ends_with("whether they still exist is unknown"), "{found:?}");
         assert_eq!(
-            found[0].fix,
+            found[0].fix.command(),
             Command::new("group undo", &["g"]).with("--event", "1").flag("--live").into()
         );
         let read =
@@ -465,11 +465,8 @@ mod tests {
             facts.groups[0].skips = skips;
             RULE.find(&facts).into_iter().map(|finding| finding.fix).collect::<Vec<_>>()
         };
-        let undo = |event, name| {
-            Fix::from(
-                Command::new("group undo", &["g"]).with("--event", event).with_topic(name).flag("--live"),
-            )
-        };
+        let undo =
+            |event, name| Fix::from(Move { is_live: true, ..moves::undo("g", event).with_topic(name) });
         let later = SkipFacts { event: "2".to_owned(), ..skip(6, 9) };
         let other = SkipFacts { partition: PartitionIndex(1), ..later.clone() };
         assert_eq!(
@@ -493,7 +490,7 @@ mod tests {
         assert!(matches!(&found[0].fix, Fix::ByHand(advice) if advice.starts_with("print the record")));
         assert!(found[0].read.is_some());
         assert_eq!(
-            found[1].fix,
+            found[1].fix.command(),
             Command::new("group undo", &["g"]).with("--event", "2").flag("--live").into()
         );
     }
@@ -501,7 +498,7 @@ mod tests {
     #[test]
     fn a_single_record_is_undone_with_a_larger_event() {
         let beside = SkipFacts { partition: PartitionIndex(1), ..skip(3, 9) };
-        assert!(matches!(findings_of(vec![skip(3, 4), beside])[0].fix, Fix::Milepost(_)));
+        assert!(matches!(findings_of(vec![skip(3, 4), beside])[0].fix, Fix::Move(_)));
     }
 
     #[test]

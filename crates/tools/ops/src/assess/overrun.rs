@@ -1,6 +1,6 @@
 //! How a committed offset came to be beyond the end of its log. One poll cannot tell, but two can.
 
-use milepost_doctor::{Finding, Fix};
+use milepost_doctor::{Finding, Fix, MoveKind};
 use serde::{Deserialize, Serialize};
 
 use super::observation::LaneObservation;
@@ -46,8 +46,8 @@ impl Overrun {
                      committed an offset that is not from this log; stop that, then move each such partition back"
                 );
                 // A reset to earliest would repeat all that the group has read.
-                if let Fix::Milepost(reset) = &mut finding.fix
-                    && let [_group, target] = &mut reset.operands[..]
+                if let Fix::Move(reset) = &mut finding.fix
+                    && let MoveKind::Reset(target) = &mut reset.kind
                 {
                     *target = from.to_string();
                 }

@@ -588,7 +588,7 @@ pub(super) fn refuse_outdated<'a>(
     let now = gather::committed(group);
     match shown.find(|(partition, old)| now.get(*partition) != *old) {
         Some((partition, _)) => Err(Error::Failed(format!(
-            "nothing was changed: {} {partition} has moved since the plan; run the command again",
+            "nothing was changed: {} {partition} has moved since the plan; make a new plan",
             shown_name(&group.group)
         ))),
         None => Ok(()),

@@ -427,7 +427,7 @@ impl Prepared {
     ) -> State {
         // The person gets the undo before the write, in case this program is killed during it.
         if let Some(undo) = &report.undo {
-            notify(Notice::Undo(undo.clone()));
+            notify(Notice::Undo { snapshot: operation.id.clone(), command: undo.clone() });
         }
         self.steps.write(notify);
 

@@ -57,8 +57,13 @@ pub struct PlanDocument {
 /// What a person must know before a write, in case the program is killed during it. Each has a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The command that restores the snapshot.
-    Undo(String),
+    /// A snapshot is saved.
+    Undo {
+        /// The name of the snapshot.
+        snapshot: String,
+        /// The command that restores it.
+        command: String,
+    },
     /// The command that releases the keeper that is about to be made.
     Keeper(String),
 }
@@ -74,7 +79,7 @@ impl Notice {
 impl std::fmt::Display for Notice {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Undo(command) => write!(f, "undo: {}", Self::for_people(command)),
+            Self::Undo { command, .. } => write!(f, "undo: {}", Self::for_people(command)),
             Self::Keeper(command) => {
                 write!(f, "release the keeper when you no longer need the undo: {command}")
             }

@@ -26,6 +26,7 @@ impl FixFlags {
     /// Returns a fix as a command line, or in words if milepost has no command for it.
     pub fn fix(&self, fix: &Fix) -> String {
         match fix {
+            Fix::Move(change) => self.command(&change.command()),
             Fix::Milepost(command) => self.command(command),
             Fix::ByHand(words) => words.clone(),
         }

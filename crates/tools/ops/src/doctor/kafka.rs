@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Options, servers};
 use milepost_doctor::{
-    AddedPartition, EXPIRES_AT_STOP, Finding, Fix, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity,
-    TOPIC_DELETED, examine, examine_store, is_about_position,
+    AddedPartition, EXPIRES_AT_STOP, Finding, Fix, GroupFacts, LOST_OFFSETS, MoveKind, PARTLY_COMMITTED,
+    Severity, TOPIC_DELETED, examine, examine_store, is_about_position,
 };
 use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
 use milepost_kafka_admin::{Cause, Reason, counted, few, truncation};
@@ -351,8 +351,7 @@ fn findings(
     rule_findings.extend(about_growth);
     // The assessment reports a position outside its log, once a second look has confirmed it.
     let about_positions = rule_findings.extract_if(.., |finding| is_about_position(finding.rule));
-    let is_undo =
-        |finding: &Finding| matches!(&finding.fix, Fix::Milepost(command) if command.name == "group undo");
+    let is_undo = |finding: &Finding| matches!(&finding.fix, Fix::Move(change) if matches!(change.kind, MoveKind::Undo(_)));
     let undos: Vec<_> = about_positions.filter(is_undo).collect();
 
     let is_kept = |finding: &Finding| {

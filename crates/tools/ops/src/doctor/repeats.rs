@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use milepost_doctor::{Facts, Finding, Fix, GroupFacts, Log, Position};
+use milepost_doctor::{Facts, Finding, Fix, GroupFacts, Log, MoveKind, Position};
 use milepost_history::{Event, History, Place, Timeline};
 use milepost_kafka_admin::recorded::undo::{repeats_since_look, way_back};
 use milepost_kafka_admin::{TopicFilter, counted, is_selected};
 
-/// The command of a fix that takes an event back.
+/// A fix that takes an event back.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Undo {
     group: String,
@@ -23,15 +23,13 @@ struct Undo {
 
 impl Undo {
     fn in_fix(fix: &Fix) -> Option<Self> {
-        let Fix::Milepost(command) = fix else { return None };
-        if !matches!(command.name, "group undo" | "group undelete") {
-            return None;
-        }
-        Some(Self {
-            group: command.operands.first()?.clone(),
-            event: command.values("--event").next().map(str::to_owned),
-            topics: command.values("--topic").map(str::to_owned).collect(),
-        })
+        let Fix::Move(change) = fix else { return None };
+        let event = match &change.kind {
+            MoveKind::Undo(event) => Some(event.clone()),
+            MoveKind::Undelete => None,
+            MoveKind::Reset(_) | MoveKind::Renew => return None,
+        };
+        Some(Self { group: change.groups.first()?.clone(), event, topics: change.topics.clone() })
     }
 }
 

@@ -43,10 +43,14 @@ pub struct Query<'a> {
     pub group: &'a str,
     /// If this is not empty, only these topics or partitions are read.
     pub topics: &'a [TopicFilter],
-    /// The number of offsets before the committed one.
+    /// The offset around which to read; by default the committed one.
+    pub centre: Option<Offset>,
+    /// The number of offsets before the centre.
     pub before: i64,
-    /// The number of offsets from the committed one on.
+    /// The number of offsets from the centre on.
     pub after: i64,
+    /// Whether to add the record that does not decode like its neighbours, if it lies further ahead.
+    pub adds_unusual: bool,
     /// Whether notes explain what a table cannot show.
     pub is_for_people: bool,
     /// Whether to ask the history what became of the records before the committed offset.
@@ -112,12 +116,16 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
     let mut document = GroupPeek::new(name, Vec::new(), &errors);
     for (partition, mut excerpt) in excerpts {
         let unusual = shapes.get(&partition).and_then(|values| first_unusual(values, excerpt.position));
-        if query.is_for_people {
+        if query.adds_unusual
+            && let Some((offset, _)) = &unusual
+        {
+            excerpt.include(&mut cluster, &partition, *offset)?;
+        }
+        if query.is_for_people && query.centre.is_none() {
             if let Some(note) = excerpt.outside_log_note(&partition) {
                 session.note(&note);
             }
             if let Some((offset, difference)) = &unusual {
-                excerpt.include(&mut cluster, &partition, *offset)?;
                 let topic = quote::flag("--topic", &partition.to_string());
                 let flags =
                     format!("{topic} --offset {offset}{}{}", group.begin_flag(), session.cluster_flags());
@@ -216,7 +224,7 @@ fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicParti
         match &facts.log {
             Ok(log) => {
                 let position = facts.position.next().unwrap_or(log.start.offset);
-                let window = window(position, log, query.before, query.after);
+                let window = window(query.centre.unwrap_or(position), log, query.before, query.after);
                 let excerpt = Excerpt {
                     position,
                     is_committed,
@@ -315,8 +323,11 @@ impl Excerpt {
         decoder: &mut Decoder,
     ) -> Partition {
         // The committed offset itself may have no record, as after compaction.
-        let next_offset =
+        let mut next_offset =
             self.records.iter().map(|record| record.offset).find(|offset| *offset >= self.position);
+        if self.window.from > self.position.max(self.log.start.offset) {
+            next_offset = None;
+        }
 
         let mut records = Vec::new();
         for record in self.records {

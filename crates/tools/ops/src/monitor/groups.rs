@@ -14,6 +14,9 @@ use super::loss::{self, PartitionLoss};
 use super::retentions::{Retention, Retentions};
 use crate::monitor::status::{Bound, CatchUp, Lag, Lane, Measured, Member, Point, ReaderStatus, When, Why};
 
+/// How many characters at the end of a member id tell it from the others.
+const MEMBER_TAG_CHARS: usize = 8;
+
 /// The most characters of a commit's metadata that a lane keeps.
 const METADATA_CHARS_MAX: usize = 200;
 /// The most ranges of finished records that a lane keeps.
@@ -243,5 +246,13 @@ pub fn lane_name(partition: &TopicPartition) -> String {
 pub fn member(member: &groups::MemberDescription) -> Member {
     // Kafka reports a host as "/10.0.0.7".
     let host = Some(member.host.trim_start_matches('/').to_owned());
-    Member { client: member.client_id.clone(), host, lanes: member.assigned.iter().map(lane_name).collect() }
+    // A member id begins with the client id, and ends with random characters.
+    let tag_start = member.member_id.char_indices().nth_back(MEMBER_TAG_CHARS - 1).map_or(0, |(at, _)| at);
+    let tag = member.instance_id.clone().unwrap_or_else(|| format!("…{}", &member.member_id[tag_start..]));
+    Member {
+        client: member.client_id.clone(),
+        host,
+        tag: Some(tag),
+        lanes: member.assigned.iter().map(lane_name).collect(),
+    }
 }

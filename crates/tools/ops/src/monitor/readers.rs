@@ -110,7 +110,7 @@ fn status(reader: &Reader, earlier: Option<Earlier<'_>>, now_ms: i64) -> ReaderS
         if keeper::creation_time(&reader.address).is_some() { "keeper" } else { reader.activity.name() };
     let members = match &reader.activity {
         Activity::Active(client) => {
-            Some(vec![Member { client: client.clone(), host: None, lanes: Vec::new() }])
+            Some(vec![Member { client: client.clone(), host: None, tag: None, lanes: Vec::new() }])
         }
         Activity::Idle | Activity::Absent => Some(Vec::new()),
         Activity::SeemsIdle | Activity::Unknown(_) => None,

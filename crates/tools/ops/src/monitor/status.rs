@@ -364,6 +364,9 @@ pub struct Member {
     pub client: String,
     /// The host from which the member connects.
     pub host: Option<String>,
+    /// A short text that tells the member from others with the same client id and host.
+    #[serde(skip)]
+    pub tag: Option<String>,
     /// The names of the member's lanes.
     pub lanes: Vec<String>,
 }

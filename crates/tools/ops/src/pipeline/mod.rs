@@ -187,6 +187,23 @@ impl Pipeline {
         self.session.with_bootstrap(None).cluster_flags()
     }
 
+    /// Whether milepost may log in at an address in another system than Kafka. Any doubt counts as a login.
+    pub fn has_credentials(&self, address: &Address) -> Result<bool, Problem> {
+        // These systems also find a login by themselves: in a file, in the account or in the cloud.
+        const WITH_IMPLICIT_LOGIN: [&str; 2] = ["postgres", "kinesis"];
+        const SECRETS: [&str; 8] = ["user", "password", "token", "creds", "nkey", "cert", "key", "jwt"];
+
+        let system = System::for_address(address)?;
+        let is_given = |name: &str| {
+            let variable = format!("{}_{name}", system.name).to_uppercase();
+            address.option(name).is_some() || self.session.environment.get(&variable).is_some()
+        };
+        Ok(WITH_IMPLICIT_LOGIN.contains(&system.name)
+            || address.user.is_some()
+            || !self.settings_for(system).is_empty()
+            || SECRETS.into_iter().any(is_given))
+    }
+
     /// Opens an adapter for an address, which need not be one of the pipeline's own.
     pub fn open(&self, address: &Address) -> Result<Box<dyn Adapter>, Problem> {
         let system = System::for_address(address)?;

@@ -5,7 +5,7 @@
 //! expire, has put the old offset back.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
@@ -88,41 +88,45 @@ impl Accepted {
 
 /// What an acknowledgement accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Accepts {
-    /// Events, and the risk in new partitions.
+pub enum Accepts<'a> {
+    /// Skips, lost offsets, overwritten moves, gaps, and the risk in new partitions.
     All,
-    /// Skips, lost offsets, overwritten moves and gaps.
-    Events,
+    /// Only the lost offsets.
+    LostOffsets,
+    /// Only the moves that a renewal has overwritten.
+    OverwrittenMoves,
     /// The risk in new partitions.
     NewPartitions,
+    /// Only the skips that overlap these offsets of their partition.
+    SkipsIn(&'a [(Place, Range<Offset>)]),
     /// Only the skips of this event.
     SkipsOf(EventId),
     /// Only the skips whose records retention has deleted.
     DeletedSkips,
 }
 
-impl Accepts {
+impl Accepts<'_> {
     fn takes_skip(self, skip: &Skip<'_>, group: &GroupFacts) -> bool {
         match self {
             Self::SkipsOf(id) => skip.event.id() == id,
+            Self::SkipsIn(shown) => shown.iter().any(|(place, offsets)| {
+                place == skip.place && offsets.start < skip.offsets.end && skip.offsets.start < offsets.end
+            }),
             Self::DeletedSkips => {
                 let facts = group.partitions.iter().find(|facts| facts.partition == *skip.place);
                 let log = facts.and_then(|facts| facts.log.as_ref().ok());
                 log.is_some_and(|log| skip.offsets.end <= log.start.offset)
             }
-            Self::All | Self::Events | Self::NewPartitions => true,
+            Self::All | Self::NewPartitions => true,
+            Self::LostOffsets | Self::OverwrittenMoves => false,
         }
-    }
-
-    const fn takes_only_skips(self) -> bool {
-        matches!(self, Self::SkipsOf(_) | Self::DeletedSkips)
     }
 }
 
 /// Ends the findings about the skips, lost offsets, overwritten moves and gaps of a group, and moves nothing.
 /// Returns a sentence for each thing that was acknowledged.
 pub fn acknowledge(
-    accepts: Accepts,
+    accepts: Accepts<'_>,
     session: &Session,
     group: &str,
     topics: &[TopicFilter],
@@ -157,11 +161,11 @@ pub fn acknowledge(
         return Err(absence.into());
     }
 
-    if accepts.takes_only_skips() {
+    if !matches!(accepts, Accepts::All | Accepts::LostOffsets) {
         accepted.clear();
     }
     accepted.extend(skips.iter().filter(|skip| accepts.takes_skip(skip, &facts)).map(Accepted::skip));
-    if !accepts.takes_only_skips() {
+    if matches!(accepts, Accepts::All | Accepts::OverwrittenMoves) {
         let overwritten = overwritten::find(session, &mut cluster, &found.history, |other| other == group)?;
         accepted.extend(overwritten.iter().map(Accepted::overwritten));
     }
@@ -174,7 +178,7 @@ pub fn acknowledge(
 
     // A gap may hide a skip in any topic, so only an acknowledgement of all topics covers it.
     let mut gaps = Vec::new();
-    if topics.is_empty() && matches!(accepts, Accepts::All | Accepts::Events) {
+    if topics.is_empty() && accepts == Accepts::All {
         gaps.extend(found.open_gaps(group, now));
     }
     accepted.retain(|accepted| is_selected(topics, &accepted.range.place));
@@ -230,16 +234,12 @@ pub fn acknowledge(
 }
 
 /// The first commit in a new partition may be among the events too, as a possible skip.
-fn choose(accepts: Accepts, mut events: Vec<Accepted>, added: &[AddedPartition]) -> Vec<Accepted> {
+fn choose(accepts: Accepts<'_>, mut events: Vec<Accepted>, added: &[AddedPartition]) -> Vec<Accepted> {
     let is_in_added = |event: &Accepted| added.iter().any(|added| is_start_of(&event.range, added));
     match accepts {
         Accepts::All => {}
-        Accepts::SkipsOf(_) | Accepts::DeletedSkips => return events,
         Accepts::NewPartitions => events.retain(|event| event.is_unverified && is_in_added(event)),
-        Accepts::Events => {
-            events.retain(|event| !event.is_unverified || !is_in_added(event));
-            return events;
-        }
+        _ => return events,
     }
     for added in added {
         if !events.iter().any(|event| is_start_of(&event.range, added)) {
@@ -369,10 +369,10 @@ mod tests {
             has_begun: true,
         }];
         for (accepts, expected) in
-            [(Accepts::All, &[5, 9][..]), (Accepts::Events, &[5]), (Accepts::NewPartitions, &[9])]
+            [(Accepts::All, &[5, 9][..]), (Accepts::LostOffsets, &[5]), (Accepts::NewPartitions, &[9])]
         {
             let lost = Accepted::offset(Place::new("refunds", PartitionIndex(0)), Offset(5), time, "lost");
-            let chosen = choose(accepts, vec![lost, Accepted::added(&added[0])], &added);
+            let chosen = choose(accepts, vec![lost], &added);
             assert_eq!(chosen.iter().map(|accepted| accepted.range.to.0).collect::<Vec<_>>(), expected);
         }
     }

@@ -131,6 +131,6 @@ pub(super) fn check_unchanged(plan: &Plan, reader: Option<&Reader>) -> Result<()
         return Ok(());
     }
     Err(Problem::other(
-        "the subscription has moved or got a consumer since the plan; stop its consumers, and run the command again",
+        "the subscription has moved or got a consumer since the plan; stop its consumers, and make a new plan",
     ))
 }

@@ -7,8 +7,7 @@
 //!
 //! - It does not show an offset history that is stored in a local folder, or the operation log, which lists
 //!   past changes.
-//! - The Undo button reverts only changes from the current session. Older ones need `milepost group snapshot
-//!   restore`.
+//! - The Undo button reverts only the person's own changes on this page.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -87,7 +86,7 @@ fn try_mechanisms(setup: &Arc<Setup>, mechanisms: &[String], user: &User) -> Res
         match principal.connect(0) {
             Ok(_) => return Ok(principal),
             // The user may have a password for only one of the mechanisms.
-            Err(problem) if problem.is_denied => {}
+            Err(problem) if problem.is_denied() => {}
             Err(problem) => return Err(problem),
         }
     }

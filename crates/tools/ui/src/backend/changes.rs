@@ -5,34 +5,45 @@
 
 use std::time::Duration;
 
-use milepost_kafka_admin::Target;
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Deletion, Unchanged};
+use milepost_kafka_admin::{Target, TopicFilter};
 use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
 use milepost_ops::select::Selection;
 use milepost_ops::{Code, Error, Remark, Session, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
-use super::topics;
+use super::{records, topics};
 use crate::change_request::{Begin, Delete};
-use crate::{Apply, Change, ChangeRequest, Problem, Reach};
+use crate::{Apply, Cause, Change, ChangeRequest, Grant, Problem, Reach};
 
-/// A browser waits for the result, so the page watches a live move for less time than a command.
+/// A person waits for the result, so the page watches a live move for less time than a command.
 const WATCH: Duration = Duration::from_secs(15);
 
 /// Plans the change that a person asks for.
 ///
-/// Returns the description of the plan. If `may_apply` is set and nothing speaks against the plan, it also
+/// Returns the description of the plan. If the grant allows it and nothing speaks against the plan, it also
 /// returns the function that applies the plan. A failure of the planning is part of the description; only an
 /// invalid request is an error.
 pub(super) fn plan(
     mut subject: Subject,
     asked: &ChangeRequest,
-    reach: Reach,
-    may_apply: bool,
+    grant: &Grant,
 ) -> Result<(Change, Option<Apply>), Problem> {
-    let lanes = topics::named_by(&subject, asked, reach)?;
+    let Grant { reach, may_apply, .. } = *grant;
+    check_grant(&subject, asked, grant)?;
+
+    let mut lanes = topics::named_by(&subject, asked, reach)?;
+    if reach == Reach::Limited && subject.is_group() {
+        let own_topics = topics::own_topics(&subject, asked)?;
+        if asked.lane.is_none() {
+            lanes.retain(|topic| own_topics.contains(topic));
+        }
+        subject.session.writable_topics = Some(own_topics);
+        refuse_new_topics(&subject.session, lanes.iter().map(String::as_str))?;
+    }
+
     // A change has the client id of the commands, by which the server knows that a person has confirmed it.
     subject.session.identity.client_id = None;
     let request = ops_request(&subject, asked, &lanes, reach)?;
@@ -45,18 +56,56 @@ pub(super) fn plan(
 
     let Ok(Some(prepared)) = prepared else { return Ok((change, None)) };
     let command = change.command.clone();
-    let asked = asked.clone();
-    let on_click: Apply = Box::new(move |approval| {
+    let on_click: Apply = Box::new(move |approval, on_snapshot| {
         let mut applied = Change { command, ..Change::default() };
-        let result = apply(&subject.session, prepared, approval, &mut applied);
-        if matches!(&result, Err(Error::Refused(refusal)) if refusal.code == Code::Outdated) {
-            applied.outdated = Some(asked);
-        }
+        let result = apply(&subject.session, prepared, approval, on_snapshot, &mut applied);
+        applied.is_outdated =
+            matches!(&result, Err(Error::Refused(refusal)) if refusal.code == Code::Outdated);
         applied.error = result.err().map(|error| error.to_string());
         applied.notes = take_notes(&subject, &applied);
         applied
     });
     Ok((change, Some(on_click)))
+}
+
+/// Refuses a request that would show records or a snapshot which the person may not see.
+fn check_grant(subject: &Subject, asked: &ChangeRequest, grant: &Grant) -> Result<(), Problem> {
+    // No ACL or role guards a snapshot.
+    let may_see_everything = subject.session.identity.login.is_none() && grant.reach == Reach::Everything;
+    if let Some(snapshot) = &asked.snapshot
+        && !may_see_everything
+        && !grant.is_own_snapshot
+    {
+        return Err(forbidden_target(snapshot));
+    }
+
+    if asked.skip.is_none() {
+        return Ok(());
+    }
+    let Some(permit) = &grant.records else {
+        return Err(Problem::with_cause(Cause::Forbidden, "a skip needs the right to see records"));
+    };
+    if subject.is_group() {
+        // Without a partition, the planner would look for the record in all topics.
+        let lane =
+            asked.lane.as_deref().ok_or_else(|| Problem::invalid("a skip needs lane=TOPIC:PARTITION"))?;
+        records::permitted_lane(subject, permit, lane)?;
+    }
+    Ok(())
+}
+
+/// Refuses lanes outside the topics to which a limited reach confines the session.
+fn refuse_new_topics<'a>(session: &Session, lanes: impl Iterator<Item = &'a str>) -> Result<(), Error> {
+    let Some(own_topics) = &session.writable_topics else { return Ok(()) };
+    for lane in lanes {
+        let TopicFilter { topic, .. } = lane.parse().map_err(Error::Usage)?;
+        if !own_topics.contains(&topic) {
+            return Err(Error::Failed(format!(
+                "the group has no offset in the topic {topic:?}, and your roles add none; choose one of its topics"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Makes the plan, and describes it in `change`. Returns the plan only if it may be applied.
@@ -68,9 +117,13 @@ fn prepare(
     change: &mut Change,
 ) -> Result<Option<Prepared>, Error> {
     let mut prepared = change::plan(session, request, options)?;
+    // A plan also gives offsets to partitions that the request does not name.
+    let subjects = prepared.subjects();
+    let written = subjects.iter().flat_map(|subject| &subject.lanes).filter(|lane| lane.to.is_some());
+    refuse_new_topics(session, written.map(|lane| lane.lane.as_str()))?;
     describe(session, &mut prepared, change)?;
 
-    let is_applicable = may_apply && !prepared.subjects().is_empty() && prepared.refusals().is_empty();
+    let is_applicable = may_apply && !subjects.is_empty() && prepared.refusals().is_empty();
     if !is_applicable {
         session.fail(prepared.errors())?;
         return Ok(None);
@@ -124,12 +177,13 @@ fn apply(
     session: &Session,
     prepared: Prepared,
     approval: Approval,
+    on_snapshot: &dyn Fn(&str),
     change: &mut Change,
 ) -> Result<(), Error> {
     let outcome = prepared.apply(approval, &mut |notice| match notice {
         Notice::Keeper(_) => session.reporter.note(&notice.to_string()),
         // The report of the outcome has the command for the undo too.
-        Notice::Undo(_) => {}
+        Notice::Undo { snapshot, .. } => on_snapshot(&snapshot),
     })?;
 
     let report = outcome.report;
@@ -237,8 +291,7 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Re
         Begin::Earliest => change::Begin::Earliest,
         Begin::Latest => change::Begin::Latest,
     });
-    // A skip is always planned as a live move.
-    if asked.live || asked.skip.is_some() {
+    if asked.is_live() {
         options.live = Some(change::Live::new(Some(WATCH), change::MissingMembers::default()));
     }
 
@@ -347,8 +400,8 @@ fn check_target(session: &Session, text: &str, reach: Reach) -> Result<(), Probl
 }
 
 /// The refusal of a target that may have the offsets of other people's groups.
-pub(super) fn forbidden_target(text: &str) -> Problem {
+fn forbidden_target(text: &str) -> Problem {
     Problem::new(format!(
-        "invalid target {text:?}: it may have offsets that you may not see; use the command line"
+        "invalid target {text:?}: it may have offsets that you may not see; go back to a time or an event instead"
     ))
 }

@@ -3,9 +3,8 @@
 
 use milepost_ops::documents::Groups;
 use milepost_ops::documents::group_describe::GroupDescribe;
-use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::documents::positions::{Reader, Readers};
-use milepost_ops::inspect::{self, describe, history, peek};
+use milepost_ops::inspect::{self, describe, history};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::select::Selection;
 use milepost_ops::{Error, doctor, forecast, recorded};
@@ -14,9 +13,6 @@ use serde_json::{Value, json};
 
 use super::setup::Subject;
 use crate::{Document, Problem};
-
-/// The most bytes of keys and values that the page keeps for one view.
-const RECORDS_BYTES_MAX: usize = 32 << 20;
 
 /// Returns what a command prints about the reader with `--format json`.
 pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Problem> {
@@ -51,7 +47,6 @@ pub(super) fn read(subject: &Subject, document: &Document) -> Result<Value, Prob
             let forecast = forecast::for_group(session, &subject.name, None, &[])?;
             Ok(json!(forecast.document))
         }
-        (Document::Peek(lane), _) => Ok(json!(records(subject, lane.as_deref(), true)?)),
         (Document::Doctor, _) => {
             let query = doctor::Query { selection, ..doctor::Query::default() };
             Ok(json!(doctor::examine(session, &query)?.document()))
@@ -74,28 +69,4 @@ fn describe_reader(subject: &Subject, address: &Address) -> Result<Value, Proble
     let poll = Poller::new(&pipeline)?.poll(Effort::Thorough)?;
     let readers = poll.readers().map(|(system, reader)| Reader::new(system, reader)).collect();
     Ok(json!(Readers::new(&poll, readers)))
-}
-
-/// Reads the records around the group's position, in one partition or in all. A view has the history in its
-/// story, and need not read it again.
-pub(super) fn records(
-    subject: &Subject,
-    lane: Option<&str>,
-    reads_history: bool,
-) -> Result<GroupPeek, Problem> {
-    let topic_filter = lane.map(str::parse).transpose().map_err(Problem::new)?;
-    let query = peek::Query {
-        group: &subject.name,
-        topics: topic_filter.as_slice(),
-        before: peek::BEFORE,
-        after: peek::AFTER,
-        reads_history,
-        is_for_people: false,
-    };
-
-    let (document, _) = peek::peek(&subject.session, &query)?;
-    if document.size_bytes() > RECORDS_BYTES_MAX {
-        return Err(Problem::new("the answer is too large for the web UI; use the command line"));
-    }
-    Ok(document)
 }

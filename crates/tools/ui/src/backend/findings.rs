@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use milepost_doctor::{self as doctor, Fix, over_time};
+use milepost_doctor::{self as doctor, Fix, MoveKind, over_time};
 use milepost_ops::doctor::FixFlags;
 use milepost_ops::monitor::reader_name;
 use milepost_positions::Address;
@@ -132,35 +132,26 @@ fn is_certain_loss(found: &doctor::Finding) -> bool {
 /// Translates the fix of a finding into a change that the page can plan.
 /// Returns `None` unless the page would do exactly what the command does, and to the finding's own reader.
 fn fix_as_request(found: &doctor::Finding) -> Option<ChangeRequest> {
-    let Fix::Milepost(command) = &found.fix else { return None };
-    let (reader, other_operands) = command.operands.split_first()?;
-    if Some(reader) != found.subject.group.as_ref() {
+    let Fix::Move(change) = &found.fix else { return None };
+    let is_own_reader = change.groups.iter().eq(&found.subject.group);
+    // A request has room for only one lane, and for no time since which a move counts as done.
+    if !is_own_reader || change.topics.len() > 1 || change.once_since.is_some() {
         return None;
     }
 
-    let mut request = ChangeRequest::default();
-    match (command.name, other_operands) {
-        ("group reset", [target]) => request.target = Some(target.clone()),
-        ("group undo", []) => {}
-        _ => return None,
+    let mut request = ChangeRequest {
+        lane: change.topics.first().cloned(),
+        live: change.is_live,
+        begin: change.begins_at_earliest.then_some(Begin::Earliest),
+        ..ChangeRequest::default()
+    };
+    if !change.if_at.is_empty() {
+        request.if_at = Some(change.if_at.join(","));
     }
-    for (flag, value) in &command.flags {
-        match *flag {
-            "--event" => request.event.clone_from(value),
-            // A request has room for only one lane.
-            "--topic" | "--lane" if request.lane.is_none() => request.lane.clone_from(value),
-            "--if-at" => request.if_at.clone_from(value),
-            "--live" => request.live = true,
-            "--begin-at" if value.as_deref() == Some("earliest") => request.begin = Some(Begin::Earliest),
-            // A request without a lane means all topics.
-            "--all-topics" => {}
-            _ => return None,
-        }
-    }
-
-    // The page plans no undo without its event.
-    if request.target.is_none() && request.event.is_none() {
-        return None;
+    match &change.kind {
+        MoveKind::Reset(target) => request.target = Some(target.clone()),
+        MoveKind::Undo(event) => request.event = Some(event.clone()),
+        MoveKind::Undelete | MoveKind::Renew => return None,
     }
     Some(request)
 }
@@ -175,8 +166,15 @@ mod tests {
     fn the_button_of_a_reset_keeps_its_condition() {
         let subject = doctor::Subject { group: Some("g".to_owned()), topic: None, partition: None };
         let mut found = over_time::STOPPED.finding(subject, String::new());
-        found.fix =
-            doctor::Command::new("group reset", &["g", "earliest"]).with("--if-at", "invalid,7").into();
+        found.fix = Fix::Move(doctor::Move {
+            groups: vec!["g".to_owned()],
+            kind: MoveKind::Reset("earliest".to_owned()),
+            topics: Vec::new(),
+            if_at: vec!["invalid".to_owned(), "7".to_owned()],
+            once_since: None,
+            is_live: false,
+            begins_at_earliest: false,
+        });
 
         let key = Key { source: 0, cluster: "eu".to_owned(), name: "g".to_owned() };
         let query = Query::for_change(&key, fix_as_request(&found).unwrap());

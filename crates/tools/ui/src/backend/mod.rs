@@ -1,6 +1,7 @@
 //! The [`crate::Backend`] of a real page: it calls `ops` with the rights of one person.
 
 mod access;
+mod acknowledgements;
 mod changes;
 mod checks;
 mod documents;
@@ -9,6 +10,7 @@ mod names;
 mod past;
 mod polling;
 mod principal;
+mod records;
 mod setup;
 mod stored_marks;
 mod topics;

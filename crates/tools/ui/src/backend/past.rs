@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_client::Cluster;
-use milepost_history::{EventKind, Evidence, GapReason, History, Tier, Took};
+use milepost_history::{Acknowledgement, EventKind, Evidence, GapReason, History, Tier, Took};
 use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, gather};
@@ -24,7 +24,7 @@ use super::setup::Subject;
 use super::traces;
 use crate::Problem;
 use crate::charts::{Charts, Jump, Period, PolledLane, Polls, Recording, Samples};
-use crate::model::{Checks, Event, Member, Rebalances, Story};
+use crate::model::{ACKNOWLEDGED, Checks, Event, Member, Rebalances, Story};
 use crate::packed_number::PackedNumber;
 
 /// The most rebalances that charts mark. They take the newest ones.
@@ -134,9 +134,10 @@ pub(super) fn charted_story(
     let alerts = std::mem::take(&mut polls.alerts);
     let first_event =
         events.iter().find(|event| event.is_marked() && event.time_ms >= period.since_ms(now.0));
+    let standing = polls.standing_lanes();
     let samples = Samples::new(recording, polls);
     let charts = Charts::new(&samples, members, period, first_event.map(|event| event.time_ms));
-    Story { events, charts, alerts, recorded_since_ms: recording.begin_ms(), ..Story::default() }
+    Story { events, charts, alerts, standing, recorded_since_ms: recording.begin_ms(), ..Story::default() }
 }
 
 /// A negative offset is no place in a log.
@@ -258,7 +259,7 @@ fn rebalances(history: &History, group: &str, period: Period, now: Timestamp) ->
     all_series.into_iter().map(with_times).collect()
 }
 
-/// Returns the newest events of a group together with the gaps in its history, the oldest first.
+/// Returns the newest events of a group together with its gaps and acknowledgements, the oldest first.
 fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp) -> Vec<Event> {
     // An unverified skip looks like ordinary use, so it does not mark its event.
     let ids_with_skips: BTreeSet<String> = history
@@ -291,9 +292,19 @@ fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp)
 
     let mut events = fold_overtakings(&newest_first);
     events.extend(history.gaps_of(group).map(gap_as_event));
+    events.extend(history.acknowledged_at(group, Timestamp(0)).map(acknowledgement_as_event));
     events.sort_by_key(|event| event.time_ms);
+    // An acknowledgement of many partitions is stored in parts.
+    events.dedup_by(|later, earlier| {
+        later.kind == ACKNOWLEDGED && later.message == earlier.message && later.time_ms == earlier.time_ms
+    });
     events.drain(..events.len().saturating_sub(EVENTS_MAX));
     events
+}
+
+fn acknowledgement_as_event(acknowledgement: &Acknowledgement) -> Event {
+    let message = format!("by {}: {}", acknowledgement.user, acknowledgement.reason);
+    Event { time_ms: acknowledgement.time.0, kind: ACKNOWLEDGED, message, id: None, has_skipped: false }
 }
 
 fn gap_as_event(gap: &milepost_history::Gap) -> Event {

@@ -18,8 +18,8 @@ use milepost_systems::{Moves, System};
 use super::findings;
 use super::setup::{Origin, POLL_TIMEOUT, Setup};
 use super::trails::GAP_MS;
-use crate::Problem;
 use crate::model::Statuses;
+use crate::{Cause, Problem};
 
 impl Setup {
     /// Makes the watcher of the cluster or address with the index `source`, for one login.
@@ -62,7 +62,8 @@ impl Setup {
     ) -> Result<Statuses, Problem> {
         let PollResult { failure, ended, readers, findings, unconfirmed, unguarded, .. } = result;
         if let Some(failure) = failure {
-            return Err(Problem { is_denied: failure.is_denied(), ..failure.into() });
+            let cause = if failure.is_denied() { Cause::Denied } else { Cause::Failed };
+            return Err(Problem { cause, ..failure.into() });
         }
         if let Some((_, why)) = readers.failed.last() {
             return Err(why.clone().into());

@@ -2,16 +2,14 @@
 //! person.
 //!
 //! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check*
-//! applies the rules of `doctor`. *Marks* are acknowledgements and silences. A person's [`Reach`] says
-//! whether their roles let a change use other topics and groups.
+//! applies the rules of `doctor`. *Marks* are acknowledgements and silences.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Clock, Cluster, Login};
-use milepost_doctor::over_time::UNCERTAIN_START;
-use milepost_doctor::{LOST_OFFSETS, OVERWRITTEN_MOVE, TOPIC_DELETED};
+use milepost_doctor::TOPIC_DELETED;
 use milepost_history::PAGE_CLIENT_ID;
 use milepost_kafka_admin::{GroupFacts, TopicFilter};
 use milepost_ops::around::{Lookout, lacks_logs};
@@ -22,7 +20,6 @@ use milepost_ops::export::Polled;
 use milepost_ops::monitor::Monitor;
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::SkipNews;
-use milepost_ops::recorded::acknowledge::{Accepts, acknowledge};
 use milepost_ops::watcher::{Settings, Watcher};
 use milepost_ops::{Identity, KeptConnection, Session};
 use milepost_positions::Address;
@@ -31,19 +28,20 @@ use serde_json::Value;
 
 use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
 use super::trails::Trails;
-use super::{changes, checks, documents, past, traces};
+use super::{acknowledgements, changes, checks, documents, past, records, traces};
 use crate::charts::Recording;
-use crate::marks::Acknowledgement;
+use crate::marks::{Acknowledgement, is_final};
 use crate::model::{
-    Acknowledged, Check, Checks, Finding, Key, Lag, Period, ReaderStatus, SKIPPED, Statuses, Story,
-    WatchedCluster, When,
+    Acknowledged, Check, Checks, Finding, Key, Lag, Period, ReaderStatus, Statuses, Story, WatchedCluster,
+    When,
 };
-use crate::{Apply, Backend, Change, ChangeRequest, Document, Marks, Problem, Reach, Silence, Traced, lock};
+use crate::{
+    Apply, Backend, Cause, Change, ChangeRequest, Document, Excerpt, Grant, Marks, Problem, RecordPermit,
+    Search, Silence, Traced, lock,
+};
 
 type FindingsByReader = BTreeMap<String, Vec<Finding>>;
 
-/// The rules whose acknowledgement is stored with the history, so that it holds for everybody.
-const RULES_ACKNOWLEDGED_IN_HISTORY: [&str; 3] = [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE];
 /// One check covers all systems but Kafka, because rules compare them. All places that ask within this time
 /// share its result.
 const SHARED_CHECK_LIFETIME: Duration = Duration::from_secs(4);
@@ -52,9 +50,6 @@ const LOOK_LIFETIME_MS: i64 = 30_000;
 /// The most groups that are checked at once because of new events in the history. The next check of all
 /// groups covers the rest.
 const CHANGED_GROUPS_MAX: usize = 500;
-/// The most snapshots that are remembered for people who may restore only the snapshots of this page's
-/// changes.
-const OWN_SNAPSHOTS_MAX: usize = 1_000;
 
 pub(super) struct Principal {
     setup: Arc<Setup>,
@@ -65,8 +60,6 @@ pub(super) struct Principal {
     places: Vec<ClusterState>,
     /// The last check of each pipeline, in the order of [`Setup::pipelines`].
     pipeline_checks: Vec<Mutex<LastCheck>>,
-    /// The snapshots that this principal's changes have saved, each with its reader, the latest last.
-    own_snapshots: Arc<Mutex<VecDeque<(String, Key)>>>,
 }
 
 /// What a principal keeps of one place between its polls and checks.
@@ -126,75 +119,28 @@ impl Principal {
                 .map(|source| ClusterState::new(setup.watcher(source, identity(login.clone()))))
                 .collect(),
             pipeline_checks: setup.pipelines.iter().map(LastCheck::new).map(Mutex::new).collect(),
-            own_snapshots: Arc::default(),
             setup,
             login,
         }
     }
 
-    /// No ACL or role guards a snapshot. So a person with a login of their own or a limited reach may restore
-    /// only the snapshots that this page has saved when it changed this reader.
-    fn may_restore(&self, snapshot: &str, key: &Key, reach: Reach) -> bool {
-        let has_profile_login = self.login.is_none();
-        if has_profile_login && reach == Reach::Everything {
-            return true;
+    /// Tells a failure from a request for a group, or a lane of it, that does not exist.
+    fn classify(&self, problem: Problem, key: &Key, lane: Option<&str>) -> Problem {
+        if problem.cause != Cause::Failed || !self.setup.places[key.source].is_kafka() {
+            return problem;
         }
-        lock(&self.own_snapshots).iter().any(|(saved, reader)| saved == snapshot && reader == key)
-    }
+        // If this read fails too, the first problem is the one to report.
+        let group =
+            self.connect(key.source).and_then(|mut cluster| past::visible_group(&mut cluster, &key.name));
+        let Ok(group) = group else { return problem };
 
-    /// Keeps a person with a limited reach from giving a group a new topic, because the page would then show
-    /// that topic's records.
-    fn check_topic(&self, key: &Key, request: &ChangeRequest, reach: Reach) -> Result<(), Problem> {
-        if reach == Reach::Everything || !self.setup.places[key.source].is_kafka() {
-            return Ok(());
+        let filter = lane.and_then(|lane| lane.parse::<TopicFilter>().ok());
+        let lacks_lane =
+            filter.is_some_and(|filter| !group.partitions.iter().any(|facts| filter.takes(&facts.partition)));
+        if group.absence().is_some() || lacks_lane {
+            return Problem { cause: Cause::NotFound, ..problem };
         }
-        let Some(lane) = &request.lane else { return Ok(()) };
-        let TopicFilter { topic, .. } = lane.parse().map_err(Problem::new)?;
-
-        let group = past::visible_group(&mut self.connect(key.source)?, &key.name)?;
-        if group.topics().contains(&topic.as_str()) {
-            return Ok(());
-        }
-        Err(Problem::new(format!(
-            "the group does not read the topic {topic:?}, and your roles add none; choose one of its topics"
-        )))
-    }
-
-    /// Checks that the person may ask for this change, and plans it.
-    fn try_to_plan(
-        &self,
-        key: &Key,
-        request: &ChangeRequest,
-        reach: Reach,
-        may_apply: bool,
-    ) -> Result<(Change, Option<Apply>), Problem> {
-        let subject = self.visible_subject(key)?;
-        if let Some(snapshot) = &request.snapshot
-            && !self.may_restore(snapshot, key, reach)
-        {
-            return Err(changes::forbidden_target(snapshot));
-        }
-        self.check_topic(key, request, reach)?;
-
-        let (change, apply) = changes::plan(subject, request, reach, may_apply)?;
-        Ok((change, apply.map(|apply| self.remember_snapshot_after(apply, key.clone()))))
-    }
-
-    /// Wraps `apply`, so that the snapshot which it saves is remembered for [`Principal::may_restore`].
-    fn remember_snapshot_after(&self, apply: Apply, key: Key) -> Apply {
-        let own_snapshots = Arc::clone(&self.own_snapshots);
-        Box::new(move |approval| {
-            let change = apply(approval);
-
-            let mut own_snapshots = lock(&own_snapshots);
-            if let Some(snapshot) = &change.snapshot {
-                own_snapshots.push_back((snapshot.clone(), key));
-            }
-            if own_snapshots.len() > OWN_SNAPSHOTS_MAX {
-                own_snapshots.pop_front();
-            }
-            change
-        })
+        problem
     }
 
     /// Like [`Principal::subject`], but fails if the cluster does not show the group to this person's login.
@@ -218,16 +164,18 @@ impl Principal {
             return Err(Problem::new("this is not a Kafka cluster"));
         };
         let connected = self.own_session(session).try_to_connect(POLL_TIMEOUT)?;
-        connected.map_err(|error| Problem {
-            is_denied: matches!(error, ClientError::Authentication { .. }),
-            ..error.into()
+        connected.map_err(|error| match error {
+            ClientError::Authentication { .. } => Problem { cause: Cause::Denied, ..error.into() },
+            other => other.into(),
         })
     }
 
     /// Returns the reader that a request names. It need not exist, but it must lie within its place.
     fn subject(&self, key: &Key) -> Result<Subject, Problem> {
         let place = &self.setup.places[key.source];
-        let outside = || Problem::new(format!("{:?} is not within {}", key.name, place.address));
+        let outside = || {
+            Problem::with_cause(Cause::NotFound, format!("{:?} is not within {}", key.name, place.address))
+        };
 
         match &self.setup.origins[key.source] {
             Origin::Kafka { group: Some(only_group), .. } if *only_group != key.name => Err(outside()),
@@ -457,29 +405,33 @@ impl Backend for Principal {
 
     fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
         documents::read(&self.visible_subject(key)?, document)
+            .map_err(|problem| self.classify(problem, key, None))
     }
 
-    fn records(&self, key: &Key, lane: &str) -> Result<GroupPeek, Problem> {
-        documents::records(&self.visible_subject(key)?, Some(lane), false)
+    fn records(&self, permit: &RecordPermit, excerpt: Excerpt<'_>) -> Result<GroupPeek, Problem> {
+        let key = permit.key();
+        let subject = self.visible_subject(key)?;
+        if !subject.is_group() {
+            return Err(Problem::invalid(
+                "the web UI shows only the records of Kafka groups; use `milepost group peek`",
+            ));
+        }
+        records::read(&subject, permit, excerpt)
+            .map_err(|problem| self.classify(problem, key, excerpt.lane()))
     }
 
-    fn trace(&self, key: &Key, lane: &str, text: &str) -> Result<Traced, Problem> {
+    fn trace(&self, permit: &RecordPermit, search: Search<'_>) -> Result<Traced, Problem> {
+        let key = permit.key();
         let subject = self.subject(key)?;
         if !subject.is_group() {
-            return Err(Problem::new("only the records of a Kafka group can be traced"));
+            return Err(Problem::invalid("only the records of a Kafka group can be traced"));
         }
         let group = past::visible_group(&mut self.connect(key.source)?, &key.name)?;
-        traces::trace(&group, &subject, lane, text)
+        traces::trace(&group, &subject, permit, search)
     }
 
-    fn plan(
-        &self,
-        key: &Key,
-        request: &ChangeRequest,
-        reach: Reach,
-        may_apply: bool,
-    ) -> (Change, Option<Apply>) {
-        match self.try_to_plan(key, request, reach, may_apply) {
+    fn plan(&self, key: &Key, request: &ChangeRequest, grant: &Grant) -> (Change, Option<Apply>) {
+        match self.visible_subject(key).and_then(|subject| changes::plan(subject, request, grant)) {
             Ok(planned) => planned,
             Err(problem) => (Change { error: Some(problem.message), ..Change::default() }, None),
         }
@@ -489,29 +441,31 @@ impl Backend for Principal {
         &self,
         source: usize,
         reader: Option<&Key>,
-        findings: &[&Finding],
+        shown: &Check,
         acknowledged: Acknowledged,
     ) -> Result<Vec<String>, Problem> {
         let place = &self.setup.places[source];
-        let subject = reader.map(|key| self.visible_subject(key)).transpose()?;
+        let Some(rule) = shown.findings.first().map(|finding| finding.rule) else { return Ok(Vec::new()) };
 
-        let is_kept_in_history = place.is_kafka()
-            && findings.iter().any(|finding| RULES_ACKNOWLEDGED_IN_HISTORY.contains(&finding.rule));
-        let user = acknowledged.user.as_deref().unwrap_or("the page");
-        let accept = |accepts, subject: &Subject, topics: &[TopicFilter]| {
-            acknowledge(accepts, &subject.session, &subject.name, topics, user, &acknowledged.reason)
-        };
-        if is_kept_in_history && let Some(subject) = &subject {
-            return Ok(accept(Accepts::Events, subject, &[])?);
+        let mut sentences = Vec::new();
+        let mut marked = shown.findings.as_slice();
+        if let Some(key) = reader {
+            let subject = self.visible_subject(key)?;
+            if subject.is_group() {
+                sentences = acknowledgements::store_in_history(&subject, rule, shown, &acknowledged)?;
+            }
+            // A mark on these findings would also hide a further skip of the same size.
+            if is_final(place, rule) {
+                marked = &[];
+            }
         }
-
-        let grown: Vec<TopicFilter> = findings.iter().copied().filter_map(grown_topic).collect();
-        let sentences = match &subject {
-            Some(subject) if !grown.is_empty() => accept(Accepts::NewPartitions, subject, &grown)?,
-            _ => Vec::new(),
-        };
-        let name = reader.map(|key| key.name.as_str());
-        self.setup.marks.acknowledge(place, name, findings, acknowledged)?;
+        self.setup.marks.acknowledge(
+            place,
+            reader.map(|key| key.name.as_str()),
+            rule,
+            marked,
+            acknowledged,
+        )?;
         Ok(sentences)
     }
 
@@ -538,12 +492,6 @@ impl Backend for Principal {
     fn metrics(&self, source: usize) -> Option<Arc<Polled>> {
         lock(&self.places[source].metrics).clone()
     }
-}
-
-/// Returns the topic of a finding about new partitions. The other findings of its rule name one partition.
-fn grown_topic(finding: &Finding) -> Option<TopicFilter> {
-    let lane: TopicFilter = finding.lane.as_deref()?.parse().ok()?;
-    (finding.rule == UNCERTAIN_START.id && lane.partitions.is_empty()).then_some(lane)
 }
 
 /// Turns the name of a reader, which is a percent-encoded path, into its address. Returns `None` if that lies

@@ -17,6 +17,7 @@ use milepost_ops::monitor::{Memory, Owner};
 use milepost_ops::pipeline::{Pipeline, Poller};
 use milepost_ops::recorded::Freshness;
 use milepost_ops::renewer::{RenewalStatus, Renewer};
+use milepost_ops::state::Files;
 use milepost_ops::unmatched::{GroupPattern, PatternCheck};
 use milepost_ops::watcher::MetricSettings;
 use milepost_ops::{Error, Identity, Notes, Session};
@@ -31,6 +32,9 @@ use crate::model::WatchedCluster;
 
 /// The default of `--timeout` for polls. It is short because the next poll tries again.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The systems in which a move can go to the first record of a time.
+const SEEKING_TIMES: [&str; 4] = ["kafka", "nats", "pulsar", "kinesis"];
 
 /// How a place is reached: as a Kafka cluster, or as an address in another system.
 pub(super) enum Origin {
@@ -83,6 +87,7 @@ fn new_place(address: String, system: &System) -> WatchedCluster {
         system: system.name,
         depth: system.path.len(),
         targets,
+        seeks_times: SEEKING_TIMES.contains(&system.name),
         recorder: None,
         renewal: RenewalStatus::default(),
     }
@@ -317,6 +322,31 @@ impl Setup {
         Ok(())
     }
 
+    /// Whether the page logs in anywhere with credentials of its own.
+    ///
+    /// # Errors
+    /// If a setting is invalid.
+    pub fn has_credentials(&self) -> Result<bool, Error> {
+        for origin in &self.origins {
+            let has_credentials = match origin {
+                Origin::Kafka { session, .. } => session.has_credentials()?,
+                Origin::Other { address, pipeline } => self.pipelines[*pipeline].has_credentials(address)?,
+            };
+            if has_credentials {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the files in which a page keeps the results of its changes.
+    ///
+    /// # Errors
+    /// If the session has no folder for them.
+    pub fn result_files(session: &Session) -> Result<Files, Error> {
+        Files::in_session(session, "applied")
+    }
+
     /// Prepares the check of the lag limits, the kept groups, and the further patterns that `patterns_for`
     /// returns for the name of a cluster.
     ///
@@ -437,5 +467,23 @@ pub(super) struct Subject {
 impl Subject {
     pub(super) const fn is_group(&self) -> bool {
         self.address.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_offers_a_time_in_the_systems_whose_targets_have_one() {
+        for system in milepost_systems::SYSTEMS {
+            let place = new_place(String::new(), system);
+            assert_eq!(
+                place.seeks_times,
+                place.targets.is_some_and(|targets| targets.contains("`@")),
+                "{}",
+                system.name
+            );
+        }
     }
 }

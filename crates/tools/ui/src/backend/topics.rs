@@ -1,17 +1,21 @@
-//! The topics in which a whole Kafka group goes back to a time.
+//! The topics of a change: those in which a whole Kafka group goes back to a time, and those to which a
+//! limited reach confines it.
 //!
 //! `--all-topics` leaves out partitions without a committed offset, and a consumer would by default skip
 //! their records. So the web UI names each topic.
 
 use std::collections::BTreeSet;
 
+use milepost_client::Cluster;
 use milepost_history::{EventKind, History, is_repartition_topic};
 use milepost_kafka_admin::{Target, collect};
 use milepost_model::Timestamp;
+use milepost_ops::Session;
 use milepost_ops::recorded::{self, OffsetsLog, Wanted};
 
 use super::past::visible_group;
 use super::setup::Subject;
+use crate::people::committed_topics;
 use crate::{ChangeRequest, Problem, Reach};
 
 /// Returns the topics or lanes that a change names. Without any, the change covers the whole reader.
@@ -56,15 +60,8 @@ fn existing_topics(subject: &Subject, since: Option<Timestamp>) -> Result<Vec<St
     let present = group.topics();
     let mut topics: BTreeSet<String> = present.iter().copied().map(str::to_owned).collect();
     if let Some(time) = since {
-        let wanted = Wanted {
-            groups: Some([subject.name.clone()].into()),
-            coarse: Some(time..time.plus_ms(1)),
-            fine: Some(time..time.plus_ms(1)),
-            offsets_log: OffsetsLog::IfNeeded,
-            ..Wanted::default()
-        };
-        let found = recorded::load(&session, &mut cluster, &wanted)?;
-        topics.extend(recorded_topics(&found.history, &subject.name, time));
+        let history = history_at(&session, &mut cluster, &subject.name, Some(time))?;
+        topics.extend(recorded_topics(&history, &subject.name, time));
     }
 
     let mut existing = Vec::new();
@@ -76,6 +73,58 @@ fn existing_topics(subject: &Subject, since: Option<Timestamp>) -> Result<Vec<St
         }
     }
     Ok(existing)
+}
+
+/// Reads the events of a group, and its offsets at a time.
+fn history_at(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &str,
+    time: Option<Timestamp>,
+) -> Result<History, Problem> {
+    let moment = time.map(|time| time..time.plus_ms(1));
+    let wanted = Wanted {
+        groups: Some([group.to_owned()].into()),
+        coarse: moment.clone(),
+        fine: moment,
+        offsets_log: OffsetsLog::IfNeeded,
+        ..Wanted::default()
+    };
+    Ok(recorded::load(session, cluster, &wanted)?.history)
+}
+
+/// Returns the only topics in which a person with a limited reach may give a group offsets: those in which it
+/// has some, or had some in the past to which the change returns. The page would show the records of any
+/// other topic afterwards.
+pub(super) fn own_topics(subject: &Subject, asked: &ChangeRequest) -> Result<BTreeSet<String>, Problem> {
+    // The notes about the history are dropped, because a plan that rests on the history repeats them.
+    let (session, _) = subject.session.with_notes();
+    let mut cluster = session.connect()?;
+    let mut topics = committed_topics(&visible_group(&mut cluster, &subject.name)?);
+
+    if let Some(snapshot) = &asked.snapshot {
+        let saved =
+            session.store()?.load(snapshot)?.groups().remove(subject.name.as_str()).unwrap_or_default();
+        let committed = saved.into_iter().filter(|(_, committed)| committed.is_some());
+        topics.extend(committed.map(|(partition, _)| partition.topic.to_string()));
+    }
+
+    let time = match asked.target.as_deref().map(|target| Target::parse(target, session.clock.now())) {
+        Some(Ok(Target::Position(past))) => Some(past.time),
+        _ => None,
+    };
+    if time.is_some() || asked.event.is_some() {
+        let history = history_at(&session, &mut cluster, &subject.name, time)?;
+        for (partition, points) in history.points_of(&subject.name) {
+            if points.iter().any(|point| point.position.is_some()) {
+                topics.insert(partition.topic.to_string());
+            }
+        }
+        let moves = history.events_of(&subject.name).flat_map(|event| &event.moves);
+        topics
+            .extend(moves.filter(|moved| moved.before.is_some()).map(|moved| moved.place.topic.to_string()));
+    }
+    Ok(topics)
 }
 
 /// Returns the topics in which a group had offsets after a time, or lost them with the deletion of the topic.

@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::{GroupFacts, TopicFilter};
 use milepost_model::{Offset, Timestamp};
 use milepost_ops::documents::trace::Outcome;
-use milepost_ops::inspect::trace::{self, KeyQuery, Query, SEARCHED_MS, SEARCHED_RECORDS, Sought};
+use milepost_ops::inspect::trace::{self, KeyQuery, Query, SEARCHED_RECORDS, Sought};
 use milepost_ops::monitor::lane_name;
 use milepost_ops::recorded::tracks::Recorded;
 use milepost_ops::select::Selection;
 
+use super::records::permitted_lane;
 use super::setup::Subject;
 use crate::model::Passed;
-use crate::{Problem, Traced};
+use crate::query::parse_offset;
+use crate::{Problem, RecordPermit, Search, Traced};
 
 /// The most ranges of one partition that a story has.
 const PASSED_RANGES_MAX: usize = 100;
@@ -38,15 +40,14 @@ pub(super) fn passed_ranges(recorded: &Recorded, group: &GroupFacts) -> BTreeMap
     by_lane
 }
 
-/// Traces the record with the offset `text` in a partition, or the records with the key `text` in a topic.
+/// Traces the record with an offset in a partition, or the records with a key in a topic.
 pub(super) fn trace(
     group: &GroupFacts,
     subject: &Subject,
-    lane: &str,
-    text: &str,
+    permit: &RecordPermit,
+    search: Search<'_>,
 ) -> Result<Traced, Problem> {
-    let topic: TopicFilter = lane.parse().map_err(Problem::new)?;
-    // A role for one group must not reveal the keys of other topics.
+    let topic = permitted_lane(subject, permit, search.lane)?;
     if !group.topics().contains(topic.topic.as_str()) {
         return Err(Problem::new(format!(
             "the group does not read {:?}; choose one of its topics",
@@ -54,27 +55,16 @@ pub(super) fn trace(
         )));
     }
 
-    let sought = sought(&topic, text, subject.session.clock.now())?;
+    let sought = sought(&topic, search, subject.session.clock.now())?;
     let query = Query { topic, sought, selection: Selection::named(&subject.name) };
     let (document, _) = trace::trace(&subject.session, &query)?;
     Ok(Traced { document, notes: subject.notes.take() })
 }
 
-fn sought(topic: &TopicFilter, text: &str, now: Timestamp) -> Result<Sought, Problem> {
-    if topic.partitions.is_empty() {
-        let since = now.plus_ms(-SEARCHED_MS);
-        return Ok(Sought::Key(KeyQuery {
-            key: text.to_owned(),
-            since,
-            until: None,
-            limit: SEARCHED_RECORDS,
-        }));
+fn sought(topic: &TopicFilter, search: Search<'_>, now: Timestamp) -> Result<Sought, Problem> {
+    if !topic.partitions.is_empty() {
+        return Ok(Sought::Offset(Offset(parse_offset(search.text).map_err(Problem::invalid)?)));
     }
-    // The page itself writes offsets with separators.
-    match text.trim().replace(',', "").parse() {
-        Ok(offset @ 0..) => Ok(Sought::Offset(Offset(offset))),
-        _ => Err(Problem::new(format!(
-            "{text:?} is no offset; for a key, choose a topic instead of a partition"
-        ))),
-    }
+    let since = now.plus_ms(-search.span_ms);
+    Ok(Sought::Key(KeyQuery { key: search.text.to_owned(), since, until: None, limit: SEARCHED_RECORDS }))
 }

@@ -92,6 +92,17 @@ pub struct Charts {
     pub(crate) members: HeatMap,
 }
 
+/// The rates of a reader in one column, per second.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rates {
+    pub(crate) read: f64,
+    pub(crate) written: f64,
+    /// The time over which they are averaged.
+    pub(crate) window_ms: i64,
+    /// Whether all rates of the chart are below one, so that it shows them per minute.
+    pub(crate) is_slow: bool,
+}
+
 /// The times at which the series are read.
 struct Columns {
     times_ms: Vec<i64>,
@@ -101,6 +112,19 @@ struct Columns {
 }
 
 impl Charts {
+    /// Returns the rates that the chart shows without a cursor: those of the last column with a lag.
+    pub(crate) fn last_rates(&self) -> Option<Rates> {
+        let Values { lag, written_per_second, read_per_second, .. } = &self.total;
+        let column = lag.iter().rposition(Option::is_some)?;
+        let fastest = written_per_second.iter().chain(read_per_second).flatten().copied().fold(0.0, f64::max);
+        Some(Rates {
+            read: read_per_second[column]?,
+            written: written_per_second[column]?,
+            window_ms: self.window_ms,
+            is_slow: fastest > 0.0 && fastest < 1.0,
+        })
+    }
+
     /// The charts begin early enough to show `first_event_ms`, even if the samples begin later.
     pub(crate) fn new(
         samples: &Samples,
@@ -323,6 +347,8 @@ fn group_by_member(lanes: &mut [HeatRow], members: &[Member]) -> Vec<HeatRow> {
             member.client.clone()
         } else if is_alone_on_host && let Some(host) = &member.host {
             format!("{} {host}", member.client)
+        } else if let Some(tag) = &member.tag {
+            format!("{} {tag}", member.client)
         } else {
             format!("{} #{}", member.client, index + 1)
         };

@@ -16,6 +16,7 @@ mod series;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use columns::Rates;
 pub use columns::{Charts, HeatMap, HeatRow, Period, Values};
 pub use polls::Alert;
 pub(crate) use polls::{PolledLane, Polls};

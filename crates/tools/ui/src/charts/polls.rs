@@ -1,6 +1,6 @@
 //! What the web UI's own polls have shown of each lane of one reader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::packed_number::PackedNumber;
@@ -17,6 +17,8 @@ const PAUSE_MAX_MS: i64 = 360_000;
 const ALERTS_MAX: usize = 50;
 /// A record reaches its log within this time after its producer has dated it.
 const CLOCK_SLACK_MS: i64 = 5_000;
+/// A shorter standstill may be only the time between two commits.
+const STANDING_MIN_MS: i64 = 20_000;
 
 /// What one poll showed of one lane.
 #[derive(Clone, Copy)]
@@ -44,6 +46,12 @@ pub(super) struct Poll {
     /// The name of each of `lanes`. Successive polls share the list while it stays the same.
     pub(super) names: Arc<[String]>,
     pub(super) lanes: Arc<[PolledLane]>,
+}
+
+impl Poll {
+    fn lanes_by_name(&self) -> BTreeMap<&str, PolledLane> {
+        self.names.iter().map(String::as_str).zip(self.lanes.iter().copied()).collect()
+    }
 }
 
 /// The first poll that showed a warning or a critical finding.
@@ -80,6 +88,30 @@ impl Polls {
     pub(crate) fn end_soon_after(&self, lane: &str, time_ms: i64) -> Option<u64> {
         let poll = self.kept.iter().find(|poll| poll.time_ms > time_ms + CLOCK_SLACK_MS)?;
         poll.lanes[poll.names.iter().position(|name| name == lane)?].end.get()
+    }
+
+    /// Returns the lanes whose position has not moved for a while, although records have waited. A single
+    /// offset does not count, because it may be the marker of a transaction.
+    pub(crate) fn standing_lanes(&self) -> BTreeSet<String> {
+        let (Some(first), Some(last)) = (self.kept.first(), self.kept.last()) else { return BTreeSet::new() };
+        let Some(earlier) = self.kept.iter().rfind(|poll| last.time_ms - poll.time_ms >= STANDING_MIN_MS)
+        else {
+            return BTreeSet::new();
+        };
+        let at_first = first.lanes_by_name();
+        let at_earlier = earlier.lanes_by_name();
+
+        let mut standing = BTreeSet::new();
+        for (name, now) in last.lanes_by_name() {
+            let Some(then) = at_earlier.get(name) else { continue };
+            // Without a commit, only the records that the polls have seen arrive are known to wait.
+            let arrived = || then.end.get()?.checked_sub(at_first.get(name)?.end.get()?);
+            let waiting = if then.position.get().is_some() { then.lag.get() } else { arrived() };
+            if then.position.get() == now.position.get() && waiting.is_some_and(|count| count > 1) {
+                standing.insert(name.to_owned());
+            }
+        }
+        standing
     }
 
     pub(crate) const fn note_failure(&mut self) {

@@ -78,6 +78,15 @@ impl<'a> EndDetector<'a> {
             return Evidence::Acknowledged(by.clone());
         }
 
+        // A final acknowledgement has ended the findings, unless these have begun after it.
+        if finding.is_none()
+            && let Some(by) =
+                board.and_then(|board| board.findings.accepted_by(alert.reader.as_deref(), &alert.rule))
+            && alert.holds_since_ms.is_none_or(|since_ms| since_ms <= by.time_ms)
+        {
+            return Evidence::Acknowledged(by.clone());
+        }
+
         // An open finding that is too mild to be an alert ends the alert in the same way as a finding that is
         // gone.
         self.evidence_of_absence(alert)

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::alerts::Alert;
 use super::message::{Format, Message};
 use crate::model::{Severity, WatchedCluster};
-use crate::patterns::{Patterns, Selector};
+use crate::patterns::{Names, Patterns};
 
 /// The alerts of these rules name no reader, but they may hit the readers of any team.
 const RULES_FOR_ALL_TEAMS: [&str; 2] = [POLL_FAILED.id, "partition-offline"];
@@ -47,10 +47,10 @@ pub(super) struct Webhook {
     format: Format,
     #[serde(default = "Patterns::all")]
     pub(super) clusters: Patterns,
-    #[serde(default = "Selector::all")]
-    pub(super) groups: Selector,
-    #[serde(default = "Selector::all")]
-    rules: Selector,
+    #[serde(default = "Patterns::all")]
+    pub(super) groups: Patterns,
+    #[serde(default = "Patterns::all")]
+    rules: Patterns,
     /// The lowest severity with which an alert begins for this webhook.
     #[serde(default = "default_severity")]
     pub(super) severity: Severity,
@@ -87,7 +87,7 @@ impl Webhook {
 
     /// Refuses filters that would silently keep alerts away.
     fn check_filters(&self, places: &[WatchedCluster]) -> Result<(), String> {
-        if self.groups.included.is_empty() || self.rules.included.is_empty() || self.clusters.is_empty() {
+        if self.groups.is_empty() || self.rules.is_empty() || self.clusters.is_empty() {
             return Err(
                 "an empty list of groups, rules or clusters matches nothing; leave it out for all".to_owned()
             );
@@ -105,10 +105,18 @@ impl Webhook {
     pub(super) fn takes(&self, alert: &Alert) -> bool {
         // Every team must know when nothing guards the cluster, whichever groups the team has chosen.
         let is_for_all_teams = alert.reader.is_none() && RULES_FOR_ALL_TEAMS.contains(&alert.rule.as_str());
-        let names_own_group = alert.groups.iter().any(|group| self.groups.takes(Some(group)));
+        let names_own_group = alert.groups.iter().any(|group| self.groups.matches(group));
         self.clusters.matches(&alert.cluster)
-            && self.rules.takes(Some(&alert.rule))
-            && (is_for_all_teams || names_own_group || self.groups.takes(alert.reader.as_deref()))
+            && self.rules.matches(&alert.rule)
+            && (is_for_all_teams || names_own_group || self.takes_reader(alert.reader.as_deref()))
+    }
+
+    /// `None` stands for the cluster itself, which no exclusion of a group removes.
+    fn takes_reader(&self, reader: Option<&str>) -> bool {
+        match reader {
+            Some(reader) => self.groups.matches(reader),
+            None => self.groups.includes(Names::All),
+        }
     }
 
     /// Returns the alert as this webhook may see it, if it passes the filters.
@@ -116,10 +124,10 @@ impl Webhook {
         if !self.takes(alert) {
             return None;
         }
-        if alert.topic.is_none() || self.groups.takes(None) {
+        if alert.topic.is_none() || self.groups.is_all() {
             return Some(Arc::clone(alert));
         }
-        alert.for_team(|group| self.groups.takes(group)).map(Arc::new)
+        alert.for_team(|group| self.takes_reader(group)).map(Arc::new)
     }
 
     /// Posts a message once, and waits for the answer.

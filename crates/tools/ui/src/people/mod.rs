@@ -2,14 +2,17 @@
 
 mod access;
 mod passwords;
+mod records;
 mod roles;
 mod secrets;
 mod sessions;
 mod sign_on;
 
 pub use access::{Access, LogIn};
-pub use roles::Roles;
-pub(crate) use roles::{Act, Rights};
+pub use records::RecordPermit;
+pub(crate) use records::committed_topics;
+pub(crate) use roles::{Act, Lack, Rights};
+pub use roles::{Reach, Roles};
 pub(crate) use secrets::{is_same_secret, new_secret};
 pub(crate) use sessions::{SESSION_LIFETIME, Sessions};
 pub use sign_on::{Network, SignOn};

@@ -8,7 +8,7 @@ use milepost_ops::Error;
 use milepost_ops::settings::{self, Password};
 
 use super::is_same_secret;
-use crate::{Access, Backend, Log, Problem};
+use crate::{Access, Backend, Problem};
 
 /// The accepted costs of bcrypt. A hash with a higher cost takes seconds, and each attempt to log in would
 /// keep a processor that busy.
@@ -19,23 +19,16 @@ impl Access {
     ///
     /// # Errors
     /// If the file is invalid.
-    pub fn with_users_file(path: &Path, source: Arc<dyn Backend>, log: &Log) -> Result<Self, Error> {
+    pub fn with_users_file(path: &Path, source: Arc<dyn Backend>) -> Result<Self, Error> {
         let users = settings::users(path)?;
         for (name, password) in &users {
-            match password {
-                Password::Hashed(hash) if !is_usable_hash(hash) => {
-                    return Err(Error::Usage(format!(
-                        "{}: {name:?} has no hash of bcrypt with a cost from {} to {}; make one with `htpasswd -nB -C 10 NAME`",
-                        path.display(),
-                        COSTS.start(),
-                        COSTS.end()
-                    )));
-                }
-                Password::Plain(text) if is_usable_hash(text) => log.reporter.note(&format!(
-                    "{}: the password of {name:?} looks like a hash, but counts as the password itself; put hashes below a line [hashed]",
-                    path.display()
-                )),
-                _ => {}
+            if matches!(password, Password::Hashed(hash) if !is_usable_hash(hash)) {
+                return Err(Error::Usage(format!(
+                    "{}: {name:?} has no hash of bcrypt with a cost from {} to {}; make one with `htpasswd -nB -C 10 NAME`",
+                    path.display(),
+                    COSTS.start(),
+                    COSTS.end()
+                )));
             }
         }
 

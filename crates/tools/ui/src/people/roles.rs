@@ -7,8 +7,7 @@ use milepost_ops::{Error, settings};
 use serde::Deserialize;
 
 use crate::model::WatchedCluster;
-use crate::patterns::Patterns;
-use crate::{Log, Reach};
+use crate::patterns::{Names, Patterns};
 
 /// What a person does with a reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,12 +18,52 @@ pub(crate) enum Act {
     Move,
 }
 
+/// From where a change may take its positions. The limit matters because a target can name another group or a
+/// snapshot, and because the page would show the records of a new topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Any topic, group or snapshot.
+    Everything,
+    /// Only the reader's own topics and past.
+    Limited,
+}
+
+/// What limits a person, whatever their roles are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lack {
+    /// The page needs its token for records and changes, and the person has not shown it.
+    Token,
+    /// A proxy or a file lets people in, and no file of roles says who of them may see records.
+    Roles,
+}
+
+impl Lack {
+    fn forbids(self, act: Act) -> bool {
+        match self {
+            Self::Token => act != Act::Look,
+            Self::Roles => act == Act::SeeRecords,
+        }
+    }
+
+    /// Says what the person cannot do, and what would help.
+    pub(crate) const fn explanation(self) -> &'static str {
+        match self {
+            Self::Token => {
+                "records and changes need the token of this web UI; open the address that it printed at its start"
+            }
+            Self::Roles => {
+                "only a role lets you see records; the owner of this web UI can start it with --roles"
+            }
+        }
+    }
+}
+
 /// The file of roles.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Roles {
-    /// The readers at which people may look if they have no role, or a role without its own `look`. `None`
-    /// stands for all readers.
+    /// The readers at which people may look if they have no role, or a role without its own `look`. The
+    /// default is all readers, or none if a role limits `look`.
     look: Option<Patterns>,
     #[serde(default)]
     roles: BTreeMap<String, Role>,
@@ -54,8 +93,8 @@ impl Roles {
     ///
     /// # Errors
     /// If the file cannot be read, or is invalid.
-    pub fn read(path: &Path, places: &[WatchedCluster], log: &Log) -> Result<Self, Error> {
-        let roles: Self = settings::toml_file(path)?;
+    pub fn read(path: &Path, places: &[WatchedCluster]) -> Result<Self, Error> {
+        let mut roles: Self = settings::toml_file(path)?;
         for (name, role) in &roles.roles {
             let invalid = |why: String| Error::Usage(format!("{}: the role {name:?}: {why}", path.display()));
             if role.users.is_empty() && role.user_groups.is_empty() {
@@ -64,30 +103,32 @@ impl Roles {
             role.clusters.check_clusters(places).map_err(invalid)?;
         }
 
-        let limits_looking = |role: &Role| role.look.as_ref().is_some_and(|look| !look.is_all());
-        if roles.look.is_none() && roles.roles.values().any(limits_looking) {
-            log.reporter.note(&format!(
-                "{}: people without a role may look at all groups, which is more than some roles may; `look = []` in the first line changes that",
-                path.display()
-            ));
+        // Otherwise, a person would see more after losing their role.
+        if roles.look.is_none() && roles.roles.values().any(Role::limits_looking) {
+            roles.look = Some(Patterns::default());
         }
         Ok(roles)
     }
 
-    /// Whether the `look` at the top of the file covers this reader.
-    fn may_look_by_default(&self, reader: Option<&str>) -> bool {
-        self.look.as_ref().is_none_or(|look| look.covers(reader))
+    /// Whether the `look` at the top of the file covers these readers.
+    fn may_look_by_default(&self, readers: Names<'_>) -> bool {
+        self.look.as_ref().is_none_or(|look| look.covers(readers))
     }
 
-    /// Whether one role allows an act. `reader` is as in [`Rights::allows`].
-    fn role_allows(&self, role: &Role, act: Act, cluster: &str, reader: Option<&str>) -> bool {
+    /// Whether one role allows an act with these readers.
+    fn role_allows(&self, role: &Role, act: Act, cluster: &str, readers: Names<'_>) -> bool {
+        // Whom a role must not see, it must not read or move either.
+        if role.look.as_ref().is_some_and(|look| look.excludes_any(readers)) {
+            return false;
+        }
+
         let applies_to_cluster = role.clusters.matches(cluster);
-        let grants = |readers: &Patterns| applies_to_cluster && readers.covers(reader);
+        let grants = |granted: &Patterns| applies_to_cluster && granted.covers(readers);
         match act {
             Act::Look => {
                 let may_look = match &role.look {
                     Some(look) => grants(look),
-                    None => self.may_look_by_default(reader),
+                    None => self.may_look_by_default(readers),
                 };
                 // The right to see a reader's records, or to move the reader, includes the right to view the
                 // reader.
@@ -99,13 +140,29 @@ impl Roles {
     }
 }
 
+impl Role {
+    fn limits_looking(&self) -> bool {
+        self.look.as_ref().is_some_and(|look| !look.is_all() || !self.clusters.is_all())
+    }
+
+    /// Whether a person has the role. An exclusion of their name or of any of their groups wins.
+    fn is_given_to(&self, user: Option<&str>, user_groups: &[&str]) -> bool {
+        let is_excluded = user.is_some_and(|user| self.users.excludes_any(Names::One(user)))
+            || user_groups.iter().any(|group| self.user_groups.excludes_any(Names::One(group)));
+        let is_named = user.is_some_and(|user| self.users.matches(user))
+            || user_groups.iter().any(|group| self.user_groups.matches(group));
+        is_named && !is_excluded
+    }
+}
+
 /// What one person may do.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rights<'a> {
-    /// The file of roles. It is `None` on a page without roles, where everybody may do everything.
+    /// The file of roles. It is `None` on a page without roles, where only `lack` limits people.
     roles: Option<&'a Roles>,
     /// The roles that the person has, with their names.
     own_roles: Vec<(&'a str, &'a Role)>,
+    pub(crate) lack: Option<Lack>,
 }
 
 impl<'a> Rights<'a> {
@@ -116,12 +173,11 @@ impl<'a> Rights<'a> {
 
         let mut own_roles = Vec::new();
         for (name, role) in &file.roles {
-            let names_user = user.is_some_and(|user| role.users.matches(user));
-            if names_user || user_groups.iter().any(|group| role.user_groups.matches(group)) {
+            if role.is_given_to(user, user_groups) {
                 own_roles.push((name.as_str(), role));
             }
         }
-        Self { roles, own_roles }
+        Self { roles, own_roles, lack: None }
     }
 
     /// Returns the names of the person's roles with commas between them, or `None` on a page without roles.
@@ -133,15 +189,53 @@ impl<'a> Rights<'a> {
     /// Whether the person may do this with a reader. `None` stands for all readers of the cluster, and for
     /// the cluster itself.
     pub(crate) fn allows(&self, act: Act, cluster: &str, reader: Option<&str>) -> bool {
+        self.allows_names(act, cluster, reader.into())
+    }
+
+    /// Whether the person may do this with each reader that the patterns can match.
+    pub(crate) fn allows_matching(&self, act: Act, cluster: &str, readers: &Patterns) -> bool {
+        readers.parts().into_iter().all(|part| self.allows_names(act, cluster, part))
+    }
+
+    fn allows_names(&self, act: Act, cluster: &str, readers: Names<'_>) -> bool {
+        if self.lack.is_some_and(|lack| lack.forbids(act)) {
+            return false;
+        }
         let Some(roles) = self.roles else { return true };
         if self.own_roles.is_empty() {
-            return act == Act::Look && roles.may_look_by_default(reader);
+            return act == Act::Look && roles.may_look_by_default(readers);
         }
-        self.own_roles.iter().any(|(_, role)| roles.role_allows(role, act, cluster, reader))
+        self.own_roles.iter().any(|(_, role)| roles.role_allows(role, act, cluster, readers))
+    }
+
+    /// Like [`Rights::allows`] for a name that a request has, with the reason for a refusal.
+    pub(crate) fn require(&self, act: Act, place: &WatchedCluster, name: Option<&str>) -> Result<(), String> {
+        // A path that is too short for one reader stands for all readers below it, and so needs the right for
+        // the whole place.
+        let single_reader = name.filter(|name| place.is_kafka() || name.split('/').count() >= place.depth);
+        if self.allows(act, &place.name, single_reader) {
+            return Ok(());
+        }
+        if let Some(lack) = self.lack
+            && lack.forbids(act)
+        {
+            return Err(lack.explanation().to_owned());
+        }
+
+        let what = match act {
+            Act::Look => "look at",
+            Act::SeeRecords => "see the records of",
+            Act::Move => "change",
+        };
+        let whom = name.map_or_else(|| "all readers".to_owned(), |name| format!("{name:?}"));
+        Err(format!("no role lets you {what} {whom} in {}; ask the owner of this web UI for one", place.name))
     }
 
     /// Whether the person may move any reader at all.
     pub(crate) fn may_move_any(&self) -> bool {
+        if self.lack.is_some_and(|lack| lack.forbids(Act::Move)) {
+            return false;
+        }
         self.roles.is_none() || self.own_roles.iter().any(|(_, role)| !role.moves.is_empty())
     }
 

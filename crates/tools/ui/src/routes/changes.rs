@@ -1,30 +1,111 @@
-//! The routes that change something. Each needs the right to move, and is logged with its person.
+//! The routes that plan a change, apply it, and show its result. Each needs the right to move.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::StatusCode;
 use maud::Markup;
-use milepost_ops::change::{Approval, REASON_CHARS_MAX};
+use milepost_ops::Code;
+use milepost_ops::change::Approval;
 use milepost_ops::log::Origin;
-use serde::Deserialize;
 
 use super::Visit;
-use crate::model::{Acknowledged, Check, Finding, Key, Period, SKIPPED, Skip};
-use crate::people::Act;
-use crate::query::{Query, Span};
-use crate::responses::{Refusal, Response, redirect};
-use crate::{findings, stable_hash, views};
+use crate::collector::Collector;
+use crate::model::Key;
+use crate::operations::{Changed, Operation, Operations};
+use crate::people::{Act, Lack};
+use crate::plans::Plan;
+use crate::query::Query;
+use crate::responses::{Refusal, Response, forbidden, parse, redirect};
+use crate::summary::Summary;
+use crate::views::plan::Planned;
+use crate::views::{self, Link};
+use crate::{Apply, Change, Grant, Log, lock};
 
-#[derive(Deserialize)]
-pub(super) struct ApplyForm {
+/// How long the click on Apply waits for the result. Most changes end sooner, and need no view of their
+/// progress.
+const APPLY_WAIT: Duration = Duration::from_secs(1);
+
+/// The form below a plan.
+struct ApplyForm {
     /// The secret id of a plan that waits.
     plan: String,
     reason: Option<String>,
+    /// The code of each ticked box.
+    accepted: Vec<String>,
 }
 
-#[derive(Deserialize)]
-pub(super) struct AcknowledgeForm {
-    /// The [`fingerprint`] of what the form showed.
-    seen: u64,
-    reason: String,
+impl ApplyForm {
+    fn parse(body: &[u8]) -> Result<Self, Refusal> {
+        let fields: Vec<(String, String)> = parse(body)?;
+        let values = |wanted: &'static str| {
+            fields.iter().filter(move |(name, _)| name == wanted).map(|(_, value)| value.clone())
+        };
+        Ok(Self {
+            plan: values("plan").next().unwrap_or_default(),
+            reason: values("reason").find(|reason| !reason.trim().is_empty()),
+            accepted: values("accept").collect(),
+        })
+    }
+
+    /// Whether the box of each of these warnings is ticked. Several warnings can have the same code.
+    fn accepts(&self, consents: &[Code]) -> bool {
+        consents.iter().all(|code| {
+            let ticked = self.accepted.iter().filter(|accepted| *accepted == code.name()).count();
+            ticked >= consents.iter().filter(|other| *other == code).count()
+        })
+    }
+}
+
+/// Where a click on Apply leads.
+enum Click {
+    /// To the operation of the plan, which this click or an earlier one has begun.
+    Applied,
+    /// To a new plan for this query, for this reason.
+    PlanAgain(Box<Query>, &'static str),
+    /// To the operation with this id, which is changing the same reader.
+    Blocked(String),
+}
+
+/// Plans the change that a query asks for, if the person may see that plan.
+pub(super) fn plan_change(
+    visit: &Visit<'_>,
+    query: &Query,
+    may_apply: bool,
+) -> Result<(Key, Change, Option<Apply>), Refusal> {
+    let Visit { site, collector, frame } = visit;
+    let key = visit.reader(Act::Move, query)?;
+    let asked = query.request();
+
+    let mut grant = Grant {
+        reach: frame.rights.reach(&key.cluster, collector.places()),
+        may_apply,
+        records: None,
+        is_own_snapshot: false,
+    };
+    if asked.skip.is_some() {
+        grant.records = Some(visit.record_permit(query)?);
+    }
+    if let Some(snapshot) = &asked.snapshot {
+        let operation = site.operations.with_snapshot(&changed_reader(visit, query)?, snapshot);
+        grant.is_own_snapshot = operation.is_some_and(|operation| may_see(visit, &operation));
+    }
+
+    let (change, apply) = collector.source.plan(&key, &asked, &grant);
+    Ok((key, change, apply))
+}
+
+/// Names the reader of a query as an operation does.
+fn changed_reader(visit: &Visit<'_>, query: &Query) -> Result<Changed, Refusal> {
+    let key = visit.reader(Act::Move, query)?;
+    let (_, place) = visit.place(query)?;
+    Ok(Changed { cluster: key.cluster, address: place.address.clone(), reader: key.name })
+}
+
+/// With a login of their own, a person gets only their own operations. Those of others may name topics that
+/// the cluster hides from this person.
+fn may_see(visit: &Visit<'_>, operation: &Operation) -> bool {
+    !visit.has_own_login() || operation.user.as_deref() == visit.frame.user
 }
 
 /// Plans a change and shows the plan. A plan that can be applied is kept until the person clicks.
@@ -32,253 +113,183 @@ pub(super) fn plan(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal
     Ok(visit.view(plan_view(visit, query, None)?))
 }
 
-/// `outdated` says why an earlier plan for the same request was not applied.
-fn plan_view(visit: &Visit<'_>, query: &Query, outdated: Option<String>) -> Result<Markup, Refusal> {
-    let Visit { site, collector, frame } = visit;
-    let key = visit.reader_for_plan(query)?;
-    let asked = query.request();
-    let reach = frame.rights.reach(&key.cluster, collector.places());
-    let (mut change, apply) = collector.source.plan(&key, &asked, reach, site.allows_changes);
+/// `why_again` says why an earlier plan for the same request was not applied.
+fn plan_view(visit: &Visit<'_>, query: &Query, why_again: Option<&str>) -> Result<Markup, Refusal> {
+    let Visit { site, frame, .. } = visit;
+    let (key, change, apply) = plan_change(visit, query, site.allows_changes)?;
+    let request = query.request();
 
-    let mut plan_id = None;
+    let mut id = None;
     if let Some(apply) = apply {
-        match site.plans.keep(frame.user, key.clone(), apply) {
-            Ok(id) => plan_id = Some(id),
-            // The person still sees the plan and its command, but gets no button.
-            Err(problem) => change.error = Some(problem.message),
-        }
+        let needing_consent = change.warnings.iter().filter(|warning| warning.needs_consent());
+        let consents = needing_consent.map(|warning| warning.code).collect();
+        let plan = Plan { query: Query::for_change(&key, request.clone()), consents, apply };
+        id = Some(site.plans.keep(frame.user, plan)?);
     }
 
-    change.error = change.error.or(outdated);
-
     let (_, place) = visit.place(query)?;
-    Ok(views::plan::planned(frame, place, &key, &asked, &change, plan_id.as_deref()))
+    let planned = Planned { key: &key, request: &request, change: &change, id: id.as_deref(), why_again };
+    Ok(views::plan::page(frame, place, &planned))
 }
 
 /// Refuses the request if the page is read-only, or if the person may change no reader at all.
 pub(super) fn require_changes_allowed(visit: &Visit<'_>) -> Result<(), Refusal> {
-    let forbidden = |why: &str| Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()));
     if !visit.site.allows_changes {
-        return forbidden("this web UI is read-only; start it with --allow-changes, or use the command line");
+        return Err(forbidden(
+            "this web UI is read-only; start it with --allow-changes, or use the command line",
+        ));
+    }
+    if visit.frame.rights.lack == Some(Lack::Token) {
+        return Err(forbidden(Lack::Token.explanation()));
     }
     if !visit.frame.rights.may_move_any() {
-        return forbidden("no role lets you change a reader; ask the owner of this web UI for one");
+        return Err(forbidden("no role lets you change a reader; ask the owner of this web UI for one"));
     }
     Ok(())
 }
 
-/// Applies a plan that was kept, and shows the result.
-pub(super) fn apply(visit: &Visit<'_>, form: &ApplyForm) -> Result<Response, Refusal> {
-    let Visit { site, frame, .. } = visit;
+/// Applies a plan that was kept, and sends the person to the view of its operation. `query` is that of the
+/// plan's view.
+pub(super) fn apply(visit: &Visit<'_>, query: &Query, body: &[u8]) -> Result<Response, Refusal> {
     require_changes_allowed(visit)?;
-    let Some((key, apply)) = site.plans.take(frame.user, &form.plan) else {
-        let why = "this plan was applied already, or is too old; look at the group or reader, and plan again";
-        return Err(Refusal(StatusCode::CONFLICT, why.to_owned()));
-    };
+    let form = ApplyForm::parse(body)?;
 
-    // The person may have lost a role since the plan was made.
-    let query = Query::for_reader(&key);
-    visit.reader(Act::Move, &query)?;
-
-    let reason = form.reason.clone().filter(|reason| !reason.trim().is_empty());
-    let approval =
-        Approval { user: frame.user.map(str::to_owned), origin: Origin::Page, reason: reason.clone() };
-    let change = apply(approval);
-
-    // A failed change that has an undo may have moved some positions.
-    let result = match (&change.error, &change.undo) {
-        (None, _) => "applied",
-        (Some(_), Some(_)) => "incomplete",
-        (Some(_), None) => "not applied",
-    };
-    let fields = [
-        ("result", Some(result)),
-        ("reason", reason.as_deref()),
-        ("command", change.command.as_deref()),
-        ("snapshot", change.snapshot.as_deref()),
-        ("error", change.error.as_deref()),
-    ];
-    log_and_refresh(visit, "change", &query, Some(&key), &fields)?;
-
-    if let Some(request) = change.outdated {
-        let view = plan_view(visit, &Query::for_change(&key, request), change.error)?;
-        return Ok(site.html(StatusCode::CONFLICT, view));
-    }
-    let status = if change.error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
-    let (_, place) = visit.place(&query)?;
-    Ok(site.html(status, views::plan::applied(frame, place, &key, &change)))
-}
-
-/// Logs a change with its person, place, reader and `fields`, and outdates the cached values, so that the
-/// next views show the change.
-pub(super) fn log_and_refresh(
-    visit: &Visit<'_>,
-    event: &str,
-    query: &Query,
-    key: Option<&Key>,
-    fields: &[(&str, Option<&str>)],
-) -> Result<(), Refusal> {
-    let (source, place) = visit.place(query)?;
-    let mut all_fields = vec![
-        ("user", visit.frame.user),
-        ("cluster", Some(place.name.as_str())),
-        ("reader", key.map(|key| key.name.as_str())),
-    ];
-    all_fields.extend_from_slice(fields);
-    visit.site.log.event(event, &all_fields);
-
-    // A person with their own login has their own collector, but the webhooks and the metrics read the shared
-    // one.
-    visit.collector.outdate(source, key);
-    visit.site.shared.outdate(source, key);
-    Ok(())
-}
-
-/// Checks that the person may acknowledge the findings that the query names.
-/// Returns their reader, or `None` if they are about the cluster itself, and their rule.
-fn authorize_acknowledgement<'q>(
-    visit: &Visit<'_>,
-    query: &'q Query,
-) -> Result<(Option<Key>, &'q str), Refusal> {
-    require_changes_allowed(visit)?;
-    let key = if query.name.is_some() {
-        Some(visit.reader(Act::Move, query)?)
-    } else {
-        let (_, place) = visit.place(query)?;
-        visit.require_right(Act::Move, place, None)?;
-        None
-    };
-
-    let Some(rule) = &query.rule else {
-        return Err(Refusal(
-            StatusCode::BAD_REQUEST,
-            "the address names no finding; add rule=RULE".to_owned(),
-        ));
-    };
-    // For a skip, the cluster checks who acknowledges it.
-    if rule != SKIPPED {
-        require_role_for_marks(visit)?;
-    }
-    Ok((key, rule))
-}
-
-/// With `--login` and without roles, only the cluster's ACLs limit a person. But the cluster never hears of
-/// an acknowledgement or a silence, so its ACLs cannot allow one, and the request is refused.
-pub(super) fn require_role_for_marks(visit: &Visit<'_>) -> Result<(), Refusal> {
-    if visit.has_own_login() && visit.site.roles.is_none() {
-        let why = "with --login, only a role lets you acknowledge or silence this finding; start the web UI with --roles";
-        return Err(Refusal(StatusCode::FORBIDDEN, why.to_owned()));
-    }
-    Ok(())
-}
-
-/// Acknowledges the findings of one rule. Without a form, it shows these findings and asks for a reason.
-pub(super) fn acknowledge(
-    visit: &Visit<'_>,
-    query: &Query,
-    form: Option<&AcknowledgeForm>,
-) -> Result<Response, Refusal> {
-    let (key, rule) = authorize_acknowledgement(visit, query)?;
-    let key = key.as_ref();
-    let (source, place) = visit.place(query)?;
-
-    let check = present_check(visit, source, key)?;
-    let findings: Vec<&Finding> = check.findings.iter().filter(|finding| finding.rule == rule).collect();
-    if findings.is_empty() {
-        return Err(Refusal(StatusCode::CONFLICT, format!("there is no finding {rule:?} now; look again")));
-    }
-
-    let seen = fingerprint(&check, &findings);
-    let show_form = |status, error| {
-        let view = views::findings::acknowledge_form(&visit.frame, place, key, &findings, seen, error);
-        Ok(visit.site.html(status, view))
-    };
-    let Some(form) = form else { return show_form(StatusCode::OK, None) };
-    if form.seen != seen {
-        let error = "Nothing was acknowledged, because the findings have changed. Read them again.";
-        return show_form(StatusCode::CONFLICT, Some(error));
-    }
-    let reason = form.reason.trim();
-    if reason.is_empty() || form.reason.chars().count() > REASON_CHARS_MAX {
-        return show_form(
-            StatusCode::BAD_REQUEST,
-            Some("Say in a sentence or two why the finding may stay."),
-        );
-    }
-
-    let user = visit.frame.user.map(str::to_owned);
-    let acknowledged = Acknowledged {
-        user,
-        reason: reason.to_owned(),
-        time_ms: visit.collector.clock.now().0,
-        until_ms: None,
-    };
-    let result = visit.collector.source.acknowledge(source, key, &findings, acknowledged);
-
-    // A failed attempt is logged too.
-    let error = result.as_ref().err().map(|problem| problem.message.as_str());
-    let fields = [("rule", Some(rule)), ("reason", Some(reason)), ("error", error)];
-    log_and_refresh(visit, "acknowledgement", query, key, &fields)?;
-
-    let ended_skips = result?;
-    Ok(visit.view(views::findings::acknowledged(&visit.frame, place, key, &ended_skips)))
-}
-
-/// Returns all findings about a reader after a fresh check of it, or without a key the findings about the
-/// place.
-fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<Check, Refusal> {
-    let board = visit.collector.boards().swap_remove(source);
-    let Some(key) = key else {
-        let findings = board.findings.about(None).unwrap_or_default().to_vec();
-        return Ok(Check { findings, ..Check::default() });
-    };
-
-    let mut check = visit.collector.source.story(key, Period::Last(Span::Hour.ms()))?.check;
-    let marks = visit.collector.source.marks();
-    check.findings = findings::merge_for_reader(
-        &board.place,
-        &key.name,
-        &board.poll,
-        Some(&check),
-        &marks,
-        visit.collector.clock.now().0,
-    );
-    Ok(check)
-}
-
-/// Takes an acknowledgement back, and sends the person to the view from which they came.
-pub(super) fn withdraw(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
-    let (key, rule) = authorize_acknowledgement(visit, query)?;
-    let (source, _) = visit.place(query)?;
-    visit.collector.source.withdraw(source, key.as_ref(), rule)?;
-    log_and_refresh(visit, "acknowledgement withdrawn", query, key.as_ref(), &[("rule", Some(rule))])?;
-    Ok(redirect(&views::findings::link_back(key.as_ref())))
-}
-
-/// Hashes the findings of one rule. Another finding or skip changes the hash, so that nobody accepts what
-/// they have not seen.
-fn fingerprint(check: &Check, findings: &[&Finding]) -> u64 {
-    let parts: Vec<String> = if findings[0].rule == SKIPPED && !check.skips.is_empty() {
-        fingerprint_parts_of_skips(&check.skips)
-    } else {
-        findings.iter().map(|finding| finding.identity.to_string()).collect()
-    };
-    stable_hash(parts.iter().map(String::as_str))
-}
-
-fn fingerprint_parts_of_skips(skips: &[Skip]) -> Vec<String> {
-    let mut parts = Vec::new();
-    for skip in skips {
-        // While retention goes on overtaking a group, each minute has further skips. They are one loss, so
-        // only their lane counts.
-        let mut overtakings = skips.iter().filter(|other| other.lane == skip.lane && other.event.is_none());
-        let is_overtaken_repeatedly = overtakings.nth(1).is_some();
-        if is_overtaken_repeatedly {
-            parts.push(skip.lane.clone());
-        } else {
-            parts.push(format!("{} {} {:?}", skip.lane, skip.from, skip.event));
+    match begin_operation(visit, query, &form)? {
+        Click::Applied => {
+            visit.site.operations.wait_for(&form.plan, APPLY_WAIT);
+            Ok(redirect(&operation_link(&form.plan)))
+        }
+        Click::PlanAgain(query, why) => {
+            Ok(visit.site.html(StatusCode::CONFLICT, plan_view(visit, &query, Some(why))?))
+        }
+        Click::Blocked(id) => {
+            let why = "nothing was changed, because another change of this reader is running";
+            let way_on = Link { label: "See that change".to_owned(), url: operation_link(&id) };
+            Ok(visit.site.html(StatusCode::CONFLICT, views::refusal(&visit.frame, why, Some(&way_on))))
         }
     }
-    parts.dedup();
-    parts
+}
+
+fn operation_link(id: &str) -> String {
+    Query { id: Some(id.to_owned()), ..Query::default() }.link("operation")
+}
+
+/// Turns the plan of a form into a running operation, unless it is one already.
+fn begin_operation(visit: &Visit<'_>, query: &Query, form: &ApplyForm) -> Result<Click, Refusal> {
+    let Visit { site, frame, .. } = visit;
+    let _applying = lock(&site.applying);
+    if site.operations.has(&form.plan) {
+        return Ok(Click::Applied);
+    }
+
+    let Some(plan) = site.plans.take(frame.user, &form.plan) else {
+        if query.name.is_none() {
+            let why = "this plan is too old; look at the group or reader, and plan again";
+            return Err(Refusal(StatusCode::CONFLICT, why.to_owned()));
+        }
+        let why = "nothing was changed, because the plan was too old";
+        return Ok(Click::PlanAgain(Box::new(query.clone()), why));
+    };
+    // The person may have lost a role since the plan was made.
+    let changed = changed_reader(visit, &plan.query)?;
+    if !form.accepts(&plan.consents) {
+        return Ok(Click::PlanAgain(
+            Box::new(plan.query),
+            "nothing was changed, because a box was not ticked",
+        ));
+    }
+    // Two changes at once would both find the offsets that their plans have shown.
+    if let Some(other) = site.operations.running_on(&changed) {
+        return Ok(Click::Blocked(other));
+    }
+
+    let key = visit.reader(Act::Move, &plan.query)?;
+    let operation = Operation {
+        changed,
+        query: plan.query.encoded(),
+        user: frame.user.map(str::to_owned),
+        reason: form.reason.clone(),
+        begun_ms: frame.now_ms,
+        snapshot: None,
+        result: None,
+    };
+    let approval =
+        Approval { user: operation.user.clone(), origin: Origin::Page, reason: form.reason.clone() };
+    site.operations.begin(&form.plan, operation)?;
+
+    let run = Run {
+        id: form.plan.clone(),
+        key,
+        operations: Arc::clone(&site.operations),
+        collectors: [Arc::clone(visit.collector), Arc::clone(&site.shared)],
+        log: site.log.clone(),
+    };
+    let thread = std::thread::Builder::new().name("change".to_owned());
+    if let Err(error) = thread.spawn(move || run.apply(plan.apply, approval)) {
+        let failed = Change { error: Some(format!("cannot start a thread: {error}")), ..Change::default() };
+        site.operations.end(&form.plan, None, Summary::new(&failed));
+    }
+    Ok(Click::Applied)
+}
+
+/// What the thread of an operation needs. It goes on if the browser goes away.
+struct Run {
+    id: String,
+    key: Key,
+    operations: Arc<Operations>,
+    /// The person's own collector, and the one that the webhooks and the metrics read.
+    collectors: [Arc<Collector>; 2],
+    log: Log,
+}
+
+impl Run {
+    fn apply(self, apply: Apply, approval: Approval) {
+        let Approval { user, reason, .. } = approval.clone();
+        let change = apply(approval, &|snapshot| self.operations.note_snapshot(&self.id, snapshot));
+        let summary = Summary::new(&change);
+
+        self.log.event(
+            "change",
+            &[
+                ("user", user.as_deref()),
+                ("cluster", Some(&self.key.cluster)),
+                ("reader", Some(&self.key.name)),
+                ("result", Some(summary.end().word())),
+                ("reason", reason.as_deref()),
+                ("command", change.command.as_deref()),
+                ("snapshot", change.snapshot.as_deref()),
+                ("error", change.error.as_deref()),
+            ],
+        );
+        for collector in &self.collectors {
+            collector.outdate(self.key.source, Some(&self.key));
+        }
+
+        let snapshot = if change.undo.is_some() { change.snapshot } else { None };
+        self.operations.end(&self.id, snapshot, summary);
+    }
+}
+
+/// Shows the progress or the result of an operation. If its plan was outdated, it shows a new plan.
+pub(super) fn operation(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
+    let unknown = || {
+        let why = "this web UI does not know that change; the history of its group or reader shows it";
+        Refusal(StatusCode::NOT_FOUND, why.to_owned())
+    };
+    let id = query.id.as_deref().unwrap_or_default();
+    let progress = visit.site.operations.find(id)?.ok_or_else(unknown)?;
+
+    let plan_query: Query = parse(progress.operation.query.as_bytes())?;
+    if changed_reader(visit, &plan_query)? != progress.operation.changed
+        || !may_see(visit, &progress.operation)
+    {
+        return Err(unknown());
+    }
+    if let Some(why) = progress.operation.result.as_ref().and_then(Summary::why_outdated) {
+        return Ok(visit.view(plan_view(visit, &plan_query, Some(why))?));
+    }
+
+    let key = visit.reader(Act::Move, &plan_query)?;
+    let (_, place) = visit.place(&plan_query)?;
+    Ok(visit.view(views::operation::page(&visit.frame, place, &key, &plan_query.request(), &progress)))
 }

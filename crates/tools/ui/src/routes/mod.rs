@@ -1,14 +1,15 @@
 //! A function for each path. A route reaches a reader only through [`Visit::reader`], which asks the person's
-//! roles.
+//! roles, and its records only through [`Visit::record_permit`].
 //!
 //! `/api/list` takes the same query parameters as the group list in the browser. If the web UI last read the
 //! offsets more than ten seconds ago, the request waits up to a minute for fresh data.
 
+mod acknowledgements;
 mod changes;
+mod records;
 mod silences;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use hyper::{Method, Request, StatusCode};
@@ -20,17 +21,14 @@ use serde_json::{Value, json};
 use crate::board::Board;
 use crate::collector::Collector;
 use crate::listing::Listing;
-use crate::model::{Finding, Key, ReaderStatus, WatchedCluster};
+use crate::model::{Key, WatchedCluster};
 use crate::people::Act;
 use crate::query::Query;
-use crate::responses::{Refusal, Response, as_json, not_found, parse, redirect};
+use crate::responses::{Refusal, Response, as_json, forbidden, not_found, parse, redirect};
 use crate::site::Site;
-use crate::views::detail::{Detail, stuck_lane};
-use crate::views::{self, Frame};
-use crate::{Document, Problem, findings};
-
-/// The most traces that run at once. Each holds a thread that other views need.
-const TRACES_MAX: usize = 4;
+use crate::views::detail::Detail;
+use crate::views::{self, Frame, Link};
+use crate::{Document, Problem, RecordPermit, findings};
 
 /// A request of a person who has been let in.
 pub(crate) struct Visit<'a> {
@@ -67,9 +65,11 @@ impl<'a> Visit<'a> {
                 let query = Query { cluster: Some(detail.key.cluster.clone()), ..query };
                 Ok(self.view(views::reader::page(&self.frame_now(), &detail, &query)))
             }
-            "/trace" => self.trace(&query),
+            "/record" => records::record(self, &query),
+            "/trace" => records::trace(self, &query),
             "/plan" => changes::plan(self, &query),
-            "/acknowledge" => changes::acknowledge(self, &query, None),
+            "/operation" => changes::operation(self, &query),
+            "/acknowledge" => acknowledgements::acknowledge(self, &query, None),
             "/findings" => silences::overview(self, &query),
             "/silence" => silences::begin(self, &query, None),
             "/login" => Ok(redirect("./")),
@@ -89,18 +89,27 @@ impl<'a> Visit<'a> {
                 let form: Query = parse(body)?;
                 Ok(redirect(&Query::for_change(&key, form.request()).link("plan")))
             }
-            "/trace" => {
-                let key = self.reader(Act::SeeRecords, query)?;
-                let Query { lane, record, .. } = parse(body)?;
-                Ok(redirect(&Query { lane, record, ..Query::for_reader(&key) }.link("trace")))
-            }
-            "/apply" => changes::apply(self, &parse(body)?),
-            "/acknowledge" => changes::acknowledge(self, query, Some(&parse(body)?)),
-            "/withdraw" => changes::withdraw(self, query),
+            "/record" => records::open(self, query, body, "record"),
+            "/trace" => records::open(self, query, body, "trace"),
+            "/apply" => changes::apply(self, query, body),
+            "/acknowledge" => acknowledgements::acknowledge(self, query, Some(&parse(body)?)),
+            "/withdraw" => acknowledgements::withdraw(self, query),
             "/silence" => silences::begin(self, query, Some(parse(body)?)),
             "/unsilence" => silences::end(self, query, &parse(body)?),
             _ => Err(not_found(path)),
         }
+    }
+
+    /// Returns the link to the reader that a refused request names, if the person may look at that reader.
+    pub(crate) fn way_back(&self, request: &Request<Bytes>) -> Option<Link> {
+        // A silence has a pattern in place of a name.
+        if request.uri().path() == "/silence" {
+            return Some(Link { label: "Back to the findings".to_owned(), url: "findings".to_owned() });
+        }
+        let query: Query = parse(request.uri().query()?.as_bytes()).ok()?;
+        let key = self.reader(Act::Look, &query).ok()?;
+        let label = format!("Back to {}", views::words::name(&key.name));
+        Some(Link { label, url: Query::for_reader(&key).link("reader") })
     }
 
     /// Whether the cluster sees the person's own login, and not that of the profile.
@@ -142,40 +151,15 @@ impl<'a> Visit<'a> {
 
         let name = if place.is_kafka() { name.clone() } else { canonical_path(name) };
         let key = Key { source, cluster: place.name.clone(), name };
-        self.require_right(act, place, Some(&key))?;
+        self.frame.rights.require(act, place, Some(&key.name)).map_err(forbidden)?;
         Ok(key)
     }
 
-    /// Returns the reader that a request for a plan names, if the person may see that plan.
-    fn reader_for_plan(&self, query: &Query) -> Result<Key, Refusal> {
-        // The plan of a skip shows the record.
-        if query.request().skip.is_some() {
-            self.reader(Act::SeeRecords, query)?;
-        }
-        self.reader(Act::Move, query)
-    }
-
-    /// Refuses the request unless the person's roles allow this act on the reader, or without a key on the
-    /// whole place.
-    fn require_right(&self, act: Act, place: &WatchedCluster, key: Option<&Key>) -> Result<(), Refusal> {
-        let name = key.map(|key| key.name.as_str());
-
-        // A path that is too short for one reader stands for all readers below it, and so needs the right for
-        // the whole place.
-        let single_reader = name.filter(|name| place.is_kafka() || name.split('/').count() >= place.depth);
-        if self.frame.rights.allows(act, &place.name, single_reader) {
-            return Ok(());
-        }
-
-        let what = match act {
-            Act::Look => "look at",
-            Act::SeeRecords => "see the records of",
-            Act::Move => "change",
-        };
-        let whom = name.map_or_else(|| "all readers".to_owned(), |name| format!("{name:?}"));
-        let why =
-            format!("no role lets you {what} {whom} in {}; ask the owner of this web UI for one", place.name);
-        Err(Refusal(StatusCode::FORBIDDEN, why))
+    /// Returns the permit for the records of the reader that a request names.
+    fn record_permit(&self, query: &Query) -> Result<RecordPermit, Refusal> {
+        let key = self.reader(Act::Look, query)?;
+        let (_, place) = self.place(query)?;
+        RecordPermit::new(&self.frame.rights, place, &key).map_err(forbidden)
     }
 
     /// Returns the JSON for a path below `/api/`.
@@ -184,25 +168,22 @@ impl<'a> Visit<'a> {
             "/api/list" => self.list_document(query),
             "/api/findings" => silences::document(self, query),
             "/api/plan" => {
-                let key = self.reader_for_plan(query)?;
-                let reach = self.frame.rights.reach(&key.cluster, self.collector.places());
-                let (change, _) = self.collector.source.plan(&key, &query.request(), reach, false);
+                let (_, change, _) = changes::plan_change(self, query, false)?;
                 Ok(json!(change))
             }
-            "/api/describe" => self.reader_document(Act::Look, Document::Describe, query),
-            "/api/members" => self.reader_document(Act::Look, Document::Members, query),
-            "/api/history" => self.reader_document(Act::Look, Document::History, query),
-            "/api/forecast" => self.reader_document(Act::Look, Document::Forecast, query),
-            "/api/peek" => self.reader_document(Act::SeeRecords, Document::Peek(query.lane.clone()), query),
-            "/api/doctor" => self.reader_document(Act::Look, Document::Doctor, query),
+            "/api/describe" => self.reader_document(Document::Describe, query),
+            "/api/members" => self.reader_document(Document::Members, query),
+            "/api/history" => self.reader_document(Document::History, query),
+            "/api/forecast" => self.reader_document(Document::Forecast, query),
+            "/api/peek" => records::document(self, query),
+            "/api/doctor" => self.reader_document(Document::Doctor, query),
             _ => Err(not_found(path)),
         }
     }
 
-    /// Returns a command's document about the reader that the request names, if the person's roles allow
-    /// `act` on that reader.
-    fn reader_document(&self, act: Act, document: Document, query: &Query) -> Result<Value, Refusal> {
-        let key = self.reader(act, query)?;
+    /// Returns a command's document about the reader that the request names, if the person may look at it.
+    fn reader_document(&self, document: Document, query: &Query) -> Result<Value, Refusal> {
+        let key = self.reader(Act::Look, query)?;
         let seen = self.collector.document(&key, document)?;
 
         // After a failed refresh, a program gets the error, and not an older document.
@@ -219,7 +200,7 @@ impl<'a> Visit<'a> {
     /// before is then no longer shown.
     fn check_login(&self, poll_problem: Option<&Problem>) -> Result<(), Problem> {
         match poll_problem {
-            Some(problem) if problem.is_denied && self.has_own_login() => Err(problem.clone()),
+            Some(problem) if problem.is_denied() && self.has_own_login() => Err(problem.clone()),
             _ => Ok(()),
         }
     }
@@ -263,25 +244,6 @@ impl<'a> Visit<'a> {
         )
     }
 
-    /// Shows what a group has done with a record. A search shows which keys exist, so it needs the right to
-    /// see records.
-    fn trace(&self, query: &Query) -> Result<Response, Refusal> {
-        let key = self.reader(Act::SeeRecords, query)?;
-        let (_, place) = self.place(query)?;
-        let (Some(lane), Some(record)) = (&query.lane, &query.record) else {
-            let why = "the address names no record; add lane=TOPIC:P&record=OFFSET, or lane=TOPIC&record=KEY";
-            return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
-        };
-        let other_traces = self.site.running_traces.fetch_add(1, Ordering::Relaxed);
-        let traced = if other_traces < TRACES_MAX {
-            self.collector.source.trace(&key, lane, record)
-        } else {
-            Err(Problem::new("too many traces are running; try again in a moment"))
-        };
-        self.site.running_traces.fetch_sub(1, Ordering::Relaxed);
-        Ok(self.view(views::trace::page(&self.frame_now(), place, &key, query, &traced)))
-    }
-
     /// Reads all that the view of a reader shows.
     fn detail(&self, query: &Query) -> Result<Detail, Refusal> {
         let key = self.reader(Act::Look, query)?;
@@ -305,17 +267,17 @@ impl<'a> Visit<'a> {
         let findings =
             findings::merge_for_reader(place, &key.name, &poll, check, &marks, self.collector.clock.now().0);
 
+        let mut detail =
+            Detail { key, place: place.clone(), poll, period, story, polled_story, findings, records: None };
+
         // Only Kafka shows records without a change to the reader.
-        let shows_records =
-            place.is_kafka() && self.require_right(Act::SeeRecords, place, Some(&key)).is_ok();
-        let mut records = None;
-        if shows_records
-            && let Some(row) = poll.value.as_ref().and_then(|statuses| statuses.row(&key.name))
-            && let Some(lane) = lane_for_records(place, row, &findings, query)
+        if place.is_kafka()
+            && let Ok(permit) = self.record_permit(query)
+            && let Some(lane) = detail.lane_for_records(query)
         {
-            records = Some((self.collector.records(&key, lane.clone())?, lane));
+            detail.records = Some((self.collector.records(&permit, lane.clone())?, lane));
         }
-        Ok(Detail { key, place: place.clone(), poll, period, story, polled_story, findings, records })
+        Ok(detail)
     }
 }
 
@@ -328,21 +290,4 @@ fn canonical_path(path: &str) -> String {
         .map(|part| Address::encoded(&percent_decode_str(part).decode_utf8_lossy()))
         .collect();
     parts.join("/")
-}
-
-/// Chooses the lane whose records the view shows: the one in the query, or else the one in which the reader
-/// is stuck. If there is no such lane, or it has no position, the choice is the most urgent lane that has a
-/// position.
-fn lane_for_records(
-    place: &WatchedCluster,
-    row: &ReaderStatus,
-    findings: &[Finding],
-    query: &Query,
-) -> Option<String> {
-    let mut lanes = views::lanes::chosen_by_urgency(place, row, query);
-    lanes.retain(|lane| lane.position.is_some());
-
-    let wanted_name = query.lane.as_ref().or(stuck_lane(findings));
-    let wanted = lanes.iter().find(|lane| Some(&lane.name) == wanted_name);
-    Some(wanted.or(lanes.first())?.name.clone())
 }

@@ -1,5 +1,7 @@
 //! The view of all findings, and the routes that begin and end silences.
 
+use std::collections::BTreeSet;
+
 use hyper::StatusCode;
 use milepost_kafka_admin::time::parse_span_ms;
 use milepost_ops::change::REASON_CHARS_MAX;
@@ -7,19 +9,21 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Visit;
-use super::changes::{log_and_refresh, require_changes_allowed, require_role_for_marks};
+use super::acknowledgements::{log_and_refresh, require_role_for_marks};
+use super::changes::require_changes_allowed;
 use crate::board::Board;
 use crate::marks::Silence;
 use crate::model::{Acknowledged, WatchedCluster};
+use crate::patterns::Patterns;
 use crate::people::Act;
 use crate::query::Query;
 use crate::responses::{Refusal, Response, redirect};
-use crate::views::overview::{self, Overview, ReaderFindings};
+use crate::views::overview::{self, Overview, ReaderFindings, ShownSilence};
 use crate::views::silence::{self, Draft};
 
 /// The longest silence. One that nobody remembers would hide an incident.
 const SILENCE_MAX_MS: i64 = 31 * 86_400_000;
-/// The longest pattern of readers.
+/// The longest list of patterns for readers.
 const PATTERN_BYTES_MAX: usize = 1_000;
 
 #[derive(Deserialize)]
@@ -30,13 +34,11 @@ pub(super) struct EndForm {
 
 /// Collects all that the person may see of the findings, the silences and the sent alerts.
 fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> {
-    let now_ms = visit.collector.clock.now().0;
-    let marks = visit.collector.source.marks();
     let sent = visit.site.deliveries.sent();
     let mut overview = Overview::default();
 
-    // Silences and sent alerts belong to the whole page. A person with their own login sees only those about
-    // the groups that the cluster shows them, and their own silences.
+    // Sent alerts belong to the whole page. A person with their own login sees only those about the groups
+    // that the cluster shows them.
     let sees_all_groups = !visit.has_own_login();
 
     for (source, board) in boards.iter().enumerate() {
@@ -49,15 +51,7 @@ fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> 
             }
         }
 
-        for silence in marks.active_silences(&board.place, now_ms) {
-            if !may_look(reader_for_roles(silence)) {
-                continue;
-            }
-            let is_own = silence.by.user.as_deref() == visit.frame.user;
-            if sees_all_groups || is_own || visible_names().any(|name| silence.covers_reader(name)) {
-                overview.silences.push((&board.place, silence.clone()));
-            }
-        }
+        overview.silences.extend(visible_silences(visit, board));
 
         for alert in &sent {
             let reader = alert.reader.as_deref();
@@ -71,6 +65,40 @@ fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> 
     }
     overview.sort();
     overview
+}
+
+/// Returns the silences that the person may see whole, and of the others the parts that concern something which
+/// the person sees. So each silenced finding leads to its silence.
+fn visible_silences<'b>(visit: &Visit<'_>, board: &'b Board) -> Vec<ShownSilence<'b>> {
+    let rights = &visit.frame.rights;
+    let cluster = &board.place.name;
+    let marks = visit.collector.source.marks();
+    let mut visible_names: Option<BTreeSet<&str>> = None;
+
+    let mut shown = Vec::new();
+    for silence in marks.active_silences(&board.place, visit.collector.clock.now().0) {
+        let mut silence = silence.clone();
+        let may_end = visit.frame.may_silence(cluster, &silence.readers);
+
+        // The cluster may hide groups from a person's own login. The pattern `*` names none.
+        let hides_no_name = !visit.has_own_login()
+            || silence.readers.is_all()
+            || silence.by.user.as_deref() == visit.frame.user;
+        let is_whole = hides_no_name && rights.allows_matching(Act::Look, cluster, &silence.readers);
+        if !is_whole {
+            let names = visible_names.get_or_insert_with(|| {
+                let listed = board.rows().iter().map(|row| row.name.as_str());
+                let names = listed.chain(board.findings.all().filter_map(|(reader, _)| reader));
+                names.filter(|name| rights.allows(Act::Look, cluster, Some(name))).collect()
+            });
+            if !names.iter().any(|name| silence.readers.matches(name)) {
+                continue;
+            }
+            silence.readers = silence.readers.narrowed_to(names);
+        }
+        shown.push(ShownSilence { place: &board.place, silence, may_end });
+    }
+    shown
 }
 
 /// Shows all findings, silences and sent alerts.
@@ -98,23 +126,14 @@ pub(super) fn document(visit: &Visit<'_>, query: &Query) -> Result<Value, Refusa
     }
 
     let mut silences = Vec::new();
-    for (place, silence) in &overview.silences {
+    for ShownSilence { place, silence, .. } in &overview.silences {
         let Acknowledged { user, reason, time_ms, until_ms } = &silence.by;
         silences.push(json!({
-            "id": silence.id(), "cluster": place.name, "readers": silence.readers, "rule": silence.rule,
+            "id": silence.id, "cluster": place.name, "readers": silence.readers.to_string(), "rule": silence.rule,
             "user": user, "reason": reason, "time_ms": time_ms, "until_ms": until_ms,
         }));
     }
     Ok(json!({ "version": 1, "findings": findings, "silences": silences, "sent": overview.sent }))
-}
-
-/// Returns the name about which the roles are asked for a silence: the text of its pattern, or `None` for the
-/// whole cluster.
-///
-/// Treating a pattern as a name is safe, because only a `*` in the role's pattern matches a `*` in that name.
-/// So the role `pay*` covers the silence `payments.*`, and the role `payments.eu` does not.
-fn reader_for_roles(silence: &Silence) -> Option<&str> {
-    if silence.readers == "*" { None } else { Some(&silence.readers) }
 }
 
 /// Refuses the request unless the person may move all readers that the silence covers.
@@ -123,13 +142,11 @@ fn require_right_to_silence(
     place: &WatchedCluster,
     silence: &Silence,
 ) -> Result<(), Refusal> {
-    if visit.frame.rights.allows(Act::Move, &place.name, reader_for_roles(silence)) {
+    if visit.frame.rights.allows_matching(Act::Move, &place.name, &silence.readers) {
         return Ok(());
     }
-    let why = format!(
-        "no role lets you silence {:?} in {}; name only your own readers",
-        silence.readers, place.name
-    );
+    let why =
+        format!("no role lets you silence all that this names in {}; name only your own readers", place.name);
     Err(Refusal(StatusCode::FORBIDDEN, why))
 }
 
@@ -142,25 +159,31 @@ pub(super) fn begin(visit: &Visit<'_>, query: &Query, form: Option<Draft>) -> Re
 
     let Some(draft) = form else {
         let draft = Draft {
-            readers: query.name.clone().unwrap_or_default(),
+            readers: query.name.as_deref().map(|name| Patterns::single(name).to_string()).unwrap_or_default(),
             rule: query.rule.clone().unwrap_or_default(),
             ..Draft::default()
         };
         return Ok(visit.view(silence::form(&visit.frame, place, &draft, None)));
     };
 
+    let show_again = |status, why: &str| {
+        Ok(visit.site.html(status, silence::form(&visit.frame, place, &draft, Some(why))))
+    };
     let silence = match parse_draft(&draft, place, visit.frame.user, visit.collector.clock.now().0) {
         Ok(silence) => silence,
-        Err(why) => {
-            let form = silence::form(&visit.frame, place, &draft, Some(&why));
-            return Ok(visit.site.html(StatusCode::BAD_REQUEST, form));
-        }
+        Err(why) => return show_again(StatusCode::BAD_REQUEST, &why),
     };
-    require_right_to_silence(visit, place, &silence)?;
+    if let Err(Refusal(status, why)) = require_right_to_silence(visit, place, &silence) {
+        visit
+            .site
+            .log
+            .event("refused", &[("user", visit.frame.user), ("path", Some("/silence")), ("why", Some(&why))]);
+        return show_again(status, &why);
+    }
     visit.collector.source.add_silence(&silence)?;
 
     let fields = [
-        ("readers", Some(&*silence.readers)),
+        ("readers", Some(draft.readers.trim())),
         ("rule", silence.rule.as_deref()),
         ("for", Some(draft.duration.trim())),
         ("reason", Some(&*silence.by.reason)),
@@ -177,10 +200,10 @@ fn parse_draft(
     user: Option<&str>,
     time_ms: i64,
 ) -> Result<Silence, String> {
-    let readers = draft.readers.trim();
-    if readers.is_empty() || readers.len() > PATTERN_BYTES_MAX {
+    let readers = Patterns::parse(&draft.readers);
+    if readers.is_empty() || draft.readers.len() > PATTERN_BYTES_MAX {
         return Err(format!(
-            "Name a reader or a pattern of up to {PATTERN_BYTES_MAX} bytes; * stands for the whole cluster."
+            "Name a reader, or patterns of up to {PATTERN_BYTES_MAX} bytes; * stands for the whole cluster."
         ));
     }
 
@@ -208,7 +231,7 @@ fn parse_draft(
         time_ms,
         until_ms: Some(time_ms + duration_ms),
     };
-    Ok(Silence { address: place.address.clone(), readers: readers.to_owned(), rule, by })
+    Ok(Silence::new(place.address.clone(), readers, rule, by))
 }
 
 /// Ends a silence before its time.
@@ -219,14 +242,14 @@ pub(super) fn end(visit: &Visit<'_>, query: &Query, form: &EndForm) -> Result<Re
     let marks = visit.collector.source.marks();
 
     // A silence that has ended by itself meanwhile needs nothing more.
-    if let Some(silence) = marks
-        .active_silences(place, visit.collector.clock.now().0)
-        .find(|silence| silence.id() == form.silence)
+    if let Some(silence) =
+        marks.active_silences(place, visit.collector.clock.now().0).find(|silence| silence.id == form.silence)
     {
         require_right_to_silence(visit, place, silence)?;
         visit.collector.source.end_silence(silence)?;
 
-        let fields = [("readers", Some(silence.readers.as_str())), ("rule", silence.rule.as_deref())];
+        let readers = silence.readers.to_string();
+        let fields = [("readers", Some(readers.as_str())), ("rule", silence.rule.as_deref())];
         log_and_refresh(visit, "silence ended", query, None, &fields)?;
     }
     Ok(redirect("findings"))

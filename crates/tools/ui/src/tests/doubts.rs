@@ -3,7 +3,7 @@
 use milepost_ops::assess::Delay;
 
 use super::*;
-use crate::listing::Line;
+use crate::line::Line;
 use crate::views::words;
 
 fn with_line<T>(row: &ReaderStatus, look: impl Fn(&Line<'_>) -> T) -> T {
@@ -29,8 +29,26 @@ fn records_in_a_partition_without_an_offset_are_not_safe() {
     assert!(loss(&group).contains("never"));
 
     let end = Some(Point { text: None, number: Some(385) });
-    group.lanes.push(Lane { position: None, lag: Lag::NeverCommitted, end, ..group.lanes[0].clone() });
+    let start = Some(Point { text: None, number: Some(5) });
+    group.lanes.push(Lane { position: None, lag: Lag::NeverCommitted, start, end, ..group.lanes[0].clone() });
     assert!(loss(&group).contains("unknown"));
+    assert!(words::reader_lag(&group).into_string().contains(">7 to 387<"));
+}
+
+#[test]
+fn an_offset_beyond_the_end_is_not_safe() {
+    let mut group = row("billing", When::Never);
+    group.lanes[0].lag = Lag::BeyondEnd;
+    assert!(with_line(&group, |line| words::loss(line, 0).0.into_string()).contains("may skip some"));
+}
+
+#[test]
+fn a_group_without_members_catches_up_only_while_its_chart_shows_reads() {
+    let catch_up = crate::model::CatchUp::After(31_000);
+    let group = ReaderStatus { members: Some(Vec::new()), catch_up, ..row("billing", When::Never) };
+    for (reads, expected) in [(0.0, "not while stopped"), (5.0, "in 31s")] {
+        assert_eq!(with_line(&group, |line| words::catch_up(line, Some(reads))).into_string(), expected);
+    }
 }
 
 #[test]
@@ -58,7 +76,7 @@ fn only_a_group_whose_records_wait_long_never_catches_up() {
             catch_up: crate::model::CatchUp::Never,
             ..row("billing", When::Never)
         };
-        assert!(with_line(&group, words::catch_up).into_string().contains(expected));
+        assert!(with_line(&group, |line| words::catch_up(line, None)).into_string().contains(expected));
     }
 }
 
@@ -70,7 +88,7 @@ fn a_slow_rate_is_not_zero() {
 
 #[test]
 fn the_time_to_a_loss_is_shown_for_a_running_group_only_beside_a_warning() {
-    let member = crate::model::Member { client: "pod".to_owned(), host: None, lanes: Vec::new() };
+    let member = crate::model::Member { client: "pod".to_owned(), host: None, tag: None, lanes: Vec::new() };
     let group = ReaderStatus { members: Some(vec![member]), ..row("billing", When::At(7_200_000)) };
     let explanation = |findings: &[Finding]| {
         let poll = seen(Statuses::default(), 0);

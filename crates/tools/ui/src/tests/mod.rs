@@ -1,8 +1,10 @@
 //! The page on a loopback port, with a source that counts what it is asked.
 
 mod doubts;
+mod operations;
 mod people;
 mod silences;
+mod views;
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
@@ -12,15 +14,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use milepost_client::Clock;
-use milepost_ops::Notes;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
 use milepost_ops::monitor::Measured;
+use milepost_ops::state::Files;
+use milepost_ops::{Code, Notes, Remark};
 use serde_json::{Value, json};
 
 use crate::board::Board;
 use crate::findings::Findings;
-use crate::listing::{Health, Index, Listing};
+use crate::line::Health;
+use crate::listing::{Index, Listing};
 use crate::model::{
     Acknowledged, Bound, Check, Checks, Finding, Key, Lag, Lane, Period, Point, ReaderStatus, Severity,
     Statuses, Story, WatchedCluster, When, Why,
@@ -29,8 +33,8 @@ use crate::people::Rights;
 use crate::query::{Query, Show, Sort};
 use crate::shared::{Pace, Seen, Shared};
 use crate::{
-    Access, Apply, Backend, Change, ChangeRequest, Document, Log, Marks, Options, Page, Problem, Reach,
-    Silence,
+    Access, Apply, Backend, Change, ChangeRequest, Document, Excerpt, Grant, Log, Marks, Options, Page,
+    Problem, RecordPermit, Search, Silence,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -44,6 +48,8 @@ struct Counting {
     /// Requests for records and plans.
     privileged: AtomicUsize,
     is_revoked: AtomicBool,
+    /// A change waits for this lock after it has saved its snapshot.
+    gate: Arc<Mutex<()>>,
     /// What each poll finds.
     findings: BTreeMap<String, Vec<Finding>>,
     marks: Mutex<Arc<Marks>>,
@@ -57,6 +63,7 @@ pub(crate) fn place() -> WatchedCluster {
         system: "kafka",
         depth: 1,
         targets: Some("`latest`"),
+        seeks_times: true,
         recorder: None,
         renewal: Default::default(),
     }
@@ -135,7 +142,7 @@ impl Backend for Counting {
         }
         self.polls.fetch_add(1, Ordering::SeqCst);
         if self.is_revoked.load(Ordering::SeqCst) {
-            return Err(Problem { message: "no such user".to_owned(), is_denied: true });
+            return Err(Problem::denied());
         }
         Ok(Statuses {
             rows: self.names.iter().map(|name| row(name, When::Never)).collect(),
@@ -157,37 +164,49 @@ impl Backend for Counting {
         Ok(Story { check, ..Story::default() })
     }
 
-    fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
-        self.privileged.fetch_add(matches!(document, Document::Peek(_)).into(), Ordering::SeqCst);
+    fn document(&self, key: &Key, _: &Document) -> Result<Value, Problem> {
         Ok(json!({ "group": key.name }))
     }
 
-    fn records(&self, key: &Key, _: &str) -> Result<GroupPeek, Problem> {
+    fn records(&self, permit: &RecordPermit, _: Excerpt<'_>) -> Result<GroupPeek, Problem> {
         self.privileged.fetch_add(1, Ordering::SeqCst);
-        Ok(GroupPeek::new(&key.name, Vec::new(), &[]))
+        Ok(GroupPeek::new(&permit.key().name, Vec::new(), &[]))
     }
 
-    fn trace(&self, _: &Key, _: &str, _: &str) -> Result<crate::Traced, Problem> {
+    fn trace(&self, _: &RecordPermit, _: Search<'_>) -> Result<crate::Traced, Problem> {
         self.privileged.fetch_add(1, Ordering::SeqCst);
         let document = milepost_ops::documents::trace::Trace::new(Vec::new(), None, &[]);
         Ok(crate::Traced { document, notes: Vec::new() })
     }
 
-    fn plan(&self, _: &Key, _: &ChangeRequest, _: Reach, may_apply: bool) -> (Change, Option<Apply>) {
+    /// The target `latest` has two warnings that need consent, and the notes say whether a snapshot is granted.
+    fn plan(&self, _: &Key, request: &ChangeRequest, grant: &Grant) -> (Change, Option<Apply>) {
         self.privileged.fetch_add(1, Ordering::SeqCst);
+        let mut change = Change::default();
+        if request.target.as_deref() == Some("latest") {
+            change.warnings =
+                ["a", "b"].map(|topic| Remark::manual(Code::SkipsRecords, topic, "think")).into();
+        }
+        if request.snapshot.is_some() && !grant.is_own_snapshot {
+            change.error = Some("the snapshot is foreign".to_owned());
+        }
+
         let applied = Arc::clone(&self.applied);
-        let apply = move |_| {
+        let gate = Arc::clone(&self.gate);
+        let apply: Apply = Box::new(move |_, on_snapshot| {
             applied.fetch_add(1, Ordering::SeqCst);
-            Change::default()
-        };
-        (Change::default(), may_apply.then(|| Box::new(apply) as Apply))
+            on_snapshot("before");
+            drop(gate.lock().unwrap());
+            Change { snapshot: Some("before".to_owned()), undo: Some("undo".to_owned()), ..Change::default() }
+        });
+        (change, grant.may_apply.then_some(apply))
     }
 
     fn acknowledge(
         &self,
         _: usize,
         _: Option<&Key>,
-        _: &[&Finding],
+        _: &Check,
         _: Acknowledged,
     ) -> Result<Vec<String>, Problem> {
         self.applied.fetch_add(1, Ordering::SeqCst);
@@ -210,7 +229,7 @@ impl Backend for Counting {
     }
 
     fn end_silence(&self, silence: &Silence) -> Result<(), Problem> {
-        Arc::make_mut(&mut self.marks.lock().unwrap()).silences.retain(|other| other.id() != silence.id());
+        Arc::make_mut(&mut self.marks.lock().unwrap()).silences.retain(|other| other.id != silence.id);
         Ok(())
     }
 
@@ -232,6 +251,7 @@ fn options(source: Arc<Counting>) -> Options {
         webhooks: None,
         log: Log { reporter: Arc::new(Notes::default()), clock: Clock::default() },
         allows_changes: true,
+        results: Err(milepost_ops::Error::Failed("there is no folder".to_owned())),
         interval: HOUR,
         certificate: None,
         proxy: None,
@@ -242,12 +262,20 @@ fn options(source: Arc<Counting>) -> Options {
 struct Served {
     address: SocketAddr,
     _page: Page,
+    _results: tempfile::TempDir,
 }
 
 impl Served {
-    fn with(options: Options) -> Self {
+    /// Serves a page. Unless the options have a folder for its results, it gets a temporary one.
+    fn with(mut options: Options) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        options.results = options.results.or_else(|_| Ok(Files::at(folder.path().to_owned(), "applied")));
         let socket = TcpListener::bind("127.0.0.1:0").unwrap();
-        Self { address: socket.local_addr().unwrap(), _page: Page::serve(socket, options).unwrap() }
+        Self {
+            address: socket.local_addr().unwrap(),
+            _page: Page::serve(socket, options).unwrap(),
+            _results: folder,
+        }
     }
 
     /// The status, and the whole response. `headers` end with a line end.
@@ -277,15 +305,14 @@ impl Served {
 
     /// The form that applies a new plan.
     fn plan(&self, headers: &str) -> String {
-        format!(
-            "plan={}",
-            &self
-                .send("GET /plan?name=g&to=0", headers, "")
-                .1
-                .split("name=\"plan\" value=\"")
-                .nth(1)
-                .unwrap()[..32]
-        )
+        form_in(&self.send("GET /plan?name=g&to=0", headers, "").1)
+    }
+
+    /// Applies a plan, and returns the view of its result.
+    fn apply(&self, headers: &str, form: &str) -> String {
+        let (status, response) = self.post("/apply", headers, form);
+        assert_eq!(status, 303, "{response}");
+        self.until(&format!("/{}", header(&response, "location")), headers, "The plan was")
     }
 
     /// The header with the cookie of a new session.
@@ -298,6 +325,17 @@ impl Served {
         );
         format!("Cookie: {}\r\n", response.split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap())
     }
+}
+
+/// Returns the form that applies the plan in a view.
+fn form_in(view: &str) -> String {
+    let (_, rest) = view.split_once("name=\"plan\" value=\"").unwrap_or_else(|| panic!("{view}"));
+    format!("plan={}", &rest[..32])
+}
+
+fn header<'a>(response: &'a str, name: &str) -> &'a str {
+    let mut values = response.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    values.next().unwrap_or_else(|| panic!("no {name} in {response}"))
 }
 
 #[test]
@@ -342,14 +380,10 @@ fn only_the_page_itself_applies_a_plan_and_only_once() {
     assert_eq!(page.send(&format!("GET /apply?{form}"), "", "").0, 404);
     assert_eq!(page.post("/apply", "", "plan=guessed").0, 409);
     assert_eq!(source.applied.load(Ordering::SeqCst), 0);
-    assert_eq!([page.post("/apply", "", &form).0, page.post("/apply", "", &form).0], [200, 409]);
-    // Without logins, any other plan may be another person's.
-    let oldest = page.plan("");
-    for _ in 1..128 {
-        drop(page.plan(""));
+    for _ in 0..2 {
+        assert!(page.apply("", &form).contains("The plan was applied"));
     }
-    assert!(page.send("GET /plan?name=g&to=0", "", "").1.contains("128 other plans wait"));
-    assert_eq!((page.post("/apply", "", &oldest).0, source.applied.load(Ordering::SeqCst)), (200, 2));
+    assert_eq!(source.applied.load(Ordering::SeqCst), 1);
 }
 
 #[test]
@@ -533,7 +567,8 @@ fn below_the_findings_the_list_has_those_furthest_behind_and_they_are_not_green(
 
 #[test]
 fn leftovers_of_tools_come_last_and_the_filter_finds_client_ids() {
-    let member = crate::model::Member { client: "Pod-7".to_owned(), host: None, lanes: Vec::new() };
+    let member =
+        crate::model::Member { client: "Pod-7".to_owned(), host: None, tag: None, lanes: Vec::new() };
     let rows = vec![
         ReaderStatus { members: Some(Vec::new()), ..row("console-consumer-4711", When::Never) },
         ReaderStatus { members: Some(vec![member]), ..row("console-consumer-8", When::Never) },

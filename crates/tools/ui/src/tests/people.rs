@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use milepost_ops::{Error, Notes};
 
-use super::{Counting, Served, counting, finding, options};
+use super::{Counting, Served, counting, finding, header, options};
 use crate::model::Severity;
 use crate::{Access, Backend as _, Log, Options, Roles, SignOn};
 
@@ -24,7 +24,9 @@ users = ["*@support.test"]
 look = ["pay.*", "*billing"]
 "#;
 /// Each route that shows records or leads to a change.
-const PRIVILEGED: [&str; 11] = [
+const PRIVILEGED: [&str; 13] = [
+    "GET /record?lane=Orders:0&",
+    "POST /record?",
     "GET /trace?lane=Orders:0&record=0&",
     "POST /trace?",
     "GET /api/peek?",
@@ -46,21 +48,24 @@ const LOOKING: [&str; 6] = [
     "GET /api/doctor?",
 ];
 
-fn in_file<T>(
-    text: &str,
-    read: impl FnOnce(&std::path::Path, &Log) -> Result<T, Error>,
-) -> (Result<T, String>, String) {
-    let (file, notes) = (tempfile::NamedTempFile::new().unwrap(), Arc::new(Notes::default()));
+fn in_file<T>(text: &str, read: impl FnOnce(&std::path::Path) -> Result<T, Error>) -> Result<T, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, text).unwrap();
-    (
-        read(file.path(), &Log { reporter: notes.clone(), clock: Default::default() })
-            .map_err(|error| error.to_string()),
-        notes.take().join("\n"),
-    )
+    read(file.path()).map_err(|error| error.to_string())
 }
 
-fn roles(text: &str) -> (Result<Roles, String>, String) {
-    in_file(text, |path, log| Roles::read(path, &counting(&[]).places(), log))
+fn roles(text: &str) -> Result<Roles, String> {
+    in_file(text, |path| Roles::read(path, &counting(&[]).places()))
+}
+
+/// A page with these roles behind a proxy that names people.
+fn signed_on(roles_text: Option<&str>) -> Served {
+    let sign_on = SignOn::new("X-User", Some("X-Groups"), Vec::new(), Some(SECRET.to_owned()));
+    Served::with(Options {
+        access: Access::SignOn(sign_on.unwrap()),
+        roles: roles_text.map(|text| roles(text).unwrap()),
+        ..options(counting(&["g"]))
+    })
 }
 
 pub(super) fn team(network: &str) -> (Served, Arc<Counting>, Arc<Notes>) {
@@ -73,7 +78,7 @@ pub(super) fn team(network: &str) -> (Served, Arc<Counting>, Arc<Notes>) {
         SignOn::new("X-User", Some("X-Groups"), vec![network.parse().unwrap()], Some(SECRET.to_owned()));
     let page = Served::with(Options {
         access: Access::SignOn(sign_on.unwrap()),
-        roles: Some(roles(ROLES).0.unwrap()),
+        roles: Some(roles(ROLES).unwrap()),
         log: Log { reporter: notes.clone(), clock: Default::default() },
         ..options(source.clone())
     });
@@ -113,6 +118,7 @@ fn only_the_proxy_names_a_person() {
         "POST /silence?",
         "POST /unsilence?",
         "POST /apply?",
+        "GET /operation?",
         "POST /login?",
     ]) {
         assert_eq!(status(&elsewhere, route, "name=pay.eu", &owner), 403, "{route}");
@@ -172,7 +178,10 @@ fn each_route_asks_the_roles() {
         );
     }
     let view = page.until("/reader?name=pay.eu", &support, "it is so");
-    assert!(["Reset", "Delete", "Records", "Acknowledge"].iter().all(|word| !view.contains(word)), "{view}");
+    assert!(
+        ["Reset", "Delete", "Records", "Acknowledge", "Silence"].iter().all(|word| !view.contains(word)),
+        "{view}"
+    );
     assert_eq!((source.privileged.load(Ordering::SeqCst), source.applied.load(Ordering::SeqCst)), (0, 0));
     assert_eq!(source.polls.load(Ordering::SeqCst), 1, "all share one poll");
     for route in PRIVILEGED {
@@ -193,7 +202,7 @@ fn a_plan_belongs_to_its_person_and_is_logged() {
         drop(page.plan(&bob));
     }
     assert_eq!([page.post("/apply", &bob, &first).0, page.post("/apply", &bob, &own).0], [409; 2]);
-    assert_eq!(page.post("/apply", &ann, &format!("{first}&reason=a%0Ab")).0, 200);
+    assert!(page.apply(&ann, &format!("{first}&reason=a%0Ab")).contains("The plan was applied"));
     assert_eq!(page.post("/apply", &person("ann", ""), &second).0, 403, "she has lost her role");
     assert_eq!(source.applied.load(Ordering::SeqCst), 1);
     let lines: Vec<String> =
@@ -201,7 +210,7 @@ fn a_plan_belongs_to_its_person_and_is_logged() {
     let expected = [
         r#"login user="ann" from="127.0.0.1" roles="owners""#,
         r#"login user="bob" from="127.0.0.1" roles="owners""#,
-        r#"change user="ann" cluster="eu" reader="g" result="applied" reason="a\nb""#,
+        r#"change user="ann" cluster="eu" reader="g" result="applied" reason="a\nb" snapshot="before""#,
         r#"login user="ann" from="127.0.0.1" roles="""#,
     ];
     assert_eq!(lines[..4], expected);
@@ -219,42 +228,112 @@ fn mistakes_in_roles_are_named() {
         ),
         ("[roles.a]\nusers = 'x'", "line 2"),
     ] {
-        assert!(roles(text).0.unwrap_err().contains(words), "{text}");
+        assert!(roles(text).unwrap_err().contains(words), "{text}");
     }
-    assert!(
-        roles("\u{feff}[roles.a]\r\nusers = ['x']\r\nlook = ['a*']")
-            .1
-            .contains("people without a role may look at all")
-    );
 }
 
 #[test]
-fn only_the_passwords_below_the_mark_are_hashes() {
-    let hash = bcrypt::hash_with_result("päss", 4).unwrap().format_for_version(bcrypt::Version::TwoY);
-    let read = |text: &str| in_file(text, |path, log| Access::with_users_file(path, counting(&[]), log));
-    let (Ok(Access::Login(log_in)), notes) = read(&format!(
-        "old={hash}\r\nplain=x\r\n[hashed]\r\nann:{hash}\r\n\r\nzoë={hash}\r\nAnn Lee:{hash}\nCORP\\joe:{hash}"
-    )) else {
-        panic!("the file is refused");
-    };
-    let accepted = [
-        ("old", &*hash),
-        ("plain", "x"),
-        ("ann", "päss"),
-        ("zoë", "päss"),
-        ("Ann Lee", "päss"),
-        ("CORP\\joe", "päss"),
-    ];
-    let refused = [("old", "päss"), ("ann", &*hash), ("ann", ""), ("nobody", "päss"), ("[hashed]", "")];
-    assert_eq!(accepted.map(|(name, password)| log_in(name, password).is_ok()), [true; 6]);
-    assert_eq!(refused.map(|(name, password)| log_in(name, password).is_ok()), [false; 5]);
-    assert!(notes.contains("\"old\" looks like a hash") && !notes.contains(&hash));
-    for text in [
-        "[hashed]\nann:$apr1$salt$hash",
-        "[hashed]\nann=plain",
-        "ann=x\n[hashed]",
-        &format!("[hashed]=\nann:{hash}"),
+fn an_exclusion_wins_in_each_list_of_a_role() {
+    let page = signed_on(Some(
+        "\u{feff}[roles.a]\r\nusers = ['*', '!eve']\r\nrecords = ['*', '!hr-*']\r\nmove = ['!hr-*']\r\nlook = ['!boss']",
+    ));
+    for (user, route, name, expected) in [
+        ("ann", "GET /api/peek?", "pay", 200),
+        ("ann", "GET /plan?to=0&", "pay", 200),
+        ("ann", "GET /reader?", "hr-payroll", 200),
+        ("ann", "GET /api/peek?", "hr-payroll", 403),
+        ("ann", "GET /plan?to=0&", "hr-payroll", 403),
+        ("ann", "GET /reader?", "boss", 403),
+        ("ann", "GET /api/peek?", "boss", 403),
+        ("eve", "GET /api/peek?", "pay", 403),
     ] {
-        assert!(read(text).0.is_err(), "{text}");
+        assert_eq!(
+            status(&page, route, &format!("name={name}"), &person(user, "")),
+            expected,
+            "{user} {route}{name}"
+        );
+    }
+}
+
+#[test]
+fn people_without_a_role_see_nothing_if_any_role_limits_looking() {
+    for (text, expected) in [
+        ("[roles.a]\nusers = ['ann']\nmove = ['*']", 200),
+        ("[roles.a]\nusers = ['ann']\nlook = ['pay*']", 403),
+        ("look = ['*']\n[roles.a]\nusers = ['ann']\nlook = ['pay*']", 200),
+    ] {
+        assert_eq!(
+            status(&signed_on(Some(text)), "GET /reader?", "name=g", &person("eve", "")),
+            expected,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_login_from_a_proxy_or_a_file_shows_no_records_without_roles() {
+    let source = counting(&["g"]);
+    let access = in_file("ann=right", |path| Access::with_users_file(path, source.clone())).unwrap();
+    let with_file = Served::with(Options { access, ..options(source) });
+    let session = with_file.log_in("ann");
+
+    for (page, headers) in [(with_file, session), (signed_on(None), person("ann", ""))] {
+        for route in
+            ["GET /api/peek?", "GET /record?lane=t:0&", "GET /trace?lane=t&record=k&", "GET /plan?skip=0&"]
+        {
+            assert_eq!(status(&page, route, "name=g", &headers), 403, "{route}");
+        }
+        assert_eq!(status(&page, "GET /plan?to=0&", "name=g", &headers), 200);
+        assert!(
+            !page.until("/reader?name=g", &headers, "Only a role lets you see records").contains("#records")
+        );
+    }
+}
+
+#[test]
+fn records_and_changes_need_the_token_but_lag_and_findings_do_not() {
+    let source = counting(&["g"]);
+    let page = Served::with(Options { access: Access::Token("right".to_owned()), ..options(source.clone()) });
+    for headers in ["", "Authorization: Bearer wrong\r\n", "Authorization: Bearer \r\n"] {
+        for route in PRIVILEGED.iter().chain(&["GET /silence?", "POST /apply?"]) {
+            assert_eq!(status(&page, route, "name=g", headers), 403, "{route} {headers}");
+        }
+        for route in LOOKING.iter().chain(&["GET /?", "GET /findings?", "GET /api/list?"]) {
+            assert_eq!(status(&page, route, "name=g", headers), 200, "{route} {headers}");
+        }
+    }
+    assert_eq!(page.send("GET /?token=wrong", "", "").0, 403);
+    assert_eq!((source.privileged.load(Ordering::SeqCst), source.applied.load(Ordering::SeqCst)), (0, 0));
+
+    // The address that the browser shows afterwards lacks the token.
+    let (_, response) = page.send("GET /reader?token=right&name=g", "", "");
+    assert_eq!(header(&response, "location"), "./reader?name=g");
+    let cookie = format!("Cookie: {}\r\n", header(&response, "set-cookie").split(';').next().unwrap());
+    for (subject, headers) in
+        [("name=g", &*cookie), ("name=g", "Authorization: Bearer right\r\n"), ("name=g&token=right", "")]
+    {
+        assert_eq!(status(&page, "GET /api/peek?", subject, headers), 200, "{subject} {headers}");
+    }
+}
+
+#[test]
+fn a_bcrypt_hash_is_always_a_hash_and_a_quoted_password_is_refused() {
+    let hash = bcrypt::hash_with_result("päss", 4).unwrap().format_for_version(bcrypt::Version::TwoY);
+    let read = |text: &str| in_file(text, |path| Access::with_users_file(path, counting(&[])));
+    let text = format!("plain=x\r\nann:{hash}\r\n\r\nzoë={hash}\r\nAnn Lee:{hash}\nCORP\\joe:{hash}");
+    let Ok(Access::Login(log_in)) = read(&text) else { panic!("the file is refused") };
+
+    let accepted =
+        [("plain", "x"), ("ann", "päss"), ("zoë", "päss"), ("Ann Lee", "päss"), ("CORP\\joe", "päss")];
+    let refused = [("zoë", &*hash), ("ann", &*hash), ("ann", ""), ("nobody", "päss")];
+    assert_eq!(accepted.map(|(name, password)| log_in(name, password).is_ok()), [true; 5]);
+    assert_eq!(refused.map(|(name, password)| log_in(name, password).is_ok()), [false; 4]);
+    for (text, words) in [
+        ("ann:$apr1$salt$hash", "no hash of bcrypt"),
+        ("ann=\"secret\"", "remove them"),
+        ("ann='secret'", "remove them"),
+        (&format!("[hashed]\nann:{hash}"), "remove any other line"),
+    ] {
+        assert!(read(text).err().is_some_and(|why| why.contains(words) && !why.contains("secret")), "{text}");
     }
 }

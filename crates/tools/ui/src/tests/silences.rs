@@ -44,6 +44,21 @@ fn a_person_silences_and_sees_only_what_the_roles_allow() {
 }
 
 #[test]
+fn a_silence_takes_a_list_and_each_silenced_finding_leads_to_it() {
+    let (page, ..) = team("127.0.0.1");
+    let owner = person("ann", "payments");
+    let form = "readers=g,+pay.*,+!pay.us&rule=&duration=1h&reason=planned";
+    assert_eq!(page.post("/silence", &owner, form).0, 303);
+    assert_eq!(open_readers(&document(&page, &owner)), ["public"]);
+
+    // This person may look at `pay.eu`, but not at `g`.
+    let support = person("bob@support.test", "");
+    page.until("/reader?name=pay.eu", &support, "See the silences");
+    assert_eq!(document(&page, &support)["silences"][0]["readers"], "pay.*");
+    assert!(!page.until("/findings", &support, "planned").contains("unsilence"));
+}
+
+#[test]
 fn a_silence_needs_readers_a_known_rule_a_time_and_a_reason() {
     let (page, ..) = team("127.0.0.1");
     let owner = person("ann", "payments");

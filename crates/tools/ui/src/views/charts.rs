@@ -94,7 +94,7 @@ fn data(detail: &Detail, story: &Story, query: &Query, unit: &str, may_move: boo
         div #chart-data hidden data-times=(times.join(",")) data-unit=(unit) data-window=(format_ms(charts.window_ms))
             data-time-lag=(numbers(&charts.time_lag_ms)) data-in-time[query.lag == Some(LagIn::Time)]
             data-from=[axis_start_ms(&charts.times_ms, detail.period, query)] data-positions=(detail.place.terms().positions)
-            data-plan=[plan_link] data-recorded-since=[story.recorded_since_ms] data-seeks-times[detail.place.seeks_times()] {
+            data-plan=[plan_link] data-recorded-since=[story.recorded_since_ms] data-seeks-times[detail.place.seeks_times] {
             (values("total", &charts.total, &html! {}))
             @match (query.rows.unwrap_or_default(), detail.place.is_kafka()) {
                 (Rows::Members, true) => (heat_map(&charts.members, "member", Some("partition"))),
@@ -127,9 +127,7 @@ fn heat_map(map: &HeatMap, noun: &str, related_noun: Option<&str>) -> Markup {
 
 /// Names the partitions that are offline now, with the time at which they could last be read.
 fn offline_partitions(detail: &Detail) -> Markup {
-    let Some(row) = detail.poll.value.as_ref().and_then(|poll| poll.row(&detail.key.name)) else {
-        return html! {};
-    };
+    let Some(row) = detail.row() else { return html! {} };
     let since_ms = detail.last_complete().unwrap_or(row).read_ms;
     if matches!(detail.period, Period::Between(_, until_ms) if until_ms < since_ms) {
         return html! {};

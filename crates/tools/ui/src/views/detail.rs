@@ -1,9 +1,16 @@
 //! The data for the view of one reader.
 
+use std::collections::BTreeSet;
+
 use milepost_doctor::over_time::STUCK;
 use milepost_ops::documents::group_peek::GroupPeek;
 
-use crate::model::{Check, Finding, Key, Passed, Period, ReaderStatus, Statuses, Story, WatchedCluster};
+use crate::charts::Rates;
+use crate::line::{Urgency, urgency};
+use crate::model::{
+    Check, Finding, Key, Lane, Passed, Period, ReaderStatus, SKIPPED, Statuses, Story, WatchedCluster,
+};
+use crate::query::Query;
 use crate::shared::Seen;
 
 /// All that the view of one reader shows.
@@ -21,7 +28,73 @@ pub(crate) struct Detail {
     pub(crate) records: Option<(Seen<GroupPeek>, String)>,
 }
 
+/// Why a lane deserves a look, the strongest reason first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Concern {
+    Loss,
+    Warning,
+    Standstill,
+    Unremarkable,
+    NoPosition,
+}
+
+pub(super) type LaneRank = (Concern, Urgency);
+
 impl Detail {
+    /// The status of the reader in the last poll.
+    pub(super) fn row(&self) -> Option<&ReaderStatus> {
+        self.poll.value.as_ref()?.row(&self.key.name)
+    }
+
+    /// Returns a key that sorts the lanes with the worst first. A lane with a warning, and then one that stands
+    /// still, comes before any forecast, because the forecasts of a quiet lane change with each record.
+    pub(super) fn lane_rank(&self) -> impl Fn(&Lane) -> LaneRank {
+        let warnings = self.findings.iter().filter(|finding| finding.is_serious() && finding.rule != SKIPPED);
+        let warned: BTreeSet<&str> = warnings.clone().filter_map(|finding| finding.lane.as_deref()).collect();
+        let near_loss: BTreeSet<&str> = warnings
+            .filter(|finding| finding.loss_ms.is_some())
+            .filter_map(|finding| finding.lane.as_deref())
+            .collect();
+        let standing = self.story.value.as_ref().map(|story| &story.standing);
+
+        move |lane| {
+            let name = lane.name.as_str();
+            let concern = if lane.has_lost || near_loss.contains(name) {
+                Concern::Loss
+            } else if warned.contains(name) {
+                Concern::Warning
+            } else if standing.is_some_and(|standing| standing.contains(name)) {
+                Concern::Standstill
+            } else if lane.position.is_some() {
+                Concern::Unremarkable
+            } else {
+                Concern::NoPosition
+            };
+            (concern, urgency(lane))
+        }
+    }
+
+    /// Returns the lane whose records the view shows: the one that the query names, or else the worst.
+    pub(crate) fn lane_for_records(&self, query: &Query) -> Option<String> {
+        if let Some(lane) = &query.lane {
+            return Some(lane.clone());
+        }
+        let rank = self.lane_rank();
+        let chosen = self.row()?.lanes.iter().filter(|lane| self.is_chosen(lane, query));
+        Some(chosen.min_by_key(|lane| rank(lane))?.name.clone())
+    }
+
+    /// Whether the lane is in the topic that the query names. Without such a topic, all lanes are chosen.
+    pub(super) fn is_chosen(&self, lane: &Lane, query: &Query) -> bool {
+        query.selects_topic(self.place.topic(&lane.name))
+    }
+
+    /// The rates that the chart shows for the present, unless it is zoomed into the past.
+    pub(super) fn charted_rates(&self) -> Option<Rates> {
+        let Period::Last(_) = self.period else { return None };
+        self.story.value.as_deref().or(self.polled_story.as_ref())?.charts.last_rates()
+    }
+
     /// The last complete status of the reader, if the last poll could not read it in full.
     pub(super) fn last_complete(&self) -> Option<&ReaderStatus> {
         self.poll.value.as_ref()?.last_complete.get(&self.key.name).map(AsRef::as_ref)
@@ -39,30 +112,6 @@ impl Detail {
 }
 
 /// Returns the lane that the first finding of the rule `stuck` names.
-pub(crate) fn stuck_lane(findings: &[Finding]) -> Option<&String> {
+pub(super) fn stuck_lane(findings: &[Finding]) -> Option<&String> {
     findings.iter().find(|finding| finding.rule == STUCK.id)?.lane.as_ref()
-}
-
-/// Whether the reader is stuck in this lane and in no other. A member that fails at one record stands still
-/// in all its lanes, and the next records of the others are good.
-pub(super) fn is_only_stuck_lane(findings: &[Finding], lane: &str) -> bool {
-    let stuck = findings.iter().filter(|finding| finding.rule == STUCK.id);
-    stuck.map(|finding| finding.lane.as_deref()).eq([Some(lane)])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::Severity;
-    use crate::tests::finding;
-
-    #[test]
-    fn a_skip_is_offered_only_in_the_one_stuck_lane() {
-        let at =
-            |rule, lane: &str| Finding { lane: Some(lane.to_owned()), ..finding(rule, Severity::Warning) };
-        assert!(is_only_stuck_lane(&[at("stuck", "t:0")], "t:0"));
-        assert!(!is_only_stuck_lane(&[at("stuck", "t:1")], "t:0"));
-        assert!(!is_only_stuck_lane(&[at("stopped", "t:0")], "t:0"));
-        assert!(!is_only_stuck_lane(&[at("stuck", "t:0"), at("stuck", "t:1")], "t:0"));
-    }
 }

@@ -6,7 +6,9 @@ use milepost_model::words::format_ms;
 use milepost_ops::change::REASON_CHARS_MAX;
 
 use super::{Frame, Motion, change_heading, command, words};
-use crate::model::{Acknowledged, Finding, Key, SKIPPED, WatchedCluster, by_rule, common_fix};
+use crate::marks::is_final;
+use crate::model::{Acknowledged, Finding, Key, WatchedCluster, by_rule, common_fix};
+use crate::patterns::Patterns;
 use crate::people::Act;
 use crate::query::Query;
 
@@ -66,18 +68,15 @@ fn plan_button(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, fin
 /// The buttons that acknowledge or silence the findings of a rule, or that lead to the end of their mark.
 fn mark_buttons(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
     let reader = key.map(|key| key.name.as_str());
-    if !frame.may_acknowledge(&place.name, reader) {
-        return html! {};
-    }
-
+    let may_acknowledge = frame.may_acknowledge(&place.name, reader, finding.rule);
     let query = rule_query(place, key, finding.rule);
     html! {
         @if finding.is_open() {
-            a.button href=(query.link("acknowledge")) { "Acknowledge" }
-            a.button href=(silence_link(&place.name, reader, finding.rule)) { "Silence" }
+            @if may_acknowledge { a.button href=(query.link("acknowledge")) { "Acknowledge" } }
+            (silence_button(frame, &place.name, reader, finding.rule))
         } @else if finding.is_silenced() {
             a.button href="findings#silences" { "See the silences" }
-        } @else {
+        } @else if may_acknowledge {
             form method="post" action=(query.link("withdraw")) { button { "Withdraw" } }
         }
     }
@@ -89,12 +88,16 @@ fn rule_query(place: &WatchedCluster, key: Option<&Key>, rule: &str) -> Query {
     Query { name, rule: Some(rule.to_owned()), ..Query::for_cluster(&place.name) }
 }
 
-/// The URL of the form that silences a rule for a reader. Only the pattern `*` covers a finding about the
-/// cluster itself.
-pub(super) fn silence_link(cluster: &str, reader: Option<&str>, rule: &str) -> String {
+/// The link to the form that silences a rule for a reader, if the person may do that. Only the pattern `*`
+/// covers a finding about the cluster itself.
+pub(super) fn silence_button(frame: &Frame<'_>, cluster: &str, reader: Option<&str>, rule: &str) -> Markup {
     let pattern = reader.unwrap_or("*");
-    Query { name: Some(pattern.to_owned()), rule: Some(rule.to_owned()), ..Query::for_cluster(cluster) }
-        .link("silence")
+    if !frame.may_silence(cluster, &Patterns::single(pattern)) {
+        return html! {};
+    }
+    let query =
+        Query { name: Some(pattern.to_owned()), rule: Some(rule.to_owned()), ..Query::for_cluster(cluster) };
+    html! { a.button href=(query.link("silence")) { "Silence" } }
 }
 
 /// The severity of a finding. It has a colour only while the finding is open.
@@ -162,10 +165,17 @@ pub(crate) fn acknowledge_form(
     error: Option<&str>,
 ) -> Markup {
     let rule = findings[0].rule;
+    let is_final = key.is_some() && is_final(place, rule);
     let content = html! {
         (change_heading(place, key, &html! { "Acknowledge" }))
         @if let Some(error) = error { p.notice.bad role="alert" { (error) } }
-        section.card { header { h2 { (words::rule(rule)) } } div.found.whole { div { (messages(findings, false)) } } }
+        section.card { header { h2 { (words::rule(rule)) } } ul.expect { @for finding in findings { li { (finding.message) } } } }
+        @if is_final {
+            p.notice.warn {
+                "This is final, and cannot be withdrawn. It moves no offset, and ends these findings for everybody, also in "
+                code { "doctor" } " and the metrics. The history keeps your reason."
+            }
+        }
         div.actions {
             form method="post" action=(rule_query(place, key, rule).link("acknowledge")) {
                 input type="hidden" name="seen" value=(fingerprint);
@@ -175,13 +185,12 @@ pub(crate) fn acknowledge_form(
             }
             a.button href=(link_back(key)) { "Cancel" }
             p.soft {
-                @if rule == SKIPPED && place.is_kafka() {
-                    "The records stay unread. The history keeps your reason, for " code { "doctor" }
-                    " and the metrics too. Another skip is reported again."
+                @if is_final {
+                    "It covers only what stands above. Anything later is reported again."
                 } @else if rule == STOPPED.id && findings.iter().any(|finding| finding.dropped_topic.is_some()) {
                     "This retires the topic that the group runs without: even the loss of its records will be only a notice."
                 } @else {
-                    "For up to seven days, the finding colours no line and notifies nobody. It returns if it gets worse."
+                    "For up to seven days, the finding colours no line and notifies nobody. It returns if it gets worse, or if you withdraw this."
                 }
             }
         }

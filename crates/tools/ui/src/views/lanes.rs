@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{Markup, html};
 use milepost_model::words::counted;
 
-use super::detail::Detail;
-use super::{Frame, band, pager, words};
-use crate::listing::urgency;
+use super::detail::{Detail, LaneRank};
+use super::{Frame, band, member_label, pager, words};
+use crate::line::urgency;
 use crate::model::{Bound, Finding, Lag, Lane, Member, ReaderStatus, Skip, WatchedCluster, When};
 use crate::people::Act;
 use crate::query::Query;
@@ -26,22 +26,6 @@ const TOPICS_MAX: usize = 200;
 /// The most skips that a lane names, and the most characters of its note.
 const SKIPS_MAX: usize = 3;
 const NOTE_CHARS_MAX: usize = 300;
-
-/// Returns the lanes of the topic that the query names, or else all lanes, the most urgent first.
-pub(crate) fn chosen_by_urgency<'a>(
-    place: &WatchedCluster,
-    row: &'a ReaderStatus,
-    query: &Query,
-) -> Vec<&'a Lane> {
-    let mut lanes: Vec<&Lane> = row.lanes.iter().filter(|lane| is_chosen(place, lane, query)).collect();
-    lanes.sort_by_key(|lane| urgency(lane));
-    lanes
-}
-
-/// Whether the lane is in the topic that the query names. Without such a topic, all lanes are chosen.
-pub(super) fn is_chosen(place: &WatchedCluster, lane: &Lane, query: &Query) -> bool {
-    query.topic.as_deref().is_none_or(|topic| place.topic(&lane.name) == topic)
-}
 
 /// Returns the sum of the lags of these lanes, or `None` if there are no lanes.
 pub(super) fn total_lag<'a>(lanes: impl Iterator<Item = &'a Lane>) -> Option<Lag> {
@@ -77,6 +61,7 @@ struct Tables<'a> {
     frame: &'a Frame<'a>,
     detail: &'a Detail,
     query: &'a Query,
+    rank: &'a dyn Fn(&Lane) -> LaneRank,
     skips: &'a [Skip],
     /// The word for the last skip of each lane that has one.
     skipped_lanes: BTreeMap<&'a str, &'static str>,
@@ -99,6 +84,7 @@ pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, que
         frame,
         detail,
         query,
+        rank: &detail.lane_rank(),
         skips,
         skipped_lanes: skips.iter().map(|skip| (skip.lane.as_str(), skip.word())).collect(),
         members_by_lane: members_by_lane(&detail.place, row),
@@ -138,7 +124,7 @@ impl Tables<'_> {
     /// A key that sorts the lanes that have lost or skipped records first, as the list does, and then the
     /// most urgent ones.
     fn lane_rank(&self, lane: &Lane) -> impl Ord + use<> {
-        (!self.has_missed_records(lane), urgency(lane))
+        (!self.has_missed_records(lane), (self.rank)(lane))
     }
 
     /// Like [`Tables::lane_rank`] for all lanes of a topic: their most urgent loss counts, and then the sum
@@ -157,6 +143,7 @@ impl Tables<'_> {
         }
         match lane.loss {
             When::At(ms) => words::deadline(ms - self.frame.now_ms, may_be_sooner, self.needs_action),
+            When::Never if lane.lag == Lag::BeyondEnd => html! { "may skip some" },
             When::Never if lane.position.is_none() => words::dash(),
             loss => words::when(loss, self.frame.now_ms, "never"),
         }
@@ -211,7 +198,7 @@ impl Tables<'_> {
         let worst_lane = lanes.iter().min_by_key(|lane| self.lane_rank(lane));
         let first_to_lose = lanes
             .iter()
-            .min_by_key(|lane| (!lane.has_lost, lane.loss, !words::has_records_and_no_position(lane)));
+            .min_by_key(|lane| (!lane.has_lost, lane.loss, words::records_without_position(lane) == 0));
         let may_be_sooner =
             lanes.iter().any(|lane| lane.loss.why().is_some() || lane.unknown_limit.is_some());
         html! {
@@ -252,7 +239,8 @@ impl Tables<'_> {
         let terms = place.terms();
         let query = self.query;
 
-        let mut lanes: Vec<&Lane> = row.lanes.iter().filter(|lane| is_chosen(place, lane, query)).collect();
+        let mut lanes: Vec<&Lane> =
+            row.lanes.iter().filter(|lane| self.detail.is_chosen(lane, query)).collect();
         if row.lanes.len() > PAGE_LANES {
             lanes.sort_by_cached_key(|lane| self.lane_rank(lane));
         }
@@ -285,7 +273,7 @@ impl Tables<'_> {
                         th.number scope="col" { "Lag" } th.loss scope="col" { "Loses records" }
                         @if self.member_column().is_some() { th.member scope="col" { "Member" } }
                     } }
-                    tbody { @for lane in lanes.iter().skip((page - 1) * PAGE_LANES).take(PAGE_LANES) { (self.lane_row(lane)) } }
+                    tbody { @for lane in lanes.iter().skip((page - 1) * PAGE_LANES).take(PAGE_LANES) { (self.lane_row(row, lane)) } }
                 }
                 @if lanes.is_empty() { p.empty {
                     @if row.unknown.is_some() { "Its " (terms.positions) " could not be read." }
@@ -297,12 +285,12 @@ impl Tables<'_> {
 
     /// The row of one lane. If the view shows records, the name of the lane is a link to the records around
     /// its position.
-    fn lane_row(&self, lane: &Lane) -> Markup {
+    fn lane_row(&self, row: &ReaderStatus, lane: &Lane) -> Markup {
         let skips = self.skips.iter().filter(|skip| skip.lane == lane.name && skip.from < skip.until);
         html! {
             tr {
                 th scope="row" {
-                    @if self.detail.records.is_some() && lane.position.is_some() {
+                    @if self.detail.records.is_some() {
                         @let link = Query { lane: Some(lane.name.clone()), ..self.query.clone() }.link("reader");
                         a href={ (link) "#records" } { (lane.name) }
                     } @else { (lane.name) }
@@ -321,15 +309,15 @@ impl Tables<'_> {
                     }
                 }
                 td.number.at { @if lane.position.is_some() { (band::point(lane.position.as_ref())) } @else { (words::dash()) } }
-                td.number { @if lane.is_offline { strong { "offline" } } @else { (words::lag(lane.lag)) } }
+                td.number {
+                    @if lane.is_offline { strong { "offline" } } @else { (words::lag(lane.lag)) }
+                    @if let count @ 1.. = words::records_without_position(lane) { div.soft { "up to " (words::number(count)) } }
+                }
                 td.loss { (self.loss_cell(lane, lane.unknown_limit.is_some())) }
                 @if let Some(members_by_lane) = self.member_column() {
                     td.member {
                         @match members_by_lane.get(lane.name.as_str()).map(Vec::as_slice) {
-                            Some([member]) => {
-                                (words::name(&member.client))
-                                @if let Some(host) = &member.host { " " span.soft { (host) } }
-                            }
+                            Some([member]) => (member_label(member, row.members.as_deref().unwrap_or_default())),
                             Some(several) => (counted(several.len(), "member")),
                             None => span.never { "none" },
                         }

@@ -1,17 +1,16 @@
 //! The list of all readers.
 
-use std::collections::BTreeSet;
-
 use maud::{Markup, html};
-use milepost_doctor::over_time;
 use milepost_model::words::{counted, format_ms};
-use milepost_ops::assess::Delay;
 
 use super::{Frame, findings, pager, place_label, spark, words};
 use crate::board::Board;
-use crate::listing::{Health, Line, Listing, PAGE_LINES};
+use crate::line::{Health, Line};
+use crate::listing::{Listing, PAGE_LINES};
 use crate::model::{Finding, Key, Severity};
+use crate::people::Act;
 use crate::query::{Query, Show, Sort};
+use crate::trouble::{self, Tone};
 
 /// The most problems of one place that the list names.
 const PROBLEMS_MAX: usize = 3;
@@ -58,7 +57,8 @@ pub(crate) fn page(
                 thead { tr { @for (label, class, sort) in COLUMNS { (column_heading(label, class, sort, query)) } } }
                 tbody { @for line in &listing.lines { (table_row(frame, line, has_many_places)) } }
             }
-            @if listing.lines.is_empty() { p.empty { (why_empty(frame, boards, listing, query, has_poll)) } }
+            @if listing.lines.is_empty() { p.empty { (why_empty(frame, boards, listing, has_poll)) } }
+            (links_to_gone_readers(frame, boards, query))
         }
         div #checks {
             @for board in boards { @if frame.may_look_at_all(&board.place) { (general_findings(frame, board)) } }
@@ -72,30 +72,39 @@ pub(crate) fn page(
 }
 
 /// Explains a list without lines. `has_poll` says whether any place has been read.
-fn why_empty(
-    frame: &Frame<'_>,
-    boards: &[Board],
-    listing: &Listing<'_>,
-    query: &Query,
-    has_poll: bool,
-) -> Markup {
-    let searched_name = query.q.as_deref().unwrap_or_default().trim();
+fn why_empty(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, has_poll: bool) -> Markup {
     html! {
-        @if has_poll && !searched_name.is_empty() {
-            "Nothing matches. If it was deleted or has expired, open "
-            @for (source, board) in boards.iter().enumerate() {
-                @let key = Key { source, cluster: board.place.name.clone(), name: searched_name.to_owned() };
-                a href=(Query::for_reader(&key).link("reader")) {
-                    "the history of " (searched_name) @if boards.len() > 1 { " in " (board.place.name) }
-                }
-                @if source + 1 < boards.len() { ", or " } @else { "." }
-            }
-        }
-        @else if listing.total > 0 { "Nothing matches. " a href="./" { "Show all" } }
+        @if listing.total > 0 { "Nothing matches. " a href="./" { "Show all" } }
         @else if has_poll && frame.rights.role_names().is_some() { "There are no readers that your roles let you look at." }
         @else if has_poll { "There are no groups or readers yet. They appear here when a consumer starts." }
         @else if boards.iter().all(|board| board.poll.problem.is_some()) { "Nothing could be read. The web UI keeps trying." }
         @else { "Reading…" }
+    }
+}
+
+/// Offers the history of the name in the filter, in each cluster that lists no reader with exactly that name.
+fn links_to_gone_readers(frame: &Frame<'_>, boards: &[Board], query: &Query) -> Markup {
+    let name = query.q.as_deref().unwrap_or_default().trim();
+    let mut keys = Vec::new();
+    for (source, board) in boards.iter().enumerate() {
+        let is_unlisted = board.poll.value.as_ref().is_some_and(|poll| poll.row(name).is_none());
+        if !name.is_empty() && is_unlisted && frame.rights.allows(Act::Look, &board.place.name, Some(name)) {
+            keys.push(Key { source, cluster: board.place.name.clone(), name: name.to_owned() });
+        }
+    }
+    html! {
+        @if !keys.is_empty() {
+            p.notes #gone {
+                "If you look for one that was deleted or has expired, open "
+                @for (index, key) in keys.iter().enumerate() {
+                    @if index > 0 { ", or " }
+                    a href=(Query::for_reader(key).link("reader")) {
+                        "the history of " (words::name(name)) @if boards.len() > 1 { " in " (key.cluster) }
+                    }
+                }
+                "."
+            }
+        }
     }
 }
 
@@ -111,8 +120,7 @@ fn place_with_age(frame: &Frame<'_>, board: &Board, query: &Query, has_many_plac
             a.tag href=(link) title=(board.place.address) aria-current=[is_chosen.then_some("true")] { (name) }
         } @else { (place_label(&board.place)) }
         @match (&board.poll.value, &board.poll.problem) {
-            (Some(_), None) => (frame.age(board.poll.time_ms, board.poll.period)),
-            (Some(_), Some(_)) => span.age.stale { "values are " (format_ms(frame.now_ms - board.poll.time_ms)) " old" },
+            (Some(_), problem) => (frame.age(board.poll.time_ms, board.poll.period, problem.as_ref().map(|problem| &*problem.message))),
             (None, Some(_)) => span.age.stale { "no answer" },
             (None, None) => span.age.stale { "reading…" },
         }
@@ -185,7 +193,7 @@ fn search_form(query: &Query) -> Markup {
         serde_urlencoded::from_str(other_parameters.trim_start_matches('?')).expect("any text is a form");
     html! {
         form #search role="search" action="./" {
-            input type="search" name="q" value=[&query.q] placeholder="Filter by name, topic, client id, state or finding"
+            input type="search" name="q" value=[&query.q] placeholder="Filter by name, topic, client id, state or problem"
                 aria-label="Filter" autocomplete="off";
             @for (name, value) in hidden_fields { input type="hidden" name=(name) value=(value); }
         }
@@ -227,7 +235,7 @@ fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Marku
             td.trouble { (problem_cell(line, frame.now_ms)) }
             td.state { @match &row.state { Some(state) => (state), None => (words::unknown()) } }
             td."member-count".number { @match &row.members { Some(members) => (members.len()), None => (words::dash()) } }
-            td.lag.number { (words::lag(row.lag)) }
+            td.lag.number { (words::reader_lag(row)) }
             td."time-lag".number { (words::time_lag(line)) }
             td.trend.calm[line.health() == Health::Well] { (spark::spark(&row.lags)) }
             td.rate.number { (words::read_rate(line)) }
@@ -236,44 +244,29 @@ fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Marku
     }
 }
 
-/// Says what is wrong with a reader, and how many other rules have open warnings. Notices are left out.
+/// Says what is wrong with a reader. The tooltip has the whole message or reason.
 fn problem_cell(line: &Line<'_>, now_ms: i64) -> Markup {
-    if line.is_grey {
-        let age_ms = now_ms - line.row.read_ms;
-        let has_recent_partial_answer = line.row.unknown.is_some() && age_ms <= 10_000;
-        return html! {
-            span.unknown title=[&line.row.unknown] {
-                @if has_recent_partial_answer { "not all known" } @else { "no answer for " (format_ms(age_ms)) }
-            }
-        };
-    }
-
-    let serious = || line.findings.into_iter().flatten().filter(|finding| finding.is_serious());
-    let open_rules: BTreeSet<&str> =
-        serious().filter(|finding| finding.is_open()).map(|finding| finding.rule).collect();
-    let trouble = || words::trouble(line, now_ms);
-    // An open transaction or a move back says more than its effect.
-    let has_known_cause = matches!(line.row.delay, Some(Delay::HeldBack | Delay::MovedBack));
-    let fact = if has_known_cause || line.may_be_off_by_one() { None } else { line.row.fact.as_ref() };
+    let tooltip = if line.is_grey {
+        line.row.unknown.as_deref()
+    } else if line.needs_action() {
+        line.worst_open_finding().map(|worst| worst.message.as_str())
+    } else {
+        line.row.unknown_loss().map(words::explain)
+    };
+    let phrases = trouble::phrases(line, now_ms);
     html! {
-        @match serious().next() {
-            Some(worst) if worst.is_open() => {
-                span title=(worst.message) { (trouble()) }
-                @if let Some(fact) = fact.filter(|_| over_time::is_explained(worst.rule)) { span.soft { ", " (fact) } }
-                @if open_rules.len() > 1 { span.soft { " +" (open_rules.len() - 1) } }
-            }
-            Some(marked) => span.soft {
-                (marked.rule.replace('-', " ")) @if marked.is_silenced() { ", silenced" } @else { ", acknowledged" }
-            },
-            None => {
-                @if line.row.has_lost { (trouble()) }
-                @else if let Some(fact) = fact { (fact) }
-                @else if let Some(delay) = line.row.delay { (words::delay(delay).0) }
-                @else if line.findings.is_none() { span.unknown { "not checked yet" } }
-                @else if line.lacks_offsets() { span.unknown { "may skip records" } }
-                @else if line.may_be_off_by_one() { span.unknown { "last record uncommitted" } }
-                @else if line.has_unjudged_lag() { span.unknown { "too early to tell" } }
-                @else if line.health() == Health::Unknown { span.unknown title=[line.row.unknown_loss().map(words::explain)] { "unknown" } }
+        @if !phrases.is_empty() {
+            span title=[tooltip] {
+                @for (tone, text) in phrases {
+                    @match tone {
+                        Tone::Critical => strong.bad { (text) },
+                        Tone::Warning => strong.warn { (text) },
+                        Tone::Strong => strong { (text) },
+                        Tone::Plain => (text),
+                        Tone::Soft => span.soft { (text) },
+                        Tone::Unknown => span.unknown { (text) },
+                    }
+                }
             }
         }
     }

@@ -6,14 +6,18 @@ mod charts;
 pub(crate) mod detail;
 mod facts;
 pub(crate) mod findings;
-pub(crate) mod lanes;
+mod headline;
+mod lanes;
 pub(crate) mod list;
+pub(crate) mod operation;
 pub(crate) mod overview;
 pub(crate) mod plan;
 pub(crate) mod reader;
+pub(crate) mod record;
 mod records;
 pub(crate) mod silence;
 mod spark;
+mod summary;
 mod terms;
 pub(crate) mod trace;
 pub(crate) mod words;
@@ -24,8 +28,9 @@ use maud::{DOCTYPE, Markup, html};
 use milepost_model::words::{counted, format_ms};
 
 use crate::board::Board;
-use crate::model::{Key, WatchedCluster};
-use crate::people::{Act, Rights};
+use crate::model::{Key, Member, SKIPPED, WatchedCluster};
+use crate::patterns::Patterns;
+use crate::people::{Act, Lack, Rights};
 use crate::query::Query;
 use crate::shared::Seen;
 
@@ -42,9 +47,18 @@ pub(crate) struct Frame<'a> {
     /// Whether the page itself keeps the login, and so can end it.
     pub(crate) has_session: bool,
     pub(crate) allows_changes: bool,
+    /// Whether the page can decide who may acknowledge and silence findings. With `--login` and without roles
+    /// it cannot, because the cluster never hears of these marks.
+    pub(crate) may_mark: bool,
     /// The shortest time between two polls.
     pub(crate) interval: Duration,
     pub(crate) now_ms: i64,
+}
+
+/// A button that leads on from a refusal.
+pub(crate) struct Link {
+    pub(crate) label: String,
+    pub(crate) url: String,
 }
 
 /// Whether the script keeps a view up to date.
@@ -124,18 +138,27 @@ impl Frame<'_> {
         self.allows_changes && self.rights.may_move_any()
     }
 
-    /// Whether the person may acknowledge findings about a reader, or without a reader about the cluster.
-    fn may_acknowledge(&self, cluster: &str, reader: Option<&str>) -> bool {
-        self.allows_changes && self.rights.allows(Act::Move, cluster, reader)
+    /// Whether the person may acknowledge the findings of a rule about a reader, or without a reader about the
+    /// cluster. For a skip, the cluster checks who acknowledges it.
+    fn may_acknowledge(&self, cluster: &str, reader: Option<&str>, rule: &str) -> bool {
+        self.allows_changes
+            && (self.may_mark || rule == SKIPPED)
+            && self.rights.allows(Act::Move, cluster, reader)
     }
 
-    /// Says "live", or how old the values are if they are older than polls with this period explain.
-    fn age(&self, read_ms: i64, period: Duration) -> Markup {
+    /// Whether the person may begin and end a silence of these readers.
+    pub(crate) fn may_silence(&self, cluster: &str, readers: &Patterns) -> bool {
+        self.allows_changes && self.may_mark && self.rights.allows_matching(Act::Move, cluster, readers)
+    }
+
+    /// Says "live", or how old the values are if a read has failed since, or if they are older than polls with
+    /// this period explain.
+    fn age(&self, read_ms: i64, period: Duration, problem: Option<&str>) -> Markup {
         let age_ms = self.now_ms - read_ms;
         let usual_age = (period * 2).min(self.interval * 2 + LIVE_MAX);
-        let is_stale = u128::try_from(age_ms).is_ok_and(|age_ms| age_ms > usual_age.as_millis() + 5000);
+        let is_late = u128::try_from(age_ms).is_ok_and(|age_ms| age_ms > usual_age.as_millis() + 5000);
         html! {
-            @if is_stale { span.age.stale { "values are " (format_ms(age_ms)) " old" } }
+            @if is_late || problem.is_some() { span.age.stale title=[problem] { "values are " (format_ms(age_ms)) " old" } }
             @else { span.age { "live" } }
         }
     }
@@ -162,12 +185,33 @@ pub(crate) fn login(frame: &Frame<'_>, next: &str, error: Option<&str>) -> Marku
     frame.around("Log in", Motion::Still, &content)
 }
 
-/// The page that says why a request was refused.
-pub(crate) fn refusal(frame: &Frame<'_>, why: &str) -> Markup {
+/// The page that says why a request was refused, and where the person can go on.
+pub(crate) fn refusal(frame: &Frame<'_>, why: &str, way_on: Option<&Link>) -> Markup {
     let content = html! {
-        div.card.login { h1 { "That did not work" } p { (words::sentence(why)) } a.button href="./" { "Back to the list" } }
+        div.card.login {
+            h1 { "That did not work" }
+            p { (words::sentence(why)) }
+            @if frame.rights.lack == Some(Lack::Token) {
+                form.token action="./" {
+                    label { "Token" input name="token" type="password" autocomplete="off" required; }
+                    button.primary { "Use the token" }
+                }
+            }
+            @if let Some(Link { label, url }) = way_on { a.button.primary href=(url) { (label) } }
+            a.button href="./" { "Back to the list" }
+        }
     };
     frame.around("Error", Motion::Still, &content)
+}
+
+/// Names a member. Its tag tells it from others with the same client id and host.
+fn member_label(member: &Member, all: &[Member]) -> Markup {
+    let alike = all.iter().filter(|other| other.client == member.client && other.host == member.host);
+    let tag = if alike.count() > 1 { member.tag.as_ref() } else { None };
+    html! {
+        strong { (words::name(&member.client)) }
+        @for detail in member.host.iter().chain(tag) { " " span.soft { (words::name(detail)) } }
+    }
 }
 
 /// A command that people can copy.

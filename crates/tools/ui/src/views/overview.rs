@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use milepost_model::words::format_ms;
 
-use super::findings::{mark_details, severity_chip, silence_link};
+use super::findings::{mark_details, severity_chip, silence_button};
 use super::{Frame, breadcrumbs, words};
 use crate::board::Board;
 use crate::marks::Silence;
@@ -26,19 +26,26 @@ pub(crate) struct ReaderFindings<'a> {
     pub(crate) findings: &'a [Finding],
 }
 
+/// A silence as one person may see it.
+pub(crate) struct ShownSilence<'a> {
+    pub(crate) place: &'a WatchedCluster,
+    pub(crate) silence: Silence,
+    pub(crate) may_end: bool,
+}
+
 /// All that one person may see.
 #[derive(Default)]
 pub(crate) struct Overview<'a> {
     /// The readers and places that have findings.
     pub(crate) readers: Vec<ReaderFindings<'a>>,
-    pub(crate) silences: Vec<(&'a WatchedCluster, Silence)>,
+    pub(crate) silences: Vec<ShownSilence<'a>>,
     pub(crate) sent: Vec<Sent>,
 }
 
 impl<'a> Overview<'a> {
     /// Puts the silence that ends first, and the alert that was sent last, at the top.
     pub(crate) fn sort(&mut self) {
-        self.silences.sort_by_key(|(_, silence)| silence.by.until_ms);
+        self.silences.sort_by_key(|shown| shown.silence.by.until_ms);
         self.sent.sort_by_key(|alert| Reverse(alert.time_ms));
     }
 
@@ -154,9 +161,7 @@ fn finding_item(
                 p { (first.message) @if same_rule.len() > 1 { " (and " (same_rule.len() - 1) " more like this)" } }
                 @if let Some(by) = &first.acknowledged { (mark_details(by)) }
             }
-            @if first.is_open() && frame.may_acknowledge(cluster, subject.reader) {
-                a.button href=(silence_link(cluster, subject.reader, first.rule)) { "Silence" }
-            }
+            @if first.is_open() { (silence_button(frame, cluster, subject.reader, first.rule)) }
         }
     }
 }
@@ -167,7 +172,7 @@ fn silences_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -
         section.card #silences {
             header {
                 h2 { "Silences" }
-                @if frame.may_change_any() {
+                @if frame.may_change_any() && frame.may_mark {
                     div.actions {
                         @for Board { place, .. } in boards {
                             a.button href=(Query::for_cluster(&place.name).link("silence")) {
@@ -183,15 +188,13 @@ fn silences_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -
                     @if !frame.allows_changes { " A web UI with " code { "--allow-changes" } " can silence findings." }
                 }
             }
-            ol.lines { @for (place, silence) in &overview.silences { (silence_item(frame, place, silence, has_many_places)) } }
+            ol.lines { @for shown in &overview.silences { (silence_item(shown, has_many_places)) } }
         }
     }
 }
 
 fn silence_item(
-    frame: &Frame<'_>,
-    place: &WatchedCluster,
-    silence: &Silence,
+    ShownSilence { place, silence, may_end }: &ShownSilence<'_>,
     has_many_places: bool,
 ) -> Markup {
     html! {
@@ -203,9 +206,9 @@ fn silence_item(
                 @if has_many_places { " " span.tag { (place.name) } }
                 (mark_details(&silence.by))
             }
-            @if frame.may_change_any() {
+            @if *may_end {
                 form method="post" action=(Query::for_cluster(&place.name).link("unsilence")) {
-                    input type="hidden" name="silence" value=(silence.id());
+                    input type="hidden" name="silence" value=(silence.id);
                     button { "End" }
                 }
             }

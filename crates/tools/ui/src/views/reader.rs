@@ -7,15 +7,15 @@ use milepost_model::words::{counted, format_ms};
 use milepost_ops::assess::Statement;
 
 use super::detail::{Detail, stuck_lane};
-use super::records::records;
 use super::{
-    Frame, Motion, band, breadcrumbs, charts, facts, figure, findings, lanes, place_label, trace,
-    why_not_current, words,
+    Frame, Motion, band, breadcrumbs, charts, facts, figure, findings, headline, lanes, member_label,
+    place_label, records, trace, why_not_current, words,
 };
+use crate::Cause;
 use crate::change_request::Delete;
-use crate::listing::Line;
-use crate::model::{Event, Finding, Key, Lag, Lane, Member, ReaderStatus, WatchedCluster, When, by_rule};
-use crate::people::Act;
+use crate::line::Line;
+use crate::model::{Event, Finding, Key, Lag, Lane, Member, ReaderStatus, WatchedCluster, When};
+use crate::people::{Act, Lack};
 use crate::query::Query;
 
 /// The most members and events in a view. The commands show all.
@@ -31,7 +31,7 @@ const MEMBER_LANES_MAX: usize = 6;
 /// The whole view. It is also shown for a reader that the poll lacks, because its history may still exist.
 pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup {
     let Detail { key, place, poll, .. } = detail;
-    let row = poll.value.as_ref().and_then(|statuses| statuses.row(&key.name));
+    let row = detail.row();
     let line = row.map(|row| list_line(detail, row));
     let statement = row.and_then(|row| row.statement.as_deref());
     let terms = place.terms();
@@ -47,6 +47,11 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         Some(problem) => Some(&problem.message),
         None => row.and_then(|row| row.unknown.as_ref()),
     };
+    let problem_of_records = detail.records.as_ref().and_then(|(records, _)| records.problem.as_ref());
+    let failed_read = detail.story.problem.as_ref().or(problem_of_records);
+    // A refused right makes no value old.
+    let outage =
+        failed_read.filter(|problem| problem.cause == Cause::Unreachable).map(|problem| &problem.message);
 
     let content = html! {
         (band::patterns())
@@ -66,7 +71,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
                 @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } }
                 @if let Some(members) = row.and_then(|row| row.members.as_ref()) { span.tag { (counted(members.len(), "member")) } }
             }
-            ul.places { li { (place_label(place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period)) } } }
+            ul.places { li { (place_label(place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period, problem.or(outage).map(String::as_str))) } } }
         }
         div {
             @if let Some(problem) = problem { p.notice.bad { (problem) } }
@@ -76,15 +81,16 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
                 p.notice.warn { "The last poll was incomplete, and did not show this " (terms.reader) "." }
             }
         }
-        div #summary { (summary(detail, line.as_ref())) }
+        div #summary { (headline::sentence(detail, line.as_ref())) }
         (charts::card(detail, query, unit, may_move))
-        div.grey[is_grey] { @if let Some(line) = &line { (figures(frame, line, !place.is_kafka())) } }
+        div.grey[is_grey] { @if let Some(line) = &line { (figures(frame, detail, line)) } }
         div { @if let Some(statement) = statement { (facts::card(statement)) } }
         div { @if !is_gone || !detail.findings.is_empty() { (findings_card(frame, detail, statement)) } }
         div.grey[is_grey] { @if let Some(row) = row { (lanes::tables(frame, detail, row, query)) } }
         div.columns {
             div {
-                (history_card(frame, detail, may_move)) (records(detail, may_move))
+                (history_card(frame, detail, may_move)) (records::card(detail, may_move))
+                @if let (true, Some(lack)) = (place.is_kafka(), frame.rights.lack) { (lack_card(lack)) }
                 @if let (Some(row), true) = (row, may_trace) { (trace::card(place, key, row, query)) }
             }
             div {
@@ -125,56 +131,15 @@ fn lag_unit(row: &ReaderStatus) -> &'static str {
     if let Lag::Behind { unit, .. } = row.lag { unit } else { "" }
 }
 
-/// The sentence above the charts: the worst finding, or else how the reader is doing.
-fn summary(detail: &Detail, line: Option<&Line<'_>>) -> Markup {
-    let statement = line.and_then(|line| line.row.statement.as_deref());
-    if let Some(worst) = detail.findings.iter().find(|finding| finding.is_serious()) {
-        let (headline, card) = match statement {
-            Some(statement) if worst.brief.is_some() => (statement.headline.as_str(), "#facts"),
-            _ => (worst.message.split("; ").next().unwrap_or_default(), "#findings"),
-        };
-        let others = by_rule(&detail.findings)
-            .iter()
-            .filter(|alike| alike.iter().any(|finding| finding.is_serious()))
-            .count()
-            - 1;
-        return html! {
-            p {
-                (findings::severity_chip(worst)) " " strong { (words::rule(worst.rule)) ": " } (headline) ". "
-                a href=(card) { "What to do" @if others > 0 { ", and " (counted(others, "more finding")) } }
-            }
-        };
-    }
-
-    let Some(line) = line.filter(|line| !line.is_grey) else { return html! {} };
-    if let Some(statement) = statement {
-        return html! { p { strong { (words::sentence_with_names(&statement.headline)) "." } " " a href="#facts" { "Facts and causes" } } };
-    }
-    let row = line.row;
-    html! {
-        p {
-            strong {
-                @if line.findings.is_none() { "Not checked yet." }
-                @else if row.has_lost { "Retention has deleted unread records." }
-                @else if let Some(delay) = row.delay { (words::sentence(words::delay(delay).1)) ", but there is no warning yet." }
-                @else if line.lacks_offsets() { "It has no committed offset, so a consumer that starts may skip records." }
-                @else if line.may_be_off_by_one() { "Only the last record of a partition waits, or the consumer commits offsets that are one too low." }
-                @else if line.has_unjudged_lag() { "It is too early to tell whether this lag is usual." }
-                @else { "No warning." }
-            }
-            @if row.lag.amount().is_some() {
-                " The lag is " (words::lag(row.lag))
-                @if let Some(1000..) = row.time_lag_ms.get() { ", and the oldest unread record has waited " (words::time_lag(line)) }
-                "."
-            }
-            @if row.members.as_ref().is_some_and(Vec::is_empty) { " It has no members." }
-        }
-    }
+/// Stands in for the card of records, if only the way in which the page runs keeps them from the person.
+fn lack_card(lack: Lack) -> Markup {
+    html! { section.card { header { h2 { "No records" } } p.empty { (words::sentence(lack.explanation())) "." } } }
 }
 
 /// The figures below the charts. Outside Kafka, the charts may lack the rates.
-fn figures(frame: &Frame<'_>, line: &Line<'_>, with_rates: bool) -> Markup {
+fn figures(frame: &Frame<'_>, detail: &Detail, line: &Line<'_>) -> Markup {
     let row = line.row;
+    let charted_reads = detail.charted_rates().map(|rates| rates.read);
     let (loss, explanation) = words::loss(line, frame.now_ms);
     let below_loss = html! {
         (explanation)
@@ -185,7 +150,7 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>, with_rates: bool) -> Markup {
             }
         }
     };
-    let lag = html! { (words::lag(row.lag)) " " small { (words::unit_to_add(lag_unit(row))) } };
+    let lag = html! { (words::reader_lag(row)) " " small { (words::unit_to_add(lag_unit(row))) } };
     let written = html! { "written " (words::rate(row.produced_per_second.get(), row.lag)) };
     let below_expiry = match line.expiry {
         When::At(ms) => html! { "if nothing commits until " (words::time(ms)) },
@@ -197,8 +162,8 @@ fn figures(frame: &Frame<'_>, line: &Line<'_>, with_rates: bool) -> Markup {
         dl.figures {
             (figure("Loses records", &loss, &below_loss))
             (figure("Lag", &lag, &html! { "time lag " (words::time_lag(line)) }))
-            @if with_rates { (figure("Read per second", &words::read_rate(line), &written)) }
-            (figure("Catches up", &words::catch_up(line), &html! { "at the recent pace" }))
+            @if !detail.place.is_kafka() { (figure("Read per second", &words::read_rate(line), &written)) }
+            (figure("Catches up", &words::catch_up(line, charted_reads), &html! { "at the recent pace" }))
             (figure("Expires", &words::when(line.expiry, frame.now_ms, "no"), &below_expiry))
         }
     }
@@ -293,20 +258,19 @@ pub(super) fn move_form(
         place.is_kafka() && query.topic.is_none() && topics.len() != 1 && all_lanes.len() > LANE_OPTIONS_MAX;
     let mut lanes: Vec<&str> = Vec::new();
     if !has_too_many_lanes {
-        let chosen_lanes = all_lanes.iter().filter(|lane| lanes::is_chosen(place, lane, query));
+        let chosen_lanes = all_lanes.iter().filter(|lane| query.selects_topic(place.topic(&lane.name)));
         lanes.extend(chosen_lanes.map(|lane| lane.name.as_str()));
     }
 
     let selected = query.lane.as_ref().or(query.topic.as_ref());
     let terms = place.terms();
-    let first_target = targets.split('`').nth(1);
     html! {
         section.card #move {
             header { h2 { (terms.move_label) " " (terms.positions) } }
             form.target method="post" action=(Query::for_reader(key).link("plan")) {
                 label {
                     "Target"
-                    input name="to" value=[&query.to] required placeholder=[first_target]
+                    input name="to" value=[&query.to] required
                         autocomplete="off" autocapitalize="none" aria-describedby="targets";
                 }
                 label { (terms.lanes_heading) select name="lane" {
@@ -336,7 +300,7 @@ fn date_picker(place: &WatchedCluster) -> Markup {
             label { span { "Or pick a time" span data-zone {} } input #picked-time type="datetime-local" step="1"; }
             label { "And go to" select #picked-kind {
                 option value="position@" { "its " (place.terms().positions) " then" }
-                @if place.seeks_times() { option value="@" { "records since then (can skip)" } }
+                @if place.seeks_times { option value="@" { "records since then (can skip)" } }
             } }
         }
     }
@@ -380,8 +344,9 @@ fn option_group(label: &str, names: &[&str]) -> Markup {
 /// The members of a reader, the one with the largest lag first.
 fn members_card(row: &ReaderStatus) -> Markup {
     let lanes_by_name: BTreeMap<&str, &Lane> = row.lanes.iter().map(|lane| (&*lane.name, lane)).collect();
+    let all = row.members.as_deref().unwrap_or_default();
     let mut members = Vec::new();
-    for member in row.members.iter().flatten() {
+    for member in all {
         let assigned = member.lanes.iter().filter_map(|name| lanes_by_name.get(name.as_str()).copied());
         members.push((member, lanes::total_lag(assigned)));
     }
@@ -393,15 +358,15 @@ fn members_card(row: &ReaderStatus) -> Markup {
             @if row.members.is_none() && row.unknown.is_some() { p.empty { "The members could not be read." } }
             @else if row.members.is_none() { p.empty { "The system does not tell who reads." } }
             @else if members.is_empty() { p.empty { "No members." } }
-            @else { ul.members { @for (member, lag) in members.iter().take(ROWS_MAX) { (member_item(member, *lag)) } } }
+            @else { ul.members { @for (member, lag) in members.iter().take(ROWS_MAX) { (member_item(member, all, *lag)) } } }
         }
     }
 }
 
-fn member_item(member: &Member, lag: Option<Lag>) -> Markup {
+fn member_item(member: &Member, all: &[Member], lag: Option<Lag>) -> Markup {
     html! {
         li {
-            div { strong { (words::name(&member.client)) } @if let Some(host) = &member.host { " " span.soft { (host) } } }
+            div { (member_label(member, all)) }
             @if let Some(lag) = lag { span.number { "lag " (words::lag(lag)) } }
             @if member.lanes.len() > MEMBER_LANES_MAX { span.soft { (counted(member.lanes.len(), "partition")) } }
             @else { code { (member.lanes.join(" ")) } }

@@ -37,7 +37,8 @@ pub(crate) fn form(frame: &Frame<'_>, place: &WatchedCluster, draft: &Draft, err
             label.whole { "Reason" input name="reason" value=(draft.reason) maxlength=(REASON_CHARS_MAX) required autocomplete="off"; }
             p.soft.whole {
                 "Until the time is over, these findings colour no line and notify nobody, also those that begin later. In a name, "
-                code { "*" } " stands for any text; alone, it also covers the findings about the cluster itself."
+                code { "*" } " stands for any text; alone, it also covers the findings about the cluster itself. Commas separate names, and "
+                code { "!" } " before one excludes it. Earlier silences stay as they are."
             }
             div.actions.whole { button.primary { "Silence" } a.button href="findings" { "Cancel" } }
         }

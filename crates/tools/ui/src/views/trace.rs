@@ -6,7 +6,7 @@ use milepost_ops::documents::trace::{COMMIT_IS_NO_PROOF, Record};
 
 use super::{Frame, Motion, change_heading, command, words};
 use crate::model::{Key, ReaderStatus, WatchedCluster};
-use crate::query::Query;
+use crate::query::{Query, Span};
 use crate::{Problem, Traced};
 
 /// The most topics, and the most partitions, that the box offers.
@@ -14,28 +14,43 @@ const OPTIONS_MAX: usize = 1_000;
 
 /// The box on the page of a group.
 pub(super) fn card(place: &WatchedCluster, key: &Key, row: &ReaderStatus, query: &Query) -> Markup {
-    let chosen = row.lanes.iter().filter(|lane| super::lanes::is_chosen(place, lane, query));
-    let lanes: Vec<&str> = chosen.map(|lane| lane.name.as_str()).collect();
-    let mut topics: Vec<&str> = lanes.iter().map(|lane| place.topic(lane)).collect();
-    topics.dedup();
-
-    let options = html! {
-        @for topic in topics.iter().take(OPTIONS_MAX) { option value=(topic) { "a key in " (topic) } }
-        @for lane in lanes.iter().take(OPTIONS_MAX) { option value=(lane) { "an offset in " (lane) } }
-    };
+    // The span of this query is that of the charts, and its lane that of the records.
+    let blank = Query { topic: query.topic.clone(), ..Query::default() };
     html! {
         section.card #trace {
             header { h2 { "Did the group get a record?" } }
-            (form(key, &options, None))
+            (form(place, key, Some(row), &blank))
         }
     }
 }
 
-fn form(key: &Key, options: &Markup, record: Option<&String>) -> Markup {
+/// The form, filled with what the query asks for. It has no default between a key and an offset, because a
+/// number can be either.
+fn form(place: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
+    let all_lanes = row.iter().flat_map(|row| &row.lanes).map(|lane| lane.name.as_str());
+    let lanes: Vec<&str> = all_lanes.filter(|lane| query.selects_topic(place.topic(lane))).collect();
+    let mut topics: Vec<&str> = lanes.iter().map(|lane| place.topic(lane)).collect();
+    topics.dedup();
+
+    let mut choices: Vec<&str> = topics.into_iter().take(OPTIONS_MAX).collect();
+    choices.extend(lanes.into_iter().take(OPTIONS_MAX));
+    let chosen = query.lane.as_deref();
+    choices.extend(chosen.filter(|chosen| !choices.contains(chosen)));
+
     html! {
-        form.target method="post" action=(Query::for_reader(key).link("trace")) {
-            label { "Look for" select name="lane" { (options) } }
-            label { "Key or offset" input name="record" value=[record] required autocomplete="off" autocapitalize="none"; }
+        form.target.trace method="post" action=(Query::for_reader(key).link("trace")) {
+            label { "Look for" select name="lane" required {
+                option value="" { "choose…" }
+                @for choice in choices {
+                    option value=(choice) selected[chosen == Some(choice)] {
+                        @if place.topic(choice) == choice { "a key in " } @else { "an offset in " } (choice)
+                    }
+                }
+            } }
+            label { "Key or offset" input name="record" value=[&query.record] required autocomplete="off" autocapitalize="none"; }
+            label { "Span for keys" select name="span" {
+                @for (span, label) in Span::ALL { option value=(label) selected[span == query.span.unwrap_or(Span::Day)] { (label) } }
+            } }
             button { "Trace" }
         }
     }
@@ -46,15 +61,13 @@ pub(crate) fn page(
     frame: &Frame<'_>,
     place: &WatchedCluster,
     key: &Key,
+    row: Option<&ReaderStatus>,
     query: &Query,
     traced: &Result<Traced, Problem>,
 ) -> Markup {
-    let lane = query.lane.as_deref().unwrap_or_default();
-    let kind = if place.topic(lane) == lane { "a key" } else { "an offset" };
-    let option = html! { option value=(lane) { (kind) " in " (lane) } };
     let content = html! {
         (change_heading(place, Some(key), &html! { "Did " (words::name(&key.name)) " get this record?" }))
-        section.card { (form(key, &option, query.record.as_ref())) }
+        section.card { (form(place, key, row, query)) }
         @match traced {
             Ok(traced) => (answers(traced)),
             Err(problem) => p.notice.bad role="alert" { (words::sentence(&problem.message)) "." },
@@ -69,8 +82,7 @@ fn answers(Traced { document, notes }: &Traced) -> Markup {
         @for record in &document.records { (record_card(record)) }
         p.notes {
             @if let Some(search) = &document.search {
-                "The search has read " (counted(search.records, "record")) " since " (words::time(search.since_ms)) ". For another span, use "
-                code { "milepost trace" } ". "
+                "The search has read " (counted(search.records, "record")) " since " (words::time(search.since_ms)) ". "
             }
             @for note in notes { (words::with_code(&words::sentence(note))) ". " }
             @if document.has_commit() { (words::sentence(COMMIT_IS_NO_PROOF)) "." }

@@ -3,14 +3,13 @@
 use std::borrow::Cow;
 
 use maud::{Markup, html};
-use milepost_doctor::over_time;
 use milepost_model::words::format_ms;
 use milepost_ops::assess::Delay;
-use milepost_ops::monitor::Point;
 
-use crate::listing::{Health, Line};
-use crate::model::{Bound, CatchUp, Finding, Lag, Lane, Severity, When, Why};
+use crate::line::{Health, Line};
+use crate::model::{Bound, CatchUp, Lag, Lane, ReaderStatus, Severity, When, Why};
 use crate::stable_hash;
+use crate::trouble::time_left;
 
 /// The longest name that is shown whole.
 const NAME_CHARS_MAX: usize = 255;
@@ -146,16 +145,19 @@ pub(super) fn rate(rate: Option<f64>, lag: Lag) -> Markup {
         return if lag == Lag::NeverCommitted { dash() } else { unknown() };
     };
 
-    let text = if matches!(lag, Lag::Behind { unit: "bytes", .. }) {
-        size(rate.round() as u64)
-    } else if rate > 0.0 && rate < 0.1 {
+    let counts_bytes = matches!(lag, Lag::Behind { unit: "bytes", .. });
+    html! { @if counts_bytes { (size(rate.round() as u64)) } @else { (decimal(rate)) } }
+}
+
+/// Prints a rate with one decimal if it is small, as the charts do.
+pub(super) fn decimal(rate: f64) -> String {
+    if rate > 0.0 && rate < 0.1 {
         "< 0.1".to_owned()
     } else if rate > 0.0 && rate < 10.0 {
         format!("{rate:.1}")
     } else {
         number(rate.round() as u64)
-    };
-    html! { (text) }
+    }
 }
 
 /// Shows how fast a reader reads.
@@ -174,15 +176,20 @@ pub(crate) fn read_rate(line: &Line<'_>) -> Markup {
     rate(per_second, line.row.lag)
 }
 
-/// Shows when a reader's lag will be zero.
-pub(crate) fn catch_up(line: &Line<'_>) -> Markup {
+/// Shows when a reader's lag will be zero. `charted_reads` is the last rate of reads in its chart.
+pub(crate) fn catch_up(line: &Line<'_>, charted_reads: Option<f64>) -> Markup {
     // The forecast rests on the rate of reads, which is not known for a reader that also jumps over lost
     // records.
     if line.is_being_overtaken() {
         return unknown();
     }
+    // The forecast rests on the rates of some minutes, which outlast a consumer that has stopped.
+    let has_no_members = line.row.members.as_ref().is_some_and(Vec::is_empty);
+    let is_stopped =
+        has_no_members && (charted_reads == Some(0.0) || line.row.delay == Some(Delay::Unattended));
     html! {
         @match line.row.catch_up {
+            CatchUp::After(_) | CatchUp::KeepsUp if is_stopped => "not while stopped",
             CatchUp::Unknown(_) if line.row.lag == Lag::NeverCommitted => (dash()),
             CatchUp::Unknown(why) => (unknown_because(why)),
             CatchUp::Even => span.soft { "caught up" },
@@ -206,10 +213,6 @@ pub(super) fn when(when: When, now_ms: i64, never: &str) -> Markup {
     }
 }
 
-fn time_left(left_ms: i64) -> Markup {
-    html! { @if left_ms < 1000 { "any time now" } @else { "in " (format_ms(left_ms)) } }
-}
-
 /// Shows the time until a loss, as an upper bound if the loss `may_be_sooner`. It is highlighted only if the
 /// reader `needs_action`.
 pub(super) fn deadline(left_ms: i64, may_be_sooner: bool, needs_action: bool) -> Markup {
@@ -220,55 +223,31 @@ pub(super) fn deadline(left_ms: i64, may_be_sooner: bool, needs_action: bool) ->
     }
 }
 
-/// Says in a few words what is wrong with a reader that needs action, in the colour of its worst finding.
-fn problem(line: &Line<'_>, worst: &Finding, now_ms: i64) -> Markup {
-    let is_critical = worst.severity == Severity::Critical;
-    let strong = |text: &str| html! { strong.bad[is_critical].warn[!is_critical] { (text) } };
-    if line.has_lost() {
-        return strong("records lost");
+/// Counts the records of a lane without a position, of which nobody knows whether they are read.
+pub(super) fn records_without_position(lane: &Lane) -> u64 {
+    let ends = || Some(lane.start.as_ref()?.number?..lane.end.as_ref()?.number?);
+    match (lane.lag, ends()) {
+        (Lag::NeverCommitted, Some(log)) => log.end.saturating_sub(log.start),
+        _ => 0,
     }
-    if line.has_skipped() {
-        return strong("records skipped");
-    }
-    if line.has_lost_offsets() {
-        return strong("offsets lost");
-    }
+}
 
-    let mut warnings = line.open_findings().filter(|finding| finding.severity == worst.severity);
-    let waiting = warnings.find(|finding| over_time::is_about_waiting(finding.rule));
-    let finding = waiting.unwrap_or(worst);
-    let loss_ms = line.open_findings().find_map(|finding| finding.loss_ms);
-    html! {
-        (strong(&over_time::headline(finding.rule, finding.since_ms.map(|since_ms| now_ms - since_ms))))
-        @if let Some(loss_ms) = loss_ms {
-            @if finding.rule == over_time::NEAR_LOSS.id { ", " } @else { ", loss " }
-            (time_left(loss_ms - now_ms))
+/// Shows the lag of a whole reader. If it lacks only the lanes without a position, their records give the lag an
+/// upper bound.
+pub(crate) fn reader_lag(row: &ReaderStatus) -> Markup {
+    let uncommitted = row.lanes.iter().map(records_without_position).fold(0, u64::saturating_add);
+    let is_bounded = |lane: &Lane| {
+        matches!(lane.lag, Lag::NeverCommitted | Lag::Behind { bound: Bound::Exact | Bound::AtMost, .. })
+    };
+    match row.lag {
+        Lag::Behind { amount, unit: "records", .. }
+            if uncommitted > 0 && row.lanes.iter().all(is_bounded) =>
+        {
+            let explanation = format!("{} records are in partitions without a commit", number(uncommitted));
+            html! { span title=(explanation) { (number(amount)) " to " (number(amount.saturating_add(uncommitted))) } }
         }
+        other => lag(other),
     }
-}
-
-/// Says why a reader is outside its baseline: in a few words for the list, and as a clause.
-pub(super) const fn delay(delay: Delay) -> (&'static str, &'static str) {
-    match delay {
-        Delay::LongWait => ("waits longer than usual", "records wait longer than usual"),
-        Delay::HeldBack => ("open transaction", "records wait behind an open transaction"),
-        Delay::Unattended => ("no consumer", "records wait without a consumer"),
-        Delay::MovedBack => ("moved back", "its position has moved back to old records"),
-    }
-}
-
-/// Says in a few words what is wrong with a reader that has an open warning, or has lost records.
-pub(super) fn trouble(line: &Line<'_>, now_ms: i64) -> Markup {
-    match line.worst_open_finding().filter(|finding| finding.is_serious()) {
-        Some(worst) => problem(line, worst, now_ms),
-        None => html! { strong { "records lost" } },
-    }
-}
-
-/// Whether a lane has records of which nobody knows whether they are read.
-pub(super) fn has_records_and_no_position(lane: &Lane) -> bool {
-    let number = |point: Option<&Point>| point?.number;
-    lane.lag == Lag::NeverCommitted && number(lane.start.as_ref()) != number(lane.end.as_ref())
 }
 
 /// Returns when a reader loses records, or that it has, and a few words that explain this.
@@ -288,6 +267,10 @@ pub(crate) fn loss(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
         return (deadline(loss_ms - now_ms, false, line.needs_action()), "retention reaches them");
     }
 
+    if line.row.lanes.iter().any(|lane| lane.lag == Lag::BeyondEnd) {
+        return (strong("may skip some"), "an offset is beyond the end of its log");
+    }
+
     // Between two commits, the rates of a healthy reader point to a loss. Such a trend is not shown.
     let is_running = line.row.members.as_ref().is_some_and(|members| !members.is_empty());
     let is_only_a_trend = is_running && !line.row.is_behind() && !line.needs_action();
@@ -300,7 +283,10 @@ pub(crate) fn loss(line: &Line<'_>, now_ms: i64) -> (Markup, &'static str) {
         When::At(ms) => (deadline(ms - now_ms, line.may_be_sooner(), false), "retention reaches them"),
         When::Unknown(Why::FarAhead) => (soft("not soon"), explain(Why::FarAhead)),
         When::Unknown(why) => (unknown_because(why), explain(why)),
-        When::Never if line.lacks_offsets() || line.row.lanes.iter().any(has_records_and_no_position) => {
+        When::Never
+            if line.lacks_offsets()
+                || line.row.lanes.iter().any(|lane| records_without_position(lane) > 0) =>
+        {
             (unknown(), explain(Why::NoPosition))
         }
         When::Never => (soft("never"), "at the present rates"),

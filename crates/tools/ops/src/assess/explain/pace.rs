@@ -9,6 +9,7 @@ use super::samples::{self, Watched};
 use super::scene::{Lane, Scene, common_host, member, member_count};
 use super::statement::{Draft, Weight};
 use crate::assess::flow::Rates;
+use crate::assess::observation::Presence;
 use crate::assess::rewind::{LOOP_FACT, LOOP_FIX};
 use crate::assess::{HOUR_MS, PastPosition};
 
@@ -109,9 +110,12 @@ pub(super) fn explain(scene: &Scene<'_>, focus: Focus<'_>, catch_up_ms: Option<i
     let part = scene.judged_part(lane.source);
     draft.headline = if total.writes == 0.0 {
         format!("the group reads {reads} records a second of a backlog in {part}")
+    } else if total.reads > total.writes {
+        format!("the group reads {reads} records a second in {part}, and {} arrive", figure(total.writes))
     } else {
         format!("the group reads {reads} of {} records a second in {part}", figure(total.writes))
     };
+    draft.headline_with_rates = Some(draft.headline.clone());
 
     let is_hot = hot_partition(scene, lane, total, draft);
     if !is_hot {
@@ -154,7 +158,9 @@ fn without_rates(scene: &Scene<'_>, lane: Lane<'_>, draft: &mut Draft) {
         draft.finding(Weight::Likely, fact, HOT_CAUSE);
     }
     let scaling = scaling(scene, lane);
-    let cause = if scene.moved_ms(lane).is_some() {
+    let cause = if scene.observation.presence == Presence::Gone {
+        "no consumer runs, or it uses assign() and is slow: `milepost group watch` tells which".to_owned()
+    } else if scene.moved_ms(lane).is_some() {
         format!("the consumers are too slow, unless the lag shrinks in `milepost group watch`; {scaling}")
     } else {
         format!(

@@ -12,6 +12,9 @@ const FACTS_IN_MESSAGE_MAX: usize = 4;
 pub struct Statement {
     /// One short sentence.
     pub headline: String,
+    /// Whether the headline only compares reads with writes. A view with rates of its own states those instead.
+    #[serde(skip)]
+    pub is_headline_about_rates: bool,
     /// What was measured, or what the cluster has said. The most telling fact comes first.
     pub facts: Vec<String>,
     /// The causes that fit the facts, each with its next step. The likeliest comes first.
@@ -59,6 +62,8 @@ pub(super) enum Weight {
 #[derive(Default)]
 pub(super) struct Draft {
     pub(super) headline: String,
+    /// The headline that compares reads with writes. A more telling one may replace it.
+    pub(super) headline_with_rates: Option<String>,
     /// The facts that the message of a finding has already.
     pub(super) overview: Vec<String>,
     facts: Vec<(Weight, String)>,
@@ -131,7 +136,15 @@ impl Draft {
             *first += &format!("; before you start or restart a consumer: {precaution}");
         }
         let facts = self.overview.into_iter().chain(ranked(&self.facts)).collect();
-        Statement { headline: self.headline, facts, causes, checked: self.checked, unchecked: self.unchecked }
+        let is_headline_about_rates = self.headline_with_rates.as_ref() == Some(&self.headline);
+        Statement {
+            headline: self.headline,
+            is_headline_about_rates,
+            facts,
+            causes,
+            checked: self.checked,
+            unchecked: self.unchecked,
+        }
     }
 }
 

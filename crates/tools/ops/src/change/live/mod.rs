@@ -181,6 +181,7 @@ impl LiveMoves {
                 (None, Some(earlier)) => earlier.running,
                 (None, None) => continue,
             };
+            refuse_other_topics(&self.session, &running)?;
             // Without a guest, the group can commit between the last read and the write, which would rewind
             // it.
             if running.protocol.is_none() && plan.is_in_place && plan.is_renewal() {
@@ -472,12 +473,23 @@ fn refuse_other_move(
     Ok(())
 }
 
+/// A pause gives the group offsets in all topics to which it subscribes, and a subscription needs no right.
+/// So a person whom roles limit could otherwise get any topic into the group.
+fn refuse_other_topics(session: &Session, running: &RunningGroup) -> Result<(), Error> {
+    let Some(allowed) = &session.writable_topics else { return Ok(()) };
+    let Some(topic) = running.topics.difference(allowed).next() else { return Ok(()) };
+    Err(Error::Failed(format!(
+        "the group subscribes to {topic:?} without an offset there, and your roles add no topic; \
+         stop its consumers, or ask somebody whose role covers all groups"
+    )))
+}
+
 /// Gives a plan the offsets that its group has now. It fails if one of them has gone back or was deleted.
 fn rebase(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), Error> {
     let now = committed(cluster, &plan.group)?;
     live::rebase(plan, &now).map_err(|partition| {
         Error::Failed(format!(
-            "nothing was changed: {} {partition} was moved since the plan; run the command again",
+            "nothing was changed: {} {partition} was moved since the plan; make a new plan",
             shown_name(&plan.group)
         ))
     })

@@ -347,7 +347,7 @@ fn read(
         };
         if let Some(moved) = polled.moved.first() {
             return Err(Error::Failed(format!(
-                "{partition}: retention has just deleted the records before {}; run the command again",
+                "{partition}: retention has just deleted the records before {}; make a new plan",
                 moved.to
             )));
         }

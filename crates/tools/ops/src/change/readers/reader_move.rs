@@ -106,10 +106,7 @@ impl Move {
             now.lanes.retain(|lane| self.reader.lane(&lane.name).is_some());
         }
         if let Some(step) = self.plan.outdated_by(&now) {
-            return Err(Problem::other(format!(
-                "{} has moved since the plan; run the command again",
-                step.lane
-            )));
+            return Err(Problem::other(format!("{} has moved since the plan; make a new plan", step.lane)));
         }
         if options.is_unattended {
             return Ok(());
@@ -122,7 +119,7 @@ impl Move {
         if let Target::Saved(_) = self.target {
             let new_plan = self.adapter.plan(&now, &self.target)?;
             if !has_same_targets(&self.plan, &new_plan) {
-                return Err(Problem::other("its data has changed since the plan; run the command again"));
+                return Err(Problem::other("its data has changed since the plan; make a new plan"));
             }
         }
         self.reader = now;

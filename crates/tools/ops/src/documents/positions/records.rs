@@ -49,6 +49,13 @@ struct Header {
     value: String,
 }
 
+impl Record {
+    /// Returns each header as `key=value`.
+    pub fn header_lines(&self) -> Vec<String> {
+        self.headers.iter().map(|header| format!("{}={}", header.key, header.value)).collect()
+    }
+}
+
 impl From<&milepost_positions::Record> for Record {
     fn from(record: &milepost_positions::Record) -> Self {
         let (value, value_base64) = text_or_base64(record.value.as_deref());
