@@ -149,7 +149,7 @@ def move_a_topic(page, world):
     page.get_by_label("Target").fill("5")
     page.get_by_role("button", name="Show the plan").click()
     expect(page.locator(".steps tbody tr")).to_have_count(BIG_TOPICS[URGENT])
-    expect(page.locator(".places .tag")).to_have_text("eu")
+    expect(page.locator(".clusters .tag")).to_have_text("eu")
     page.get_by_label("Reason").fill("INC-7")
     look(page, "plan")
     page.get_by_role("button", name="Apply this plan").click()

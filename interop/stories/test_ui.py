@@ -367,7 +367,7 @@ def test_the_list_is_live_honest_and_works_by_keyboard(page: Page, own: Cli, own
     expect(page.locator("tbody th")).to_have_count(3)
     own_server.kill()
     expect(page.locator("tr.grey")).to_have_count(3)
-    expect(page.locator(".places")).to_contain_text(re.compile(r"values are \d+s old"))
+    expect(page.locator(".clusters")).to_contain_text(re.compile(r"values are \d+s old"))
     own_server.start()
     expect(page.locator("tr.grey")).to_have_count(0)
     assert own.running[0].stop().code == 0

@@ -1,7 +1,7 @@
-//! What is known about one place at one time. The list, the webhooks and the metrics are all made from
+//! What is known about one cluster at one time. The list, the webhooks and the metrics are all made from
 //! boards.
 //!
-//! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check*
+//! A *cluster* is a Kafka cluster or another server of the page. A *poll* reads its positions, and a *check*
 //! applies the rules of `doctor`.
 
 use std::sync::{Arc, Weak};
@@ -10,9 +10,9 @@ use crate::findings::Findings;
 use crate::model::{Check, Checks, ReaderStatus, Statuses, WatchedCluster};
 use crate::shared::Seen;
 
-/// The last poll and the last check of one place.
+/// The last poll and the last check of one cluster.
 pub(crate) struct Board {
-    pub(crate) place: WatchedCluster,
+    pub(crate) cluster: WatchedCluster,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) checks: Seen<Checks>,
     /// The findings of the poll and of the check, with their acknowledgements and silences.

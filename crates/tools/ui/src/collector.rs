@@ -1,7 +1,7 @@
 //! The cache of all that one principal has read. All open pages of that principal share it.
 //!
-//! A *principal* is one login: that of the profile, or that of a person. A *place* is one cluster or address
-//! that the page shows. A *poll* reads its positions, a *check* applies the rules of `doctor`, and a
+//! A *principal* is one login: that of the profile, or that of a person. A *cluster* is a Kafka cluster or
+//! another server. A *poll* reads its positions, a *check* applies the rules of `doctor`, and a
 //! [`Board`] has the last result of both. *Marks* are acknowledgements and silences.
 //!
 //! In a poll, the web UI reads the committed offsets of all groups, with the client id `milepost-ui`. It
@@ -102,16 +102,16 @@ impl Inputs {
     }
 }
 
-/// The last list of findings of a place, and the inputs from which it was made.
+/// The last list of findings of a cluster, and the inputs from which it was made.
 #[derive(Default)]
 struct CachedFindings {
     inputs: Option<Inputs>,
     findings: Arc<Findings>,
 }
 
-/// The cached values of one place.
+/// The cached values of one cluster.
 struct ClusterCache {
-    place: WatchedCluster,
+    cluster: WatchedCluster,
     poll: Arc<Shared<Statuses>>,
     checks: Arc<Shared<Checks>>,
     /// When the history is next asked for new events.
@@ -130,11 +130,11 @@ impl ClusterCache {
         let mut cached = lock(&self.findings);
         let is_current = cached.inputs.as_ref().is_some_and(|earlier| earlier.is_same(&inputs));
         if !is_current {
-            let mut findings = Findings::new(&self.place, &poll, &checks, marks, now_ms);
+            let mut findings = Findings::new(&self.cluster, &poll, &checks, marks, now_ms);
             findings.continue_from(&cached.findings, now_ms);
             *cached = CachedFindings { inputs: Some(inputs), findings: Arc::new(findings) };
         }
-        Board { place: self.place.clone(), poll, checks, findings: Arc::clone(&cached.findings) }
+        Board { cluster: self.cluster.clone(), poll, checks, findings: Arc::clone(&cached.findings) }
     }
 }
 
@@ -146,7 +146,7 @@ pub(crate) struct Collector {
     pub(crate) clock: Clock,
     /// The shortest time between two polls.
     pub(crate) interval: Duration,
-    places: Vec<ClusterCache>,
+    clusters: Vec<ClusterCache>,
     index: Mutex<Arc<Index>>,
     /// The stories, by reader and span of time.
     stories: Details<(Key, Period), Story>,
@@ -163,8 +163,8 @@ impl Collector {
         let check_pace = Pace { interval: slow_interval(interval), rest: 50, cpu_rest: 0, wait: WAIT };
 
         let clock = source.clock();
-        let new_cache = |place| ClusterCache {
-            place,
+        let new_cache = |cluster| ClusterCache {
+            cluster,
             poll: Shared::new(poll_pace, &clock),
             checks: Shared::new(check_pace, &clock),
             news_due: Mutex::new(clock.instant()),
@@ -172,7 +172,7 @@ impl Collector {
             clock: clock.clone(),
         };
         Self {
-            places: source.places().into_iter().map(new_cache).collect(),
+            clusters: source.clusters().into_iter().map(new_cache).collect(),
             source,
             clock,
             interval,
@@ -183,14 +183,14 @@ impl Collector {
         }
     }
 
-    pub(crate) fn places(&self) -> impl Iterator<Item = &WatchedCluster> {
-        self.places.iter().map(|cache| &cache.place)
+    pub(crate) fn clusters(&self) -> impl Iterator<Item = &WatchedCluster> {
+        self.clusters.iter().map(|cache| &cache.cluster)
     }
 
-    /// Polls and checks all places until `stop` is set, whether or not anybody looks.
-    /// Each place has one thread for its polls and one for its checks, so a slow one delays no other.
+    /// Polls and checks all clusters until `stop` is set, whether or not anybody looks.
+    /// Each cluster has one thread for its polls and one for its checks, so a slow one delays no other.
     pub(crate) fn watch(self: &Arc<Self>, stop: &Stop) -> io::Result<()> {
-        for index in 0..self.places.len() {
+        for index in 0..self.clusters.len() {
             let collector = Arc::clone(self);
             repeat_on_thread(stop, move || collector.poll_if_due(index))?;
 
@@ -204,8 +204,8 @@ impl Collector {
     /// only commits, and none shows that records wait in a new partition.
     pub(crate) fn watch_for_new_partitions(self: &Arc<Self>, stop: &Stop) -> io::Result<()> {
         let pause = UNVISITED_INTERVAL.min(self.interval * 30);
-        for (index, place) in self.places().enumerate() {
-            if !place.is_kafka() || place.recorder.is_none() {
+        for (index, cluster) in self.clusters().enumerate() {
+            if !cluster.is_kafka() || cluster.recorder.is_none() {
                 continue;
             }
             let collector = Arc::clone(self);
@@ -222,16 +222,16 @@ impl Collector {
     }
 
     pub(crate) fn poll_if_due(&self, index: usize) {
-        self.places[index].poll.watch(|| self.source.poll(index));
+        self.clusters[index].poll.watch(|| self.source.poll(index));
     }
 
-    /// Checks the groups with new events, and then all readers of a place, each if it is due.
+    /// Checks the groups with new events, and then all readers of a cluster, each if it is due.
     pub(crate) fn check_if_due(&self, index: usize) {
-        let cache = &self.places[index];
+        let cache = &self.clusters[index];
 
         // A renewal of offsets may have ended findings, and a webhook must not announce a loss that is
         // already repaired.
-        if cache.place.renewal.take_are_findings_outdated() {
+        if cache.cluster.renewal.take_are_findings_outdated() {
             cache.checks.outdate();
         }
         self.outdate_incomplete_check(index);
@@ -243,7 +243,7 @@ impl Collector {
 
     fn outdate_incomplete_check(&self, index: usize) {
         if self.source.take_is_check_outdated(index) {
-            self.places[index].checks.outdate();
+            self.clusters[index].checks.outdate();
         }
     }
 
@@ -262,7 +262,7 @@ impl Collector {
         let next_due = begun + (check_interval / NEWS_PER_CHECK).max(pause_for_load);
 
         if !checked_groups.is_empty() {
-            self.places[index].checks.amend(|earlier| {
+            self.clusters[index].checks.amend(|earlier| {
                 let mut checks = earlier.clone();
                 checks.readers.extend(checked_groups);
                 checks
@@ -271,10 +271,13 @@ impl Collector {
         next_due
     }
 
-    /// Returns all places as they were last read, and starts no refresh.
+    /// Returns all clusters as they were last read, and starts no refresh.
     pub(crate) fn peek(&self) -> Vec<Board> {
         let marks = self.source.marks();
-        self.places.iter().map(|cache| cache.board(cache.poll.peek(), cache.checks.peek(), &marks)).collect()
+        self.clusters
+            .iter()
+            .map(|cache| cache.board(cache.poll.peek(), cache.checks.peek(), &marks))
+            .collect()
     }
 
     /// Returns the index of these boards. All requests between two polls share it.
@@ -286,28 +289,28 @@ impl Collector {
         Arc::clone(&index)
     }
 
-    /// Starts the polls and checks that are due, and returns all places after a short wait for them.
-    /// The places are read at the same time, so a slow one delays no other.
+    /// Starts the polls and checks that are due, and returns all clusters after a short wait for them.
+    /// The clusters are read at the same time, so a slow one delays no other.
     pub(crate) fn boards(&self) -> Vec<Board> {
         self.refresh_polls();
-        for (index, cache) in self.places.iter().enumerate() {
+        for (index, cache) in self.clusters.iter().enumerate() {
             self.outdate_incomplete_check(index);
             let source = Arc::clone(&self.source);
             cache.checks.refresh(move || source.check(index));
         }
 
         let marks = self.source.marks();
-        self.places.iter().map(|cache| cache.board(cache.poll.get(), cache.checks.get(), &marks)).collect()
+        self.clusters.iter().map(|cache| cache.board(cache.poll.get(), cache.checks.get(), &marks)).collect()
     }
 
-    /// Refreshes the places, and waits for those whose values are left over from an earlier visit.
+    /// Refreshes the clusters, and waits for those whose values are left over from an earlier visit.
     /// A browser would ask again in a moment, but a program asks only once.
     pub(crate) fn replace_stale(&self) {
         let deadline = self.clock.instant() + DOCUMENT_PACE.wait;
         let time_left = || deadline.saturating_duration_since(self.clock.instant());
         let stale_before_ms = self.clock.now().0 - STALE_MS;
 
-        for (cache, board) in self.places.iter().zip(self.boards()) {
+        for (cache, board) in self.clusters.iter().zip(self.boards()) {
             let is_stale = board.poll.value.is_some() && board.poll.time_ms < stale_before_ms;
             if is_stale && board.poll.problem.is_none() {
                 cache.poll.wait_for_refresh(time_left());
@@ -317,15 +320,15 @@ impl Collector {
     }
 
     pub(crate) fn refresh_polls(&self) {
-        for index in 0..self.places.len() {
+        for index in 0..self.clusters.len() {
             self.refresh_poll(index);
         }
     }
 
-    /// Starts a poll of a place if one is due, and returns the value that will hold its result.
+    /// Starts a poll of a cluster if one is due, and returns the value that will hold its result.
     pub(crate) fn refresh_poll(&self, index: usize) -> &Shared<Statuses> {
         let source = Arc::clone(&self.source);
-        let poll = &self.places[index].poll;
+        let poll = &self.clusters[index].poll;
         poll.refresh(move || source.poll(index));
         poll
     }
@@ -333,8 +336,8 @@ impl Collector {
     /// Returns since when the oldest serious finding about a reader holds, as far as that is known without a
     /// refresh. A skip whose finding has no time counts as old.
     pub(crate) fn incident_start_ms(&self, key: &Key) -> Option<i64> {
-        let poll = self.places[key.source].poll.peek().value;
-        let checks = self.places[key.source].checks.peek().value;
+        let poll = self.clusters[key.source].poll.peek().value;
+        let checks = self.clusters[key.source].checks.peek().value;
         let polled = poll.iter().filter_map(|poll| poll.findings.get(&key.name)).flatten();
         let checked = checks.iter().flat_map(|checks| checks.findings(Some(&key.name)));
         let serious = polled.chain(checked).filter(|finding| finding.is_serious());
@@ -391,11 +394,11 @@ impl Collector {
         Ok(seen)
     }
 
-    /// Makes the next request read a place and one of its readers again, so that no view shows the state
+    /// Makes the next request read a cluster and one of its readers again, so that no view shows the state
     /// before a change for long.
     pub(crate) fn outdate(&self, source: usize, reader: Option<&Key>) {
-        self.places[source].poll.outdate();
-        self.places[source].checks.outdate();
+        self.clusters[source].poll.outdate();
+        self.clusters[source].checks.outdate();
 
         if let Some(reader) = reader {
             lock(&self.stories).retain(|(key, _), _| key != reader);

@@ -1,8 +1,8 @@
-//! The one list of findings of a place. It merges the findings of the poll, those of the check, and those
+//! The one list of findings of a cluster. It merges the findings of the poll, those of the check, and those
 //! about what milepost cannot see, such as `poll-failed`. The list of readers, the view of a reader, the
 //! webhooks and the metrics all read it. This module does no I/O.
 //!
-//! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check*
+//! A *cluster* is a Kafka cluster or another server of the page. A *poll* reads its positions, and a *check*
 //! applies the rules of `doctor`. *Marks* are acknowledgements and silences.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ pub(crate) struct Findings {
     checks: Option<Arc<Checks>>,
     /// The findings of the readers that have findings in the poll, or that a mark may concern.
     merged: BTreeMap<String, Vec<Finding>>,
-    /// The findings about the place itself.
+    /// The findings about the cluster itself.
     general: Vec<Finding>,
     /// The recent final acknowledgements, whose findings are gone.
     accepted: Vec<Acknowledgement>,
@@ -34,14 +34,14 @@ pub(crate) struct Findings {
 impl Findings {
     /// Merges the findings of the last poll and the last check, and applies the marks to them.
     pub(crate) fn new(
-        place: &WatchedCluster,
+        cluster: &WatchedCluster,
         poll: &Seen<Statuses>,
         checks: &Seen<Checks>,
         marks: &Marks,
         now_ms: i64,
     ) -> Self {
         let mut merged = poll.value.as_ref().map(|poll| BTreeMap::clone(&poll.findings)).unwrap_or_default();
-        let mut general = visibility_findings(place, poll, checks);
+        let mut general = visibility_findings(cluster, poll, checks);
 
         if let Some(checks) = &checks.value {
             for (reader, check) in &checks.readers {
@@ -55,14 +55,14 @@ impl Findings {
         }
 
         for (reader, findings) in &mut merged {
-            marks.apply(place, Some(reader), findings, now_ms);
-            remove_repeating_notices(place, findings);
+            marks.apply(cluster, Some(reader), findings, now_ms);
+            remove_repeating_notices(cluster, findings);
             if let Some(check) = checks.value.as_ref().and_then(|checks| checks.readers.get(reader)) {
                 prefer_undos(findings, &check.undos);
             }
         }
-        marks.apply(place, None, &mut general, now_ms);
-        let is_accepted = |mark: &&Acknowledgement| mark.is_final() && mark.address == place.address;
+        marks.apply(cluster, None, &mut general, now_ms);
+        let is_accepted = |mark: &&Acknowledgement| mark.is_final() && mark.address == cluster.address;
         let accepted = marks.acknowledgements.iter().filter(is_accepted).cloned().collect();
         Self { checks: checks.value.clone(), merged, general, accepted }
     }
@@ -73,7 +73,7 @@ impl Findings {
         marks.map(|mark| &mark.acknowledged).max_by_key(|by| by.time_ms)
     }
 
-    /// Returns the findings about a reader, or without a reader those about the place.
+    /// Returns the findings about a reader, or without a reader those about the cluster.
     /// Returns `None` for a reader that nothing has judged yet.
     pub(crate) fn about(&self, reader: Option<&str>) -> Option<&[Finding]> {
         let Some(reader) = reader else { return Some(&self.general) };
@@ -84,7 +84,7 @@ impl Findings {
         Some(&check.findings)
     }
 
-    /// Returns the findings about the place, which have no name, and then those of each reader that has any.
+    /// Returns the findings about the cluster, which have no name, and then those of each reader that has any.
     pub(crate) fn all(&self) -> impl Iterator<Item = (Option<&str>, &[Finding])> {
         let general = std::iter::once((None, self.general.as_slice()));
         let merged =
@@ -98,7 +98,7 @@ impl Findings {
         general.chain(merged).chain(only_checked)
     }
 
-    /// Dates each finding about the place that has no start: it holds since the earlier list had a finding of
+    /// Dates each finding about the cluster that has no start: it holds since the earlier list had a finding of
     /// its rule, or else since now.
     pub(crate) fn continue_from(&mut self, earlier: &Self, now_ms: i64) {
         for finding in self.general.iter_mut().filter(|finding| finding.since_ms.is_none()) {
@@ -110,9 +110,9 @@ impl Findings {
 }
 
 /// Merges the poll's findings about one reader with those of its check, and marks them.
-/// The view of a reader has a check of its own, which is newer than the check of the whole place.
+/// The view of a reader has a check of its own, which is newer than the check of the whole cluster.
 pub(crate) fn merge_for_reader(
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     reader: &str,
     poll: &Seen<Statuses>,
     check: Option<&Check>,
@@ -125,8 +125,8 @@ pub(crate) fn merge_for_reader(
         prefer_undos(&mut findings, &check.undos);
         findings.extend_from_slice(&check.findings);
     }
-    marks.apply(place, Some(reader), &mut findings, now_ms);
-    remove_repeating_notices(place, &mut findings);
+    marks.apply(cluster, Some(reader), &mut findings, now_ms);
+    remove_repeating_notices(cluster, &mut findings);
     findings
 }
 
@@ -144,8 +144,8 @@ fn prefer_undos(findings: &mut [Finding], undos: &[Finding]) {
 }
 
 /// Removes the notices of one reader that only repeat an open warning.
-fn remove_repeating_notices(place: &WatchedCluster, findings: &mut Vec<Finding>) {
-    let topic_of = |finding: &Finding| finding.lane.as_deref().map(|lane| place.topic(lane).to_owned());
+fn remove_repeating_notices(cluster: &WatchedCluster, findings: &mut Vec<Finding>) {
+    let topic_of = |finding: &Finding| finding.lane.as_deref().map(|lane| cluster.topic(lane).to_owned());
     let open = findings.iter().filter(|finding| finding.needs_action());
     let warnings: BTreeSet<_> = open.map(|warning| (warning.rule, topic_of(warning))).collect();
     findings.retain(|finding| {
@@ -157,9 +157,13 @@ fn remove_repeating_notices(place: &WatchedCluster, findings: &mut Vec<Finding>)
     });
 }
 
-/// Returns the findings about what keeps milepost from seeing or guarding the readers of a place.
-fn visibility_findings(place: &WatchedCluster, poll: &Seen<Statuses>, checks: &Seen<Checks>) -> Vec<Finding> {
-    let renewal_failure = place.renewal.problem();
+/// Returns the findings about what keeps milepost from seeing or guarding the readers of a cluster.
+fn visibility_findings(
+    cluster: &WatchedCluster,
+    poll: &Seen<Statuses>,
+    checks: &Seen<Checks>,
+) -> Vec<Finding> {
+    let renewal_failure = cluster.renewal.problem();
     let all_readers = Selection::default();
     let mut obstacles = Obstacles {
         renewal_failure: renewal_failure.as_deref(),
@@ -174,7 +178,8 @@ fn visibility_findings(place: &WatchedCluster, poll: &Seen<Statuses>, checks: &S
             obstacles.empty_selection = Some(&all_readers);
         }
         obstacles.unguarded = Some(&statuses.unguarded);
-        obstacles.is_recorder_behind = place.recorder.as_ref().is_some_and(|recorder| !recorder.is_current());
+        obstacles.is_recorder_behind =
+            cluster.recorder.as_ref().is_some_and(|recorder| !recorder.is_current());
         if let Some(last_check) = &checks.value {
             obstacles.check_failure = last_check.unreachable.as_deref();
             obstacles.check_refusal = last_check.refusal.as_deref();

@@ -77,7 +77,7 @@ pub(crate) enum Health {
 impl<'a> Line<'a> {
     pub(crate) fn new(
         source: usize,
-        place: &'a WatchedCluster,
+        cluster: &'a WatchedCluster,
         row: &'a ReaderStatus,
         check: Option<&'a Check>,
         findings: Option<&'a [Finding]>,
@@ -90,7 +90,7 @@ impl<'a> Line<'a> {
         };
         Self {
             source,
-            cluster: &place.name,
+            cluster: &cluster.name,
             row,
             is_early: poll.value.as_ref().is_some_and(|statuses| statuses.is_early),
             is_grey: poll.problem.is_some() || row.unknown.is_some(),
@@ -273,7 +273,7 @@ impl<'a> Line<'a> {
     }
 
     /// Orders two lines by a column, the most notable first. Lines that are equal there are ordered by name
-    /// and place.
+    /// and cluster.
     pub(crate) fn compare(&self, other: &Self, sort: Sort) -> Ordering {
         let own = self.row;
         let theirs = other.row;

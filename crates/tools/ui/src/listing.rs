@@ -38,17 +38,17 @@ impl Entry {
         let row = self.row(boards);
         let check = board.check_of_reader(&row.name);
         let findings = board.findings.about(Some(&row.name));
-        Line::new(self.source, &board.place, row, check, findings, &board.poll)
+        Line::new(self.source, &board.cluster, row, check, findings, &board.poll)
     }
 }
 
 /// Returns the text that the filter searches, in lower case: the name, the state, the topics, the client ids,
 /// the rules and the words in the column Problem, each on its own line.
-fn searchable_text(line: &Line<'_>, place: &WatchedCluster, now_ms: i64) -> String {
+fn searchable_text(line: &Line<'_>, cluster: &WatchedCluster, now_ms: i64) -> String {
     let row = line.row;
     let mut words = vec![row.name.as_str()];
     words.extend(row.state.as_deref());
-    words.extend(row.lanes.iter().map(|lane| place.topic(&lane.name)));
+    words.extend(row.lanes.iter().map(|lane| cluster.topic(&lane.name)));
     words.extend(row.members.iter().flatten().map(|member| member.client.as_str()));
     words.dedup();
 
@@ -107,7 +107,7 @@ impl Index {
     fn texts(&self, boards: &[Board]) -> &[String] {
         let text = |entry: &Entry| {
             let board = &boards[entry.source];
-            searchable_text(&entry.line(boards), &board.place, board.poll.time_ms)
+            searchable_text(&entry.line(boards), &board.cluster, board.poll.time_ms)
         };
         self.texts.get_or_init(|| self.entries.iter().map(text).collect())
     }
@@ -126,12 +126,12 @@ pub(crate) struct Listing<'a> {
     pub(crate) lines: Vec<Line<'a>>,
 }
 
-/// What a query and a person's rights say about all readers of a place, so that it need not be asked for each
+/// What a query and a person's rights say about all readers of a cluster, so that it need not be asked for each
 /// reader.
-struct PlaceFilter {
+struct ClusterFilter {
     is_chosen: bool,
     may_look_at_all: bool,
-    /// Whether all readers pass the text filter, because that filter is empty or is the name of the place.
+    /// Whether all readers pass the text filter, because that filter is empty or is the name of the cluster.
     all_match_text: bool,
 }
 
@@ -140,12 +140,12 @@ impl<'a> Listing<'a> {
     pub(crate) fn new(boards: &'a [Board], index: &Index, query: &Query, rights: &Rights<'_>) -> Self {
         let wanted_text = query.q.as_deref().unwrap_or_default().trim().to_lowercase();
         let texts = if wanted_text.is_empty() { &[] } else { index.texts(boards) };
-        let place_filters: Vec<PlaceFilter> = boards
+        let cluster_filters: Vec<ClusterFilter> = boards
             .iter()
-            .map(|Board { place, .. }| PlaceFilter {
-                is_chosen: query.cluster.as_ref().is_none_or(|chosen| *chosen == place.name),
-                may_look_at_all: rights.allows(Act::Look, &place.name, None),
-                all_match_text: wanted_text.is_empty() || place.name.to_lowercase() == wanted_text,
+            .map(|Board { cluster, .. }| ClusterFilter {
+                is_chosen: query.cluster.as_ref().is_none_or(|chosen| *chosen == cluster.name),
+                may_look_at_all: rights.allows(Act::Look, &cluster.name, None),
+                all_match_text: wanted_text.is_empty() || cluster.name.to_lowercase() == wanted_text,
             })
             .collect();
 
@@ -154,11 +154,11 @@ impl<'a> Listing<'a> {
         let mut matching = Vec::new();
         for entry_index in index.order(boards, query.sort.unwrap_or_default()).iter().copied() {
             let entry = &index.entries[entry_index];
-            let filter = &place_filters[entry.source];
+            let filter = &cluster_filters[entry.source];
             if !filter.is_chosen {
                 continue;
             }
-            let cluster = &boards[entry.source].place.name;
+            let cluster = &boards[entry.source].cluster.name;
             if !filter.may_look_at_all && !rights.allows(Act::Look, cluster, Some(&entry.row(boards).name)) {
                 continue;
             }

@@ -16,11 +16,11 @@ use crate::patterns::Patterns;
 
 /// Whether an acknowledgement of this rule about a reader goes into the history. It then holds for everybody,
 /// and cannot be withdrawn.
-pub(crate) fn is_final(place: &WatchedCluster, rule: &str) -> bool {
-    place.is_kafka() && [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE].contains(&rule)
+pub(crate) fn is_final(cluster: &WatchedCluster, rule: &str) -> bool {
+    cluster.is_kafka() && [SKIPPED, LOST_OFFSETS, OVERWRITTEN_MOVE].contains(&rule)
 }
 
-/// The findings of one rule about one reader, or about a place, that a person has accepted.
+/// The findings of one rule about one reader, or about a cluster, that a person has accepted.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Acknowledgement {
     pub(crate) address: String,
@@ -33,14 +33,14 @@ pub(crate) struct Acknowledgement {
     pub(crate) acknowledged: Acknowledged,
 }
 
-/// A time in which some findings of a place notify nobody.
+/// A time in which some findings of a cluster notify nobody.
 #[derive(Clone, Debug)]
 pub struct Silence {
     /// Its name in forms, and that of its file.
     pub(crate) id: String,
-    /// The address of the place.
+    /// The address of the cluster.
     pub(crate) address: String,
-    /// A list that takes all readers also covers the findings about the place itself.
+    /// A list that takes all readers also covers the findings about the cluster itself.
     pub(crate) readers: Patterns,
     /// The only rule to silence, or `None` for all rules.
     pub(crate) rule: Option<String>,
@@ -84,7 +84,7 @@ impl Silence {
         self.by.until_ms.is_some_and(|until_ms| now_ms < until_ms)
     }
 
-    /// Whether the silence covers this reader. `None` stands for the place itself.
+    /// Whether the silence covers this reader. `None` stands for the cluster itself.
     pub(crate) fn covers_reader(&self, reader: Option<&str>) -> bool {
         self.readers.covers(reader.into())
     }
@@ -101,29 +101,29 @@ impl Marks {
             || self.silences.iter().any(|silence| silence.covers_reader(Some(reader)))
     }
 
-    /// Returns the silences of a place that have not ended.
+    /// Returns the silences of a cluster that have not ended.
     pub(crate) fn active_silences<'a>(
         &'a self,
-        place: &'a WatchedCluster,
+        cluster: &'a WatchedCluster,
         now_ms: i64,
     ) -> impl Iterator<Item = &'a Silence> {
         self.silences
             .iter()
-            .filter(move |silence| silence.address == place.address && silence.is_active(now_ms))
+            .filter(move |silence| silence.address == cluster.address && silence.is_active(now_ms))
     }
 
-    /// Marks the findings of a reader, or without a reader those of the place, as acknowledged or silenced.
+    /// Marks the findings of a reader, or without a reader those of the cluster, as acknowledged or silenced.
     /// Then it sorts them: the open findings come before the marked ones, and within each part the most
     /// severe comes first.
     pub(crate) fn apply(
         &self,
-        place: &WatchedCluster,
+        cluster: &WatchedCluster,
         reader: Option<&str>,
         findings: &mut [Finding],
         now_ms: i64,
     ) {
         for acknowledgement in &self.acknowledgements {
-            if acknowledgement.reader.as_deref() != reader || acknowledgement.address != place.address {
+            if acknowledgement.reader.as_deref() != reader || acknowledgement.address != cluster.address {
                 continue;
             }
             for finding in findings.iter_mut() {
@@ -141,7 +141,7 @@ impl Marks {
         // A finding shows only one mark: its acknowledgement if it has one, and otherwise the silence that
         // ends last.
         let mut silences: Vec<&Silence> =
-            self.active_silences(place, now_ms).filter(|silence| silence.covers_reader(reader)).collect();
+            self.active_silences(cluster, now_ms).filter(|silence| silence.covers_reader(reader)).collect();
         silences.sort_by_key(|silence| std::cmp::Reverse(silence.by.until_ms));
         for silence in silences {
             for finding in findings.iter_mut() {

@@ -39,7 +39,7 @@ impl Metrics {
         parts.add(None, move |page| write_process(page, started));
         parts.add(None, move |page| deliveries.write(page));
         for (index, board) in self.collector.peek().iter().enumerate() {
-            let label = Some((CLUSTER_LABEL, board.place.name.as_str()));
+            let label = Some((CLUSTER_LABEL, board.cluster.name.as_str()));
             if let Some(polled) = self.collector.source.metrics(index) {
                 parts.add(label, move |page| polled.write(page, series_max));
             }
@@ -57,9 +57,9 @@ pub(crate) fn finding_series(board: &Board) -> FindingSeries {
         board.checks.value.as_ref().is_none_or(|checks| checks.incomplete.is_some());
     for finding in board.findings.all().flat_map(|(_, findings)| findings) {
         let reader = finding.subject.as_deref().unwrap_or_default();
-        series.add(board.place.system, reader, finding.rule, finding.severity.into(), finding.is_open());
+        series.add(board.cluster.system, reader, finding.rule, finding.severity.into(), finding.is_open());
 
-        if board.place.is_kafka()
+        if board.cluster.is_kafka()
             && !reader.is_empty()
             && let Some(partition) = finding.lane.as_deref().and_then(parse_partition)
         {
@@ -93,7 +93,7 @@ impl Source for Metrics {
     }
 }
 
-/// The page is ready once the first poll of any place has ended, even in a failure: people need the page most
+/// The page is ready once the first poll of any cluster has ended, even in a failure: people need the page most
 /// while a cluster is away.
 pub(crate) fn readiness(collector: &Collector) -> Health {
     let has_ended_a_poll = |board: &Board| board.poll.value.is_some() || board.poll.problem.is_some();

@@ -23,7 +23,7 @@ pub(crate) const ACKNOWLEDGED: &str = "acknowledged";
 /// A cluster or another server that the page shows.
 #[derive(Clone, Debug)]
 pub struct WatchedCluster {
-    /// Its name in lines, links, roles, metrics and notifications. No other place has it.
+    /// Its name in lines, links, roles, metrics and notifications. No other cluster has it.
     pub name: String,
     /// Its address.
     pub address: String,
@@ -62,13 +62,13 @@ impl WatchedCluster {
 pub struct Key {
     /// The index of its [`WatchedCluster`].
     pub source: usize,
-    /// The name of that place.
+    /// The name of that cluster.
     pub cluster: String,
     /// The id of a group, or the path of an address.
     pub name: String,
 }
 
-/// The readers of one place at one time.
+/// The readers of one cluster at one time.
 #[derive(Clone, Debug, Default)]
 pub struct Statuses {
     /// The readers.
@@ -94,7 +94,7 @@ impl Statuses {
     }
 }
 
-/// What the check of settings and histories has found in one place.
+/// What the check of settings and histories has found in one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     /// The result for each reader, by [`Key::name`].
@@ -118,7 +118,7 @@ pub struct Checks {
 }
 
 impl Checks {
-    /// Returns the findings about a reader, or without a reader those about the place.
+    /// Returns the findings about a reader, or without a reader those about the cluster.
     pub(crate) fn findings(&self, reader: Option<&str>) -> &[Finding] {
         match reader {
             Some(reader) => self.readers.get(reader).map_or(&[], |check| &check.findings),

@@ -170,8 +170,8 @@ impl Patterns {
 
     /// Refuses a pattern of clusters that matches none, because a typing error would silently change rights
     /// or take alerts away.
-    pub(crate) fn check_clusters(&self, places: &[WatchedCluster]) -> Result<(), String> {
-        let names: BTreeSet<&str> = places.iter().map(|place| place.name.as_str()).collect();
+    pub(crate) fn check_clusters(&self, clusters: &[WatchedCluster]) -> Result<(), String> {
+        let names: BTreeSet<&str> = clusters.iter().map(|cluster| cluster.name.as_str()).collect();
         let Some(unused) = self.first_unused_pattern(&names) else { return Ok(()) };
         Err(format!("no cluster is named {unused:?}; use one of these: {}", Vec::from_iter(names).join(", ")))
     }

@@ -14,10 +14,10 @@ const TIME_MAX_MS: i64 = 4_102_444_800_000;
 pub(crate) struct Query {
     /// The name of a reader.
     pub(crate) name: Option<String>,
-    /// The name of a place.
+    /// The name of a cluster.
     pub(crate) cluster: Option<String>,
-    /// The index of a place. The page's own links use `cluster`, which does not depend on the order of the
-    /// places.
+    /// The index of a cluster. The page's own links use `cluster`, which does not depend on the order of the
+    /// clusters.
     #[serde(skip_serializing)]
     pub(crate) source: Option<usize>,
     /// Text that the names, topics, client ids or findings in the list contain.

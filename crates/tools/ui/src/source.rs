@@ -83,33 +83,33 @@ impl<E: Into<Error>> From<E> for Problem {
 
 /// Reads and changes positions with the rights of one principal. Each call blocks, and has a timeout.
 ///
-/// An argument `source` is the index of a place in [`Backend::places`].
+/// An argument `source` is the index of a cluster in [`Backend::clusters`].
 pub trait Backend: Send + Sync {
     /// The clock of all polls and findings.
     fn clock(&self) -> Clock;
 
     /// The clusters and servers. They never change.
-    fn places(&self) -> Vec<WatchedCluster>;
+    fn clusters(&self) -> Vec<WatchedCluster>;
 
-    /// Reads all readers of a place.
+    /// Reads all readers of a cluster.
     ///
     /// # Errors
     /// If nothing could be read.
     fn poll(&self, source: usize) -> Result<Statuses, Problem>;
 
-    /// Runs `doctor` on a place.
+    /// Runs `doctor` on a cluster.
     ///
     /// # Errors
     /// If nothing could be read.
     fn check(&self, source: usize) -> Result<Checks, Problem>;
 
-    /// Returns true once after the facts have arrived that the last check of a place did not wait for.
+    /// Returns true once after the facts have arrived that the last check of a cluster did not wait for.
     fn take_is_check_outdated(&self, _source: usize) -> bool {
         false
     }
 
-    /// Checks the groups of a place whose skips have changed in its history since the last call.
-    /// Returns `None` if the place has no such history.
+    /// Checks the groups of a cluster whose skips have changed in its history since the last call.
+    /// Returns `None` if the cluster has no such history.
     ///
     /// # Errors
     /// If nothing could be read.
@@ -150,7 +150,7 @@ pub trait Backend: Send + Sync {
     fn plan(&self, key: &Key, request: &ChangeRequest, grant: &Grant) -> (Change, Option<Apply>);
 
     /// Acknowledges all findings in `shown`, which are of one rule and about a reader, or without a reader
-    /// about the place. Returns a sentence for each skip or offset that the history has accepted.
+    /// about the cluster. Returns a sentence for each skip or offset that the history has accepted.
     ///
     /// # Errors
     /// If the acknowledgement cannot be stored.
@@ -168,7 +168,7 @@ pub trait Backend: Send + Sync {
     /// If the acknowledgement cannot be removed.
     fn withdraw(&self, source: usize, reader: Option<&Key>, rule: &str) -> Result<(), Problem>;
 
-    /// The acknowledgements and silences of all places.
+    /// The acknowledgements and silences of all clusters.
     fn marks(&self) -> Arc<Marks>;
 
     /// Stores a silence.
@@ -183,7 +183,7 @@ pub trait Backend: Send + Sync {
     /// If the silence cannot be removed.
     fn end_silence(&self, silence: &Silence) -> Result<(), Problem>;
 
-    /// The metrics that the polls of a place have collected.
+    /// The metrics that the polls of a cluster have collected.
     fn metrics(&self, source: usize) -> Option<Arc<Polled>>;
 }
 

@@ -28,14 +28,14 @@ impl SteppedPage {
 
     /// Polls each cluster whose poll is due.
     pub fn poll(&self) {
-        for index in 0..self.collector.places().count() {
+        for index in 0..self.collector.clusters().count() {
             self.collector.poll_if_due(index);
         }
     }
 
     /// Checks each cluster whose check is due.
     pub fn check(&self) {
-        for index in 0..self.collector.places().count() {
+        for index in 0..self.collector.clusters().count() {
             self.collector.check_if_due(index);
         }
     }

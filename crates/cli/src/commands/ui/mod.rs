@@ -200,7 +200,7 @@ pub(crate) fn run(ui: &Ui) -> Result<(), Failure> {
         roles,
         metrics: metrics.map(|(_, socket)| (socket, ui.series_max)),
         webhooks: webhooks
-            .map(|all| all.open(&session, setup.places(), &ui.url(address), &log))
+            .map(|all| all.open(&session, setup.clusters(), &ui.url(address), &log))
             .transpose()?,
         log,
         certificate,
@@ -279,7 +279,7 @@ impl Ui {
 
     fn webhooks(&self, setup: &Setup) -> Result<Option<Webhooks>, Failure> {
         let Some(path) = &self.notify else { return Ok(None) };
-        Ok(Some(Webhooks::read(path, setup.places())?))
+        Ok(Some(Webhooks::read(path, setup.clusters())?))
     }
 
     /// With `--login` alone, the login of the profile is never used.

@@ -103,7 +103,7 @@ impl PeopleFlags {
     }
 
     pub(super) fn roles(&self, setup: &Setup) -> Result<Option<Roles>, Failure> {
-        Ok(self.roles.as_deref().map(|path| Roles::read(path, setup.places())).transpose()?)
+        Ok(self.roles.as_deref().map(|path| Roles::read(path, setup.clusters())).transpose()?)
     }
 }
 

@@ -41,7 +41,7 @@ impl SteppedUi {
 
         let setup = Arc::new(setup);
         let url = ui.url(ui.address()?);
-        let webhooks = webhooks.map(|all| all.open(&session, setup.places(), &url, &log)).transpose()?;
+        let webhooks = webhooks.map(|all| all.open(&session, setup.clusters(), &url, &log)).transpose()?;
         let page = SteppedPage::new(setup.source(), ui.interval, webhooks, &log);
         Ok(Self { session, page, recorders, renewers: setup.renewers() })
     }

@@ -82,7 +82,7 @@ fn try_mechanisms(setup: &Arc<Setup>, mechanisms: &[String], user: &User) -> Res
         };
         let principal = Principal::new(Arc::clone(setup), Some(login));
 
-        // A page with such logins has only one place.
+        // A page with such logins has only one cluster.
         match principal.connect(0) {
             Ok(_) => return Ok(principal),
             // The user may have a password for only one of the mechanisms.

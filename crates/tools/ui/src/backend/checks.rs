@@ -1,6 +1,6 @@
 //! Sorts the results of a watcher's check by reader.
 //!
-//! A *place* is one cluster or address that the page shows, and a *pipeline* is all addresses of one profile.
+//! A *cluster* is a Kafka cluster or another server of the page, and a *pipeline* is all addresses of one profile.
 //! A *gap* is something that the check could not see.
 
 use std::collections::BTreeSet;
@@ -80,13 +80,13 @@ fn convert_skip(skip: &doctor::SkipFacts) -> Skip {
     }
 }
 
-/// Picks the results about one place from a check of a whole pipeline. `base` is the address of the place.
+/// Picks the results about one cluster from a check of a whole pipeline. `base` is the address of the cluster.
 pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
     let Examined { readers, found, flags, .. } = &checked.examined;
-    let concerns_place = |address: &Address| address.is_within(base) || base.is_within(address);
+    let concerns_cluster = |address: &Address| address.is_within(base) || base.is_within(address);
 
     let mut checks = with_only_gaps(checked, &base.to_string());
-    for address in readers.iter().filter(|address| concerns_place(address)) {
+    for address in readers.iter().filter(|address| concerns_cluster(address)) {
         checks.readers.insert(reader_name(address), Check::default());
     }
 
@@ -94,7 +94,7 @@ pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
         // In these systems, the `group` of a finding is the address of a reader, or of something that has
         // readers, such as a server.
         let Some(Ok(address)) = finding.subject.group.as_deref().map(Address::parse) else { continue };
-        if !concerns_place(&address) {
+        if !concerns_cluster(&address) {
             continue;
         }
 
@@ -113,7 +113,7 @@ pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
 /// Returns [`Checks`] that say only what the check could not see.
 ///
 /// One check can cover several addresses, and the message of each gap begins with its address. Only the gaps
-/// that begin with `address` make the place count as unreachable or as refusing.
+/// that begin with `address` make the cluster count as unreachable or as refusing.
 fn with_only_gaps(checked: &Checked, address: &str) -> Checks {
     let Checked { examined, notes, .. } = checked;
     let is_here = |reason: &&Reason| reason.message.starts_with(address);

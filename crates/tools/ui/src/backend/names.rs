@@ -1,4 +1,4 @@
-//! The names of places, which are the clusters and servers that a page shows.
+//! The names of clusters, which are the clusters and servers that a page shows.
 //! They do not depend on the order of addresses, so links and roles stay valid.
 
 use milepost_ops::Error;
@@ -28,36 +28,36 @@ fn is_valid(name: &str) -> bool {
         && name.chars().all(|letter| letter.is_alphanumeric() || "._-".contains(letter))
 }
 
-/// Names the places of one profile. If `has_brokers` is set, the first place is the profile's own Kafka
+/// Names the clusters of one profile. If `has_brokers` is set, the first cluster is the profile's own Kafka
 /// cluster.
 ///
-/// That cluster, or a profile's only place, gets the name of the profile. The only server of another system
-/// gets `PROFILE-SYSTEM`. All other places keep their address as their name.
-pub(super) fn name_after_profile(profile: &str, places: &mut [WatchedCluster], has_brokers: bool) {
-    let systems: Vec<&str> = places.iter().map(|place| place.system).collect();
-    for (index, place) in places.iter_mut().enumerate() {
+/// The Kafka cluster, or a profile's only address, gets the name of the profile. The only server of another system
+/// gets `PROFILE-SYSTEM`. All other clusters keep their address as their name.
+pub(super) fn name_after_profile(profile: &str, clusters: &mut [WatchedCluster], has_brokers: bool) {
+    let systems: Vec<&str> = clusters.iter().map(|cluster| cluster.system).collect();
+    for (index, cluster) in clusters.iter_mut().enumerate() {
         let is_own_cluster = index == 0 && has_brokers;
-        let places_of_system = systems.iter().filter(|system| **system == place.system).count();
+        let clusters_of_system = systems.iter().filter(|system| **system == cluster.system).count();
         if systems.len() == 1 || is_own_cluster {
-            profile.clone_into(&mut place.name);
-        } else if places_of_system == 1 {
-            place.name = format!("{profile}-{}", place.system);
+            profile.clone_into(&mut cluster.name);
+        } else if clusters_of_system == 1 {
+            cluster.name = format!("{profile}-{}", cluster.system);
         }
     }
 }
 
 /// Replaces the characters that the label of a metric would have to escape, and refuses a name that two
-/// places then have.
-pub(super) fn sanitize_and_check(places: &mut [WatchedCluster]) -> Result<(), Error> {
+/// clusters then have.
+pub(super) fn sanitize_and_check(clusters: &mut [WatchedCluster]) -> Result<(), Error> {
     let needs_escape = |letter: char| letter.is_control() || "\"\\".contains(letter);
-    for index in 0..places.len() {
-        let name = places[index].name.replace(needs_escape, "_");
-        if places[..index].iter().any(|earlier| earlier.name == name) {
+    for index in 0..clusters.len() {
+        let name = clusters[index].name.replace(needs_escape, "_");
+        if clusters[..index].iter().any(|earlier| earlier.name == name) {
             return Err(Error::Usage(format!(
                 "two clusters have the name {name:?}; name each once, or write NAME=ADDRESS"
             )));
         }
-        places[index].name = name;
+        clusters[index].name = name;
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ impl Setup {
             rate_gap: Duration::from_millis(GAP_MS.unsigned_abs()),
             // The metrics show what the profile's login sees.
             metrics: if is_profile { self.export } else { None },
-            recorder: self.places[source].recorder.clone(),
+            recorder: self.clusters[source].recorder.clone(),
             ..Settings::default()
         };
 
@@ -77,7 +77,7 @@ impl Setup {
 
         let mut problems = ended.gaps;
         problems.extend(readers.errors().into_iter().map(|problem| problem.message));
-        let is_kafka = self.places[source].is_kafka();
+        let is_kafka = self.clusters[source].is_kafka();
         let findings = Arc::new(findings::by_reader(findings.iter(), &self.fix_flags(source), is_kafka));
         Ok(Statuses { rows, problems, findings, unguarded, unconfirmed, ..Statuses::default() })
     }

@@ -1,7 +1,7 @@
-//! Reads and changes the places of a page with the rights of one principal: the profile's login, or that of a
+//! Reads and changes the clusters of a page with the rights of one principal: the profile's login, or that of a
 //! person.
 //!
-//! A *place* is one cluster or address that the page shows. A *poll* reads its positions, and a *check*
+//! A *cluster* is a Kafka cluster or another server of the page. A *poll* reads its positions, and a *check*
 //! applies the rules of `doctor`. *Marks* are acknowledgements and silences.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +42,7 @@ use crate::{
 
 type FindingsByReader = BTreeMap<String, Vec<Finding>>;
 
-/// One check covers all systems but Kafka, because rules compare them. All places that ask within this time
+/// One check covers all systems but Kafka, because rules compare them. All clusters that ask within this time
 /// share its result.
 const SHARED_CHECK_LIFETIME: Duration = Duration::from_secs(4);
 /// While somebody has a group open, it gets a look around it this often.
@@ -55,14 +55,14 @@ pub(super) struct Principal {
     setup: Arc<Setup>,
     /// The login of a person, or `None` for the login of the profile.
     login: Option<Login>,
-    /// The state of each place, in the order of [`Setup::places`]. An argument `source` is an index into this
+    /// The state of each cluster, in the order of [`Setup::clusters`]. An argument `source` is an index into this
     /// list.
-    places: Vec<ClusterState>,
+    clusters: Vec<ClusterState>,
     /// The last check of each pipeline, in the order of [`Setup::pipelines`].
     pipeline_checks: Vec<Mutex<LastCheck>>,
 }
 
-/// What a principal keeps of one place between its polls and checks.
+/// What a principal keeps of one cluster between its polls and checks.
 struct ClusterState {
     checker: Checker,
     trails: Mutex<Trails>,
@@ -90,7 +90,7 @@ impl ClusterState {
     }
 }
 
-/// The last check of one pipeline, which all its places share.
+/// The last check of one pipeline, which all its clusters share.
 struct LastCheck {
     /// When the check ended, and its result.
     result: Option<(Instant, Arc<Checked>)>,
@@ -115,7 +115,7 @@ const fn identity(login: Option<Login>) -> Identity {
 impl Principal {
     pub(super) fn new(setup: Arc<Setup>, login: Option<Login>) -> Self {
         Self {
-            places: (0..setup.places.len())
+            clusters: (0..setup.clusters.len())
                 .map(|source| ClusterState::new(setup.watcher(source, identity(login.clone()))))
                 .collect(),
             pipeline_checks: setup.pipelines.iter().map(LastCheck::new).map(Mutex::new).collect(),
@@ -126,7 +126,7 @@ impl Principal {
 
     /// Tells a failure from a request for a group, or a lane of it, that does not exist.
     fn classify(&self, problem: Problem, key: &Key, lane: Option<&str>) -> Problem {
-        if problem.cause != Cause::Failed || !self.setup.places[key.source].is_kafka() {
+        if problem.cause != Cause::Failed || !self.setup.clusters[key.source].is_kafka() {
             return problem;
         }
         // If this read fails too, the first problem is the one to report.
@@ -170,11 +170,11 @@ impl Principal {
         })
     }
 
-    /// Returns the reader that a request names. It need not exist, but it must lie within its place.
+    /// Returns the reader that a request names. It need not exist, but it must lie within its cluster.
     fn subject(&self, key: &Key) -> Result<Subject, Problem> {
-        let place = &self.setup.places[key.source];
+        let cluster = &self.setup.clusters[key.source];
         let outside = || {
-            Problem::with_cause(Cause::NotFound, format!("{:?} is not within {}", key.name, place.address))
+            Problem::with_cause(Cause::NotFound, format!("{:?} is not within {}", key.name, cluster.address))
         };
 
         match &self.setup.origins[key.source] {
@@ -209,7 +209,7 @@ impl Principal {
 
     /// Checks some groups of a Kafka cluster.
     fn check_groups(&self, source: usize, names: &[String]) -> Result<Checks, Problem> {
-        let checker = &self.places[source].checker;
+        let checker = &self.clusters[source].checker;
         Ok(checks::results_for_groups(&checker.check_groups(names, checker.well_known())?))
     }
 
@@ -221,7 +221,7 @@ impl Principal {
         cluster: &mut Cluster,
         group: &GroupFacts,
     ) -> Result<Arc<Surroundings>, Problem> {
-        let watcher = &self.places[source].checker.watcher;
+        let watcher = &self.clusters[source].checker.watcher;
         let last = watcher.with_monitor(|monitor| monitor.memory().surroundings(&group.group).cloned());
         let is_troubled = lacks_logs(group)
             || watcher.with_monitor(|monitor| monitor.has_something_to_explain(&group.group));
@@ -241,19 +241,19 @@ impl Principal {
         Ok(watcher.with_monitor(|monitor| monitor.add_surroundings(&group.group, around)))
     }
 
-    /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the place with the
+    /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the cluster with the
     /// index `source` whose findings are proven to be gone.
     fn reload_marks(&self, source: usize, checks: &Checks) {
         let shows_one_group = matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
         // The cluster may hide groups from a person's own login.
         let has_profile_login = self.login.is_none();
         let sees_all_readers = has_profile_login && !shows_one_group;
-        let polled_findings = lock(&self.places[source].polled_findings).clone();
+        let polled_findings = lock(&self.clusters[source].polled_findings).clone();
 
         let has_lost_its_findings = |acknowledgement: &Acknowledgement| {
             // Only a complete poll by a principal that sees all readers proves that a finding is gone.
             let Some(polled_findings) = &polled_findings else { return false };
-            if !sees_all_readers || acknowledgement.address != self.setup.places[source].address {
+            if !sees_all_readers || acknowledgement.address != self.setup.clusters[source].address {
                 return false;
             }
             are_findings_gone(acknowledgement, polled_findings, checks)
@@ -264,14 +264,14 @@ impl Principal {
     /// Keeps the metrics of a poll, and writes a line to the log if the reasons for their gaps have changed.
     fn store_metrics(&self, source: usize, metrics: Polled) {
         let reasons = metrics.reasons();
-        let earlier = lock(&self.places[source].metrics).replace(Arc::new(metrics));
+        let earlier = lock(&self.clusters[source].metrics).replace(Arc::new(metrics));
         let earlier_reasons = earlier.map(|earlier| earlier.reasons()).unwrap_or_default();
         if reasons == earlier_reasons {
             return;
         }
 
         let event = if reasons.is_empty() { "poll complete again" } else { "poll incomplete" };
-        let cluster = self.setup.places[source].name.as_str();
+        let cluster = self.setup.clusters[source].name.as_str();
         self.setup
             .log
             .event(event, &[("cluster", Some(cluster)), ("why", reasons.first().map(String::as_str))]);
@@ -283,12 +283,12 @@ impl Backend for Principal {
         self.setup.clock.clone()
     }
 
-    fn places(&self) -> Vec<WatchedCluster> {
-        self.setup.places.clone()
+    fn clusters(&self) -> Vec<WatchedCluster> {
+        self.setup.clusters.clone()
     }
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
-        let state = &self.places[source];
+        let state = &self.clusters[source];
         let (rows, mut polled) = state.checker.watcher.poll();
         if let Some(metrics) = polled.metrics.take() {
             self.store_metrics(source, metrics);
@@ -315,7 +315,7 @@ impl Backend for Principal {
     }
 
     fn check(&self, source: usize) -> Result<Checks, Problem> {
-        let state = &self.places[source];
+        let state = &self.clusters[source];
         let mut checks = match &self.setup.origins[source] {
             Origin::Kafka { .. } => checks::results_for_groups(&state.checker.check()?),
             Origin::Other { address, pipeline } => {
@@ -333,14 +333,14 @@ impl Backend for Principal {
     }
 
     fn take_is_check_outdated(&self, source: usize) -> bool {
-        self.places[source].checker.take_is_outdated()
+        self.clusters[source].checker.take_is_outdated()
     }
 
     fn check_news(&self, source: usize) -> Result<Option<BTreeMap<String, Check>>, Problem> {
         let Origin::Kafka { session, group: only_group } = &self.setup.origins[source] else {
             return Ok(None);
         };
-        let state = &self.places[source];
+        let state = &self.clusters[source];
 
         // The notes about the history are dropped, because the check of all groups reports them.
         let (session, _) = self.own_session(session).with_notes();
@@ -378,7 +378,7 @@ impl Backend for Principal {
 
     fn story(&self, key: &Key, period: Period) -> Result<Story, Problem> {
         let subject = self.subject(key)?;
-        let polls = || lock(&self.places[key.source].trails).open(&key.name);
+        let polls = || lock(&self.clusters[key.source].trails).open(&key.name);
         let story = match &subject.address {
             None => {
                 let names = std::slice::from_ref(&key.name);
@@ -399,7 +399,7 @@ impl Backend for Principal {
     }
 
     fn polled_story(&self, key: &Key, period: Period) -> Story {
-        let polls = lock(&self.places[key.source].trails).open(&key.name);
+        let polls = lock(&self.clusters[key.source].trails).open(&key.name);
         past::charted_story(Vec::new(), &Recording::default(), polls, &[], period, self.setup.clock.now())
     }
 
@@ -444,7 +444,7 @@ impl Backend for Principal {
         shown: &Check,
         acknowledged: Acknowledged,
     ) -> Result<Vec<String>, Problem> {
-        let place = &self.setup.places[source];
+        let cluster = &self.setup.clusters[source];
         let Some(rule) = shown.findings.first().map(|finding| finding.rule) else { return Ok(Vec::new()) };
 
         let mut sentences = Vec::new();
@@ -455,12 +455,12 @@ impl Backend for Principal {
                 sentences = acknowledgements::store_in_history(&subject, rule, shown, &acknowledged)?;
             }
             // A mark on these findings would also hide a further skip of the same size.
-            if is_final(place, rule) {
+            if is_final(cluster, rule) {
                 marked = &[];
             }
         }
         self.setup.marks.acknowledge(
-            place,
+            cluster,
             reader.map(|key| key.name.as_str()),
             rule,
             marked,
@@ -474,7 +474,7 @@ impl Backend for Principal {
         if let Some(key) = reader {
             self.visible_subject(key)?;
         }
-        self.setup.marks.withdraw(&self.setup.places[source], reader.map(|key| key.name.as_str()), rule)
+        self.setup.marks.withdraw(&self.setup.clusters[source], reader.map(|key| key.name.as_str()), rule)
     }
 
     fn marks(&self) -> Arc<Marks> {
@@ -490,7 +490,7 @@ impl Backend for Principal {
     }
 
     fn metrics(&self, source: usize) -> Option<Arc<Polled>> {
-        lock(&self.places[source].metrics).clone()
+        lock(&self.clusters[source].metrics).clone()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The clusters and servers that a page shows. They are fixed at the start, so no request can lead the page
 //! to another server or file.
 //!
-//! Each of them is a *place*, and an argument `source` is the index of one. A *pipeline* is all addresses of
+//! Each of them is a *cluster*, and an argument `source` is the index of one. A *pipeline* is all addresses of
 //! one profile.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +36,7 @@ pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The systems in which a move can go to the first record of a time.
 const SEEKING_TIMES: [&str; 4] = ["kafka", "nats", "pulsar", "kinesis"];
 
-/// How a place is reached: as a Kafka cluster, or as an address in another system.
+/// How a cluster is reached: as a Kafka cluster, or as an address in another system.
 pub(super) enum Origin {
     Kafka {
         /// The session always names its brokers, so that no name of a group is taken for an address.
@@ -53,9 +53,9 @@ pub(super) enum Origin {
 
 /// The clusters and servers of a page.
 pub struct Setup {
-    /// How each of the `places` is reached, in the same order.
+    /// How each of the `clusters` is reached, in the same order.
     pub(super) origins: Vec<Origin>,
-    pub(super) places: Vec<WatchedCluster>,
+    pub(super) clusters: Vec<WatchedCluster>,
     /// A pipeline for each profile with addresses.
     pub(super) pipelines: Vec<Pipeline>,
     pub(super) marks: StoredMarks,
@@ -75,8 +75,8 @@ pub enum Recorded {
     Others(Box<Pipeline>),
 }
 
-/// Returns a place whose name is its address.
-fn new_place(address: String, system: &System) -> WatchedCluster {
+/// Returns a cluster whose name is its address.
+fn new_cluster(address: String, system: &System) -> WatchedCluster {
     let targets = match system.moves {
         Moves::Reset(targets) | Moves::Stored(targets) => Some(targets),
         Moves::Copy => None,
@@ -102,7 +102,7 @@ impl Setup {
     pub fn new(session: &Session, operands: &[String]) -> Result<Self, Error> {
         let mut setup = Self {
             origins: Vec::new(),
-            places: Vec::new(),
+            clusters: Vec::new(),
             pipelines: Vec::new(),
             marks: StoredMarks::load(session),
             is_watching: false,
@@ -116,19 +116,19 @@ impl Setup {
             setup.add_operands(session, operands)?;
         }
 
-        if setup.places.is_empty() {
+        if setup.clusters.is_empty() {
             return Err(Error::Usage(
                 "the profile includes nothing; list the profiles of the clusters in `include`".to_owned(),
             ));
         }
-        let kafka_clusters = setup.places.iter().filter(|place| place.is_kafka()).count();
+        let kafka_clusters = setup.clusters.iter().filter(|cluster| cluster.is_kafka()).count();
         if session.schema_registry.is_some() && kafka_clusters > 1 {
             return Err(Error::Usage(
                 "--schema-registry would apply to several clusters, whose ids of schemas may differ; set schema.registry.url in the profile of each"
                     .to_owned(),
             ));
         }
-        names::sanitize_and_check(&mut setup.places)?;
+        names::sanitize_and_check(&mut setup.clusters)?;
 
         // Invalid lag limits are refused here, although only the polls use them.
         for origin in &setup.origins {
@@ -137,7 +137,7 @@ impl Setup {
         Ok(setup)
     }
 
-    /// Adds the places of the session's profile, and of each profile that it includes.
+    /// Adds the clusters of the session's profile, and of each profile that it includes.
     fn add_profiles(&mut self, session: &Session) -> Result<(), Error> {
         for (profile_name, profile_session) in session.with_included()? {
             let pipeline = Pipeline::resolve(&profile_session, &[])?;
@@ -149,10 +149,10 @@ impl Setup {
                 profile_session.check()?;
             }
 
-            let first_index = self.places.len();
+            let first_index = self.clusters.len();
             self.add(&profile_session, pipeline)?;
 
-            let added = &mut self.places[first_index..];
+            let added = &mut self.clusters[first_index..];
             let has_brokers = profile_session.named_brokers()?.is_some() && added[0].is_kafka();
             if let Some(profile_name) = &profile_name {
                 names::name_after_profile(profile_name, added, has_brokers);
@@ -161,7 +161,7 @@ impl Setup {
         Ok(())
     }
 
-    /// Adds a place for each distinct operand, and one for the brokers of `--bootstrap`.
+    /// Adds a cluster for each distinct operand, and one for the brokers of `--bootstrap`.
     /// In other commands, that flag turns addresses into names of groups.
     fn add_operands(&mut self, session: &Session, operands: &[String]) -> Result<(), Error> {
         let mut named_addresses = Vec::new();
@@ -187,15 +187,15 @@ impl Setup {
 
         let (names, addresses): (Vec<_>, _) = named_addresses.into_iter().unzip();
         self.add(session, Some(Pipeline::with(session, addresses)?))?;
-        for (place, name) in self.places.iter_mut().zip(names) {
+        for (cluster, name) in self.clusters.iter_mut().zip(names) {
             if let Some(name) = name {
-                name.clone_into(&mut place.name);
+                name.clone_into(&mut cluster.name);
             }
         }
         Ok(())
     }
 
-    /// Adds a place for each address of the pipeline. Without a pipeline, it adds the session's Kafka
+    /// Adds a cluster for each address of the pipeline. Without a pipeline, it adds the session's Kafka
     /// cluster.
     fn add(&mut self, session: &Session, pipeline: Option<Pipeline>) -> Result<(), Error> {
         let Some(pipeline) = pipeline else { return self.add_kafka(session, None) };
@@ -206,7 +206,7 @@ impl Setup {
                 let only_group = address.path.first().cloned();
                 self.add_kafka(&pipeline.kafka_session(address), only_group)?;
             } else {
-                self.places.push(new_place(address.to_string(), System::for_address(address)?));
+                self.clusters.push(new_cluster(address.to_string(), System::for_address(address)?));
                 self.origins.push(Origin::Other { address: address.clone(), pipeline: pipeline_index });
             }
         }
@@ -214,22 +214,22 @@ impl Setup {
         Ok(())
     }
 
-    /// Adds the session's Kafka cluster as a place, which shows all its groups or only one.
+    /// Adds the session's Kafka cluster, with all its groups or only one.
     fn add_kafka(&mut self, session: &Session, only_group: Option<String>) -> Result<(), Error> {
         let brokers = session.brokers_or_default()?;
         let address = match &only_group {
             Some(group) => format!("{brokers}/{group}"),
             None => brokers.clone(),
         };
-        self.places.push(new_place(address, &kafka::SYSTEM));
+        self.clusters.push(new_cluster(address, &kafka::SYSTEM));
         self.origins.push(Origin::Kafka { session: Box::new(session.pinned(brokers)), group: only_group });
         Ok(())
     }
 
     /// The clusters and servers.
     #[must_use]
-    pub fn places(&self) -> &[WatchedCluster] {
-        &self.places
+    pub fn clusters(&self) -> &[WatchedCluster] {
+        &self.clusters
     }
 
     /// Lets the polls, which come at this interval, collect metrics too.
@@ -253,22 +253,22 @@ impl Setup {
         let mut freshness_by_id: BTreeMap<String, Freshness> = BTreeMap::new();
         let mut used_folders = Vec::new();
 
-        for (origin, place) in self.origins.iter().zip(&mut self.places) {
-            // Places share a recorder if they are in the same Kafka cluster, or in the other systems of the
+        for (origin, cluster) in self.origins.iter().zip(&mut self.clusters) {
+            // Clusters share a recorder if they have the same Kafka brokers, or are the other systems of the
             // same profile.
             let recorder_id = match origin {
                 Origin::Kafka { session, .. } => session.bootstrap.clone().unwrap_or_default(),
                 Origin::Other { pipeline, .. } => pipeline.to_string(),
             };
             if let Some(freshness) = freshness_by_id.get(&recorder_id) {
-                place.recorder = Some(freshness.clone());
+                cluster.recorder = Some(freshness.clone());
                 continue;
             }
 
             let recorded = match origin {
                 Origin::Kafka { session, .. } => {
                     claim_history_folder(session, &mut used_folders)?;
-                    Recorded::Cluster(place.name.clone(), Box::new(Session::clone(session)))
+                    Recorded::Cluster(cluster.name.clone(), Box::new(Session::clone(session)))
                 }
                 Origin::Other { pipeline, .. } => {
                     let mut pipeline = self.pipelines[*pipeline].clone();
@@ -278,7 +278,7 @@ impl Setup {
                 }
             };
             let freshness = Freshness::new(&self.clock);
-            place.recorder = Some(freshness.clone());
+            cluster.recorder = Some(freshness.clone());
             freshness_by_id.insert(recorder_id, freshness.clone());
             recorders.push((recorded, freshness));
         }
@@ -288,18 +288,18 @@ impl Setup {
     /// Returns a renewer for each Kafka cluster in which the caller has to keep offsets from expiring.
     #[must_use]
     pub fn renewers(&self) -> Vec<Renewer> {
-        let mut clusters = BTreeSet::new();
+        let mut renewed_brokers = BTreeSet::new();
         let mut renewers = Vec::new();
-        for (origin, place) in self.origins.iter().zip(&self.places) {
+        for (origin, cluster) in self.origins.iter().zip(&self.clusters) {
             let Origin::Kafka { session, .. } = origin else { continue };
             if session.kept_groups.is_empty() {
                 continue;
             }
 
-            // Several places can show single groups of the same cluster.
-            let is_new_cluster = clusters.insert(&session.bootstrap);
+            // Several clusters of the page can be single groups on the same brokers.
+            let is_new_cluster = renewed_brokers.insert(&session.bootstrap);
             if is_new_cluster {
-                renewers.push(Renewer::new(Session::clone(session), place.renewal.clone()));
+                renewers.push(Renewer::new(Session::clone(session), cluster.renewal.clone()));
             }
         }
         renewers
@@ -357,8 +357,8 @@ impl Setup {
         patterns_for: impl Fn(&str) -> Vec<GroupPattern>,
     ) -> Result<PatternCheck, Error> {
         let mut check = PatternCheck::default();
-        for (origin, place) in self.origins.iter().zip(&self.places) {
-            let patterns = patterns_for(&place.name);
+        for (origin, cluster) in self.origins.iter().zip(&self.clusters) {
+            let patterns = patterns_for(&cluster.name);
             match origin {
                 Origin::Kafka { session, .. } => check.add_cluster(session, &patterns)?,
                 Origin::Other { address, pipeline } => {
@@ -393,11 +393,11 @@ impl Setup {
         }
     }
 
-    /// Loads what earlier runs have learned about the readers of a place.
+    /// Loads what earlier runs have learned about the readers of a cluster.
     /// The memory is saved again only for the profile's principal.
     pub(super) fn memory(&self, source: usize, is_profile: bool) -> Memory {
         let origin = &self.origins[source];
-        let address = &self.places[source].address;
+        let address = &self.clusters[source].address;
         let session = self.session_for(origin);
         let owner = match origin {
             Origin::Kafka { session, .. } => {
@@ -423,7 +423,7 @@ impl Setup {
         }
     }
 
-    /// Returns the flags with which the command of a fix reaches this place.
+    /// Returns the flags with which the command of a fix reaches this cluster.
     pub(super) fn fix_flags(&self, source: usize) -> FixFlags {
         match &self.origins[source] {
             Origin::Kafka { session, .. } => FixFlags::for_cluster(session),
@@ -477,10 +477,10 @@ mod tests {
     #[test]
     fn the_page_offers_a_time_in_the_systems_whose_targets_have_one() {
         for system in milepost_systems::SYSTEMS {
-            let place = new_place(String::new(), system);
+            let cluster = new_cluster(String::new(), system);
             assert_eq!(
-                place.seeks_times,
-                place.targets.is_some_and(|targets| targets.contains("`@")),
+                cluster.seeks_times,
+                cluster.targets.is_some_and(|targets| targets.contains("`@")),
                 "{}",
                 system.name
             );

@@ -76,7 +76,7 @@ impl StoredMarks {
     /// Stores an acknowledgement of these findings of one rule. Without findings, it is a final one.
     pub(super) fn acknowledge(
         &self,
-        place: &WatchedCluster,
+        cluster: &WatchedCluster,
         reader: Option<&str>,
         rule: &str,
         findings: &[Finding],
@@ -89,7 +89,7 @@ impl StoredMarks {
         }
 
         let acknowledgement = Acknowledgement {
-            address: place.address.clone(),
+            address: cluster.address.clone(),
             reader: reader.map(str::to_owned),
             rule: rule.to_owned(),
             findings: findings
@@ -102,20 +102,20 @@ impl StoredMarks {
         let files = self.acknowledgements.clone()?;
         let details =
             format!("{reader:?} {:?} {}", acknowledgement.findings, acknowledgement.acknowledged.time_ms);
-        let name = format!("{:016x}", stable_hash([&*place.address, rule, &details]));
+        let name = format!("{:016x}", stable_hash([&*cluster.address, rule, &details]));
         let written = files.write(&name, &acknowledgement);
         self.reload_after(written)
     }
 
-    /// Takes back the acknowledgements of a rule, for a reader or for the place itself.
+    /// Takes back the acknowledgements of a rule, for a reader or for the cluster itself.
     pub(super) fn withdraw(
         &self,
-        place: &WatchedCluster,
+        cluster: &WatchedCluster,
         reader: Option<&str>,
         rule: &str,
     ) -> Result<(), Problem> {
         let is_withdrawn = |acknowledgement: &Acknowledgement| {
-            acknowledgement.address == place.address
+            acknowledgement.address == cluster.address
                 && acknowledgement.reader.as_deref() == reader
                 && acknowledgement.rule == rule
         };
@@ -223,7 +223,7 @@ fn read_and_prune<S: DeserializeOwned, T>(
 mod tests {
     use super::*;
     use crate::model::Severity;
-    use crate::tests::{finding, place};
+    use crate::tests::{cluster, finding};
 
     fn marks_in(folder: &std::path::Path) -> StoredMarks {
         let files = |extension| Files::at(folder.to_owned(), extension);
@@ -246,7 +246,7 @@ mod tests {
     /// Returns the reason of the mark on each finding of a reader.
     fn reasons(stored: &StoredMarks, reader: &str, findings: &[Finding]) -> Vec<Option<String>> {
         let mut findings = findings.to_vec();
-        stored.get().apply(&place(), Some(reader), &mut findings, stored.clock.now().0);
+        stored.get().apply(&cluster(), Some(reader), &mut findings, stored.clock.now().0);
         findings.into_iter().map(|finding| Some(finding.acknowledged?.reason)).collect()
     }
 
@@ -271,18 +271,18 @@ mod tests {
         let stored = marks_in(folder.path());
         for (reason, lasting_ms) in [("week", 7 * 86_400_000), ("hour", 3_600_000)] {
             let silence =
-                Silence::new(place().address, Patterns::parse("a, b"), None, by(reason, Some(lasting_ms)));
+                Silence::new(cluster().address, Patterns::parse("a, b"), None, by(reason, Some(lasting_ms)));
             stored.add_silence(&silence).unwrap();
         }
         let stuck = [1, 2].map(|identity| Finding { identity, ..finding("stuck", Severity::Warning) });
-        stored.acknowledge(&place(), Some("g"), "stuck", &stuck[..1], by("first", None)).unwrap();
-        stored.acknowledge(&place(), Some("g"), "stuck", &stuck[1..], by("second", None)).unwrap();
+        stored.acknowledge(&cluster(), Some("g"), "stuck", &stuck[..1], by("first", None)).unwrap();
+        stored.acknowledge(&cluster(), Some("g"), "stuck", &stuck[1..], by("second", None)).unwrap();
 
         let stored = marks_in(folder.path());
         assert_eq!(stored.get().silences.len(), 2);
         assert_eq!(reasons(&stored, "b", &stuck[..1]), [Some("week".to_owned())]);
         assert_eq!(reasons(&stored, "g", &stuck), [Some("first".to_owned()), Some("second".to_owned())]);
-        stored.withdraw(&place(), Some("g"), "stuck").unwrap();
+        stored.withdraw(&cluster(), Some("g"), "stuck").unwrap();
         assert_eq!(reasons(&marks_in(folder.path()), "g", &stuck), [None, None]);
     }
 
@@ -292,13 +292,13 @@ mod tests {
         let stored = marks_in(folder.path());
         let time_ms = stored.clock.now().0;
         let stopped = Finding { dropped_topic: Some(1), ..finding("stopped", Severity::Warning) };
-        stored.acknowledge(&place(), Some("g"), "stopped", &[stopped], by("retired", None)).unwrap();
+        stored.acknowledge(&cluster(), Some("g"), "stopped", &[stopped], by("retired", None)).unwrap();
 
         for (dropped_topic, severity) in
             [(Some(1), Severity::Notice), (Some(2), Severity::Critical), (None, Severity::Critical)]
         {
             let mut losses = [Finding { dropped_topic, ..finding("below-log-start", Severity::Critical) }];
-            stored.get().apply(&place(), Some("g"), &mut losses, time_ms);
+            stored.get().apply(&cluster(), Some("g"), &mut losses, time_ms);
             assert_eq!(losses[0].severity, severity);
         }
     }

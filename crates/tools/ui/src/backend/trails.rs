@@ -38,7 +38,7 @@ struct Trail {
     last_behind_ms: Option<i64>,
 }
 
-/// The trails of the readers of a place, by their names.
+/// The trails of the readers of a cluster, by their names.
 #[derive(Default)]
 pub(super) struct Trails {
     trails: BTreeMap<String, Trail>,

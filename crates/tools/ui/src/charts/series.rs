@@ -94,7 +94,7 @@ impl Series {
         })
     }
 
-    /// Marks as a jump each rise that takes back a fall in a single step, and returns when each took place.
+    /// Marks as a jump each rise that takes back a fall in a single step, and returns when each took cluster.
     pub(super) fn mark_returns(&mut self) -> Vec<Range<i64>> {
         let mut returns = Vec::new();
         let mut fallen_from = None;

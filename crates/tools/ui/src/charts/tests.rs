@@ -95,7 +95,8 @@ fn a_heat_map_has_the_worst_lanes_and_its_members_have_all_of_theirs() {
     let lanes: Vec<_> = names.iter().zip(0..).map(|(name, lag)| (name.as_str(), polled(0, lag))).collect();
     let mut polls = Polls::default();
     polls.add(0, None, &lanes);
-    let member = |lanes: &[String]| Member { client: "c".to_owned(), host: None, tag: None, lanes: lanes.to_vec() };
+    let member =
+        |lanes: &[String]| Member { client: "c".to_owned(), host: None, tag: None, lanes: lanes.to_vec() };
     let charts = charts(&Recording::default(), polls, &[member(&names[..4]), member(&names[4..19])]);
 
     assert!(charts.lanes.rows.iter().map(|row| &row.name).eq(&names[8..]));

@@ -1,6 +1,6 @@
-//! The findings of a place as alerts: one for each rule and reader. This module does no I/O.
+//! The findings of a cluster as alerts: one for each rule and reader. This module does no I/O.
 //!
-//! A *place* is a cluster or a set of addresses that the page shows, and a [`Board`] is all that is known of
+//! A *cluster* is a Kafka cluster or another server of the page, and a [`Board`] is all that is known of
 //! it at one time.
 
 use std::collections::BTreeSet;
@@ -167,7 +167,7 @@ fn about_new_partitions(board: &Board, finding: &Finding) -> Alert {
 /// Makes one alert of `findings`, which are all of one rule and begin with the most severe.
 fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> Alert {
     let worst = findings[0];
-    let cluster = &board.place.name;
+    let cluster = &board.cluster.name;
 
     // A long command is left out and not shortened, because half a command would do something else.
     let fits = |command: &str| command.chars().count() <= TEXT_CHARS_MAX;
@@ -179,7 +179,7 @@ fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> 
         id: stable_hash([cluster, worst.rule].into_iter().chain(reader)),
         cluster: cluster.clone(),
         reader: reader.map(str::to_owned),
-        is_group: board.place.is_kafka(),
+        is_group: board.cluster.is_kafka(),
         rule: worst.rule.to_owned(),
         severity: worst.severity,
         cost: words::shortened(&describe_cost(findings), TEXT_CHARS_MAX),
@@ -195,7 +195,7 @@ fn from_findings(board: &Board, reader: Option<&str>, findings: &[&Finding]) -> 
         groups: Vec::new(),
         topics: findings
             .iter()
-            .filter_map(|finding| Some(board.place.topic(finding.lane.as_deref()?).to_owned()))
+            .filter_map(|finding| Some(board.cluster.topic(finding.lane.as_deref()?).to_owned()))
             .collect(),
         notices: Vec::new(),
     };

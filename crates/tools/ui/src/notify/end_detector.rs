@@ -65,7 +65,7 @@ impl<'a> EndDetector<'a> {
 
     /// Explains why the boards no longer raise this alert.
     pub(super) fn evidence(&self, alert: &Alert) -> Evidence {
-        let board = self.boards.iter().find(|board| board.place.name == alert.cluster);
+        let board = self.boards.iter().find(|board| board.cluster.name == alert.cluster);
         let findings =
             board.and_then(|board| board.findings.about(alert.reader.as_deref())).unwrap_or_default();
 
@@ -130,7 +130,7 @@ impl<'a> EndDetector<'a> {
 
     /// Returns `None` if the alert's cluster has not been polled yet, or if its last poll has failed.
     fn last_poll(&self, alert: &Alert) -> Option<LastPoll<'a>> {
-        let source = self.boards.iter().position(|board| board.place.name == alert.cluster)?;
+        let source = self.boards.iter().position(|board| board.cluster.name == alert.cluster)?;
         let board = &self.boards[source];
         if board.poll.problem.is_some() {
             return None;
@@ -226,7 +226,7 @@ fn outcome_of_near_loss(board: &Board, row: &ReaderStatus, lane_name: &str) -> O
         return Some(Outcome::Unknown);
     }
     // Other systems can delete from the middle of a log, or replace a reader, and no poll shows it.
-    if !board.place.is_kafka() {
+    if !board.cluster.is_kafka() {
         return Some(Outcome::Unknown);
     }
     Some(Outcome::Cleared)

@@ -83,7 +83,7 @@ impl Webhooks {
     ///
     /// # Errors
     /// If the file cannot be read, or is invalid.
-    pub fn read(path: &Path, places: &[WatchedCluster]) -> Result<Self, Error> {
+    pub fn read(path: &Path, clusters: &[WatchedCluster]) -> Result<Self, Error> {
         let invalid = |why: String| Error::Usage(format!("{}: {why}", path.display()));
         let Settings { page_url, begin_after_seconds, end_after_seconds, webhooks } =
             settings::toml_file(path)?;
@@ -96,7 +96,7 @@ impl Webhooks {
 
         let mut all = Vec::new();
         for (name, webhook) in webhooks {
-            let resolved = webhook.resolved(&name, places);
+            let resolved = webhook.resolved(&name, clusters);
             all.push(resolved.map_err(|why| invalid(format!("the webhook {name:?}: {why}")))?);
         }
 
@@ -157,7 +157,7 @@ impl Webhooks {
     pub fn open(
         self,
         session: &Session,
-        places: &[WatchedCluster],
+        clusters: &[WatchedCluster],
         default_page_url: &str,
         log: &Log,
     ) -> Result<Notifications, Error> {
@@ -172,7 +172,7 @@ impl Webhooks {
             // Since the last run, somebody may have changed the webhook's filters or the clusters of the
             // page.
             heard.retain(|Heard { alert, .. }| {
-                webhook.takes(alert) && places.iter().any(|place| place.name == alert.cluster)
+                webhook.takes(alert) && clusters.iter().any(|cluster| cluster.name == alert.cluster)
             });
             routes.push(Route {
                 webhook,

@@ -9,7 +9,7 @@ use super::tracker::{Kind, News};
 use super::*;
 use crate::Problem;
 use crate::model::{Acknowledged, Checks, Finding, Lane, Point, ReaderStatus, Skip, Statuses, When, Why};
-use crate::tests::{board, finding, place, row, seen};
+use crate::tests::{board, cluster, finding, row, seen};
 
 const TIMING: Timing = Timing { begin_after_ms: 30_000, end_after_ms: 300_000 };
 const HOUR_MS: i64 = 3_600_000;
@@ -38,7 +38,7 @@ impl World {
             unconfirmed: Vec::new(),
             checks: Checks::default(),
             is_away: false,
-            system: place().system,
+            system: cluster().system,
             is_receiver_dead: false,
         }
     }
@@ -98,8 +98,8 @@ impl World {
             }
             let mut poll = seen(self.statuses(), self.now_ms);
             poll.problem = self.is_away.then(|| Problem::new("no answer"));
-            let place = WatchedCluster { system: self.system, ..place() };
-            let boards = [board(place, poll, seen(self.checks.clone(), self.now_ms))];
+            let cluster = WatchedCluster { system: self.system, ..cluster() };
+            let boards = [board(cluster, poll, seen(self.checks.clone(), self.now_ms))];
             let alerts_by_board = AlertCache::new(Severity::Warning).alerts(&boards);
             let alerts = alerts_by_board.iter().flat_map(|alerts| alerts.iter());
             self.tracker.observe(alerts, |_| true, &EndDetector::new(&boards), self.now_ms);
@@ -329,7 +329,7 @@ fn a_loss_that_cannot_be_foreseen_is_one_notice_for_the_cluster() {
         world.rows = vec![row("first", When::Unknown(why)), row("second", When::Unknown(why))];
         assert_eq!(world.hears(100), "");
 
-        let board = board(place(), seen(world.statuses(), 0), seen(Checks::default(), 0));
+        let board = board(cluster(), seen(world.statuses(), 0), seen(Checks::default(), 0));
         let alerts = alerts::from_board(&board, Severity::Notice);
         assert_eq!(alerts.len(), expected);
         assert!(alerts.iter().all(|alert| alert.rule == "loss-unknown" && alert.cost.contains("2 readers")));
@@ -491,7 +491,7 @@ fn no_error_repeats_the_address_of_a_webhook() {
     ] {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
-        let error = Webhooks::read(file.path(), &[place()]).err().unwrap().to_string();
+        let error = Webhooks::read(file.path(), &[cluster()]).err().unwrap().to_string();
         assert!(error.contains(words) && !error.contains("SECRET"), "{text}: {error}");
     }
 }

@@ -63,7 +63,7 @@ const fn default_severity() -> Severity {
 impl Webhook {
     /// Gives the webhook its name, replaces the placeholders of secrets, and checks all settings. No error
     /// repeats a secret.
-    pub(super) fn resolved(mut self, name: &str, places: &[WatchedCluster]) -> Result<Self, String> {
+    pub(super) fn resolved(mut self, name: &str, clusters: &[WatchedCluster]) -> Result<Self, String> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
             return Err(format!("use a name of up to {NAME_BYTES_MAX} letters, digits, '_' and '-'"));
@@ -81,12 +81,12 @@ impl Webhook {
         {
             return Err("authorization: expected one line of ASCII, such as `Bearer TOKEN`".to_owned());
         }
-        self.check_filters(places)?;
+        self.check_filters(clusters)?;
         Ok(self)
     }
 
     /// Refuses filters that would silently keep alerts away.
-    fn check_filters(&self, places: &[WatchedCluster]) -> Result<(), String> {
+    fn check_filters(&self, clusters: &[WatchedCluster]) -> Result<(), String> {
         if self.groups.is_empty() || self.rules.is_empty() || self.clusters.is_empty() {
             return Err(
                 "an empty list of groups, rules or clusters matches nothing; leave it out for all".to_owned()
@@ -97,7 +97,7 @@ impl Webhook {
                 "rules: no rule has the id {unused:?}; use the ids that `milepost doctor` prints, such as near-loss"
             ));
         }
-        self.clusters.check_clusters(places)
+        self.clusters.check_clusters(clusters)
     }
 
     /// Whether the alert passes this webhook's filters of clusters, rules and groups. The severity does not

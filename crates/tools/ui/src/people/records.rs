@@ -20,9 +20,9 @@ pub struct RecordPermit {
 
 impl RecordPermit {
     /// Returns the permit for a reader, or why the person gets none.
-    pub(crate) fn new(rights: &Rights<'_>, place: &WatchedCluster, key: &Key) -> Result<Self, String> {
-        rights.require(Act::SeeRecords, place, Some(&key.name))?;
-        Ok(Self { key: key.clone(), covers_all_topics: rights.allows(Act::SeeRecords, &place.name, None) })
+    pub(crate) fn new(rights: &Rights<'_>, cluster: &WatchedCluster, key: &Key) -> Result<Self, String> {
+        rights.require(Act::SeeRecords, cluster, Some(&key.name))?;
+        Ok(Self { key: key.clone(), covers_all_topics: rights.allows(Act::SeeRecords, &cluster.name, None) })
     }
 
     /// The reader whose records the person may see.

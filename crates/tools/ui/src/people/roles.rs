@@ -93,14 +93,14 @@ impl Roles {
     ///
     /// # Errors
     /// If the file cannot be read, or is invalid.
-    pub fn read(path: &Path, places: &[WatchedCluster]) -> Result<Self, Error> {
+    pub fn read(path: &Path, clusters: &[WatchedCluster]) -> Result<Self, Error> {
         let mut roles: Self = settings::toml_file(path)?;
         for (name, role) in &roles.roles {
             let invalid = |why: String| Error::Usage(format!("{}: the role {name:?}: {why}", path.display()));
             if role.users.is_empty() && role.user_groups.is_empty() {
                 return Err(invalid("nobody has it; set users or user_groups".to_owned()));
             }
-            role.clusters.check_clusters(places).map_err(invalid)?;
+            role.clusters.check_clusters(clusters).map_err(invalid)?;
         }
 
         // Otherwise, a person would see more after losing their role.
@@ -209,11 +209,17 @@ impl<'a> Rights<'a> {
     }
 
     /// Like [`Rights::allows`] for a name that a request has, with the reason for a refusal.
-    pub(crate) fn require(&self, act: Act, place: &WatchedCluster, name: Option<&str>) -> Result<(), String> {
+    pub(crate) fn require(
+        &self,
+        act: Act,
+        cluster: &WatchedCluster,
+        name: Option<&str>,
+    ) -> Result<(), String> {
         // A path that is too short for one reader stands for all readers below it, and so needs the right for
-        // the whole place.
-        let single_reader = name.filter(|name| place.is_kafka() || name.split('/').count() >= place.depth);
-        if self.allows(act, &place.name, single_reader) {
+        // the whole cluster.
+        let single_reader =
+            name.filter(|name| cluster.is_kafka() || name.split('/').count() >= cluster.depth);
+        if self.allows(act, &cluster.name, single_reader) {
             return Ok(());
         }
         if let Some(lack) = self.lack
@@ -228,7 +234,10 @@ impl<'a> Rights<'a> {
             Act::Move => "change",
         };
         let whom = name.map_or_else(|| "all readers".to_owned(), |name| format!("{name:?}"));
-        Err(format!("no role lets you {what} {whom} in {}; ask the owner of this web UI for one", place.name))
+        Err(format!(
+            "no role lets you {what} {whom} in {}; ask the owner of this web UI for one",
+            cluster.name
+        ))
     }
 
     /// Whether the person may move any reader at all.
@@ -244,7 +253,7 @@ impl<'a> Rights<'a> {
     pub(crate) fn reach<'p>(
         &self,
         cluster: &str,
-        mut places: impl Iterator<Item = &'p WatchedCluster>,
+        mut clusters: impl Iterator<Item = &'p WatchedCluster>,
     ) -> Reach {
         if !self.allows(Act::Move, cluster, None) {
             return Reach::Limited;
@@ -257,8 +266,8 @@ impl<'a> Rights<'a> {
             return Reach::Limited;
         }
 
-        // A snapshot can have the offsets of any reader in any place.
-        if !places.all(|place| self.allows(Act::Look, &place.name, None)) {
+        // A snapshot can have the offsets of any reader in any cluster.
+        if !clusters.all(|cluster| self.allows(Act::Look, &cluster.name, None)) {
             return Reach::Limited;
         }
         Reach::Everything

@@ -21,7 +21,7 @@ pub(super) struct AcknowledgeForm {
     reason: String,
 }
 
-/// Logs an event with its person, place, reader and `fields`, and outdates the cached values, so that the
+/// Logs an event with its person, cluster, reader and `fields`, and outdates the cached values, so that the
 /// next views show the change.
 pub(super) fn log_and_refresh(
     visit: &Visit<'_>,
@@ -30,10 +30,10 @@ pub(super) fn log_and_refresh(
     key: Option<&Key>,
     fields: &[(&str, Option<&str>)],
 ) -> Result<(), Refusal> {
-    let (source, place) = visit.place(query)?;
+    let (source, cluster) = visit.cluster(query)?;
     let mut all_fields = vec![
         ("user", visit.frame.user),
-        ("cluster", Some(place.name.as_str())),
+        ("cluster", Some(cluster.name.as_str())),
         ("reader", key.map(|key| key.name.as_str())),
     ];
     all_fields.extend_from_slice(fields);
@@ -56,8 +56,8 @@ fn authorize_acknowledgement<'q>(
     let key = if query.name.is_some() {
         Some(visit.reader(Act::Move, query)?)
     } else {
-        let (_, place) = visit.place(query)?;
-        visit.frame.rights.require(Act::Move, place, None).map_err(forbidden)?;
+        let (_, cluster) = visit.cluster(query)?;
+        visit.frame.rights.require(Act::Move, cluster, None).map_err(forbidden)?;
         None
     };
 
@@ -91,7 +91,7 @@ pub(super) fn acknowledge(
 ) -> Result<Response, Refusal> {
     let (key, rule) = authorize_acknowledgement(visit, query)?;
     let key = key.as_ref();
-    let (source, place) = visit.place(query)?;
+    let (source, cluster) = visit.cluster(query)?;
 
     let mut shown = present_check(visit, source, key)?;
     // An earlier acknowledgement stays as it is, with its own reason.
@@ -108,7 +108,7 @@ pub(super) fn acknowledge(
     let findings: Vec<&Finding> = shown.findings.iter().collect();
     let seen = fingerprint(&shown, rule);
     let show_form = |status, error| {
-        let view = views::findings::acknowledge_form(&visit.frame, place, key, &findings, seen, error);
+        let view = views::findings::acknowledge_form(&visit.frame, cluster, key, &findings, seen, error);
         Ok(visit.site.html(status, view))
     };
     let Some(form) = form else { return show_form(StatusCode::OK, None) };
@@ -139,11 +139,11 @@ pub(super) fn acknowledge(
     log_and_refresh(visit, "acknowledgement", query, key, &fields)?;
 
     let ended_skips = result?;
-    Ok(visit.view(views::findings::acknowledged(&visit.frame, place, key, &ended_skips)))
+    Ok(visit.view(views::findings::acknowledged(&visit.frame, cluster, key, &ended_skips)))
 }
 
 /// Returns all findings about a reader after a fresh check of it, or without a key the findings about the
-/// place.
+/// cluster.
 fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<Check, Refusal> {
     let board = visit.collector.boards().swap_remove(source);
     let Some(key) = key else {
@@ -154,7 +154,7 @@ fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<
     let mut check = visit.collector.source.story(key, Period::Last(Span::Hour.ms()))?.check;
     let marks = visit.collector.source.marks();
     check.findings = findings::merge_for_reader(
-        &board.place,
+        &board.cluster,
         &key.name,
         &board.poll,
         Some(&check),
@@ -167,7 +167,7 @@ fn present_check(visit: &Visit<'_>, source: usize, key: Option<&Key>) -> Result<
 /// Takes an acknowledgement back, and sends the person to the view from which they came.
 pub(super) fn withdraw(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let (key, rule) = authorize_acknowledgement(visit, query)?;
-    let (source, _) = visit.place(query)?;
+    let (source, _) = visit.cluster(query)?;
     visit.collector.source.withdraw(source, key.as_ref(), rule)?;
     log_and_refresh(visit, "acknowledgement withdrawn", query, key.as_ref(), &[("rule", Some(rule))])?;
     Ok(redirect(&views::findings::link_back(key.as_ref())))

@@ -78,7 +78,7 @@ pub(super) fn plan_change(
     let asked = query.request();
 
     let mut grant = Grant {
-        reach: frame.rights.reach(&key.cluster, collector.places()),
+        reach: frame.rights.reach(&key.cluster, collector.clusters()),
         may_apply,
         records: None,
         is_own_snapshot: false,
@@ -98,8 +98,8 @@ pub(super) fn plan_change(
 /// Names the reader of a query as an operation does.
 fn changed_reader(visit: &Visit<'_>, query: &Query) -> Result<Changed, Refusal> {
     let key = visit.reader(Act::Move, query)?;
-    let (_, place) = visit.place(query)?;
-    Ok(Changed { cluster: key.cluster, address: place.address.clone(), reader: key.name })
+    let (_, cluster) = visit.cluster(query)?;
+    Ok(Changed { cluster: key.cluster, address: cluster.address.clone(), reader: key.name })
 }
 
 /// With a login of their own, a person gets only their own operations. Those of others may name topics that
@@ -127,9 +127,9 @@ fn plan_view(visit: &Visit<'_>, query: &Query, why_again: Option<&str>) -> Resul
         id = Some(site.plans.keep(frame.user, plan)?);
     }
 
-    let (_, place) = visit.place(query)?;
+    let (_, cluster) = visit.cluster(query)?;
     let planned = Planned { key: &key, request: &request, change: &change, id: id.as_deref(), why_again };
-    Ok(views::plan::page(frame, place, &planned))
+    Ok(views::plan::page(frame, cluster, &planned))
 }
 
 /// Refuses the request if the page is read-only, or if the person may change no reader at all.
@@ -290,6 +290,6 @@ pub(super) fn operation(visit: &Visit<'_>, query: &Query) -> Result<Response, Re
     }
 
     let key = visit.reader(Act::Move, &plan_query)?;
-    let (_, place) = visit.place(&plan_query)?;
-    Ok(visit.view(views::operation::page(&visit.frame, place, &key, &plan_query.request(), &progress)))
+    let (_, cluster) = visit.cluster(&plan_query)?;
+    Ok(visit.view(views::operation::page(&visit.frame, cluster, &key, &plan_query.request(), &progress)))
 }

@@ -126,22 +126,22 @@ impl<'a> Visit<'a> {
         Frame { now_ms: self.collector.clock.now().0, ..self.frame.clone() }
     }
 
-    /// Returns the place that a request names, with its index. A request that names none means the first
-    /// place.
-    fn place(&self, query: &Query) -> Result<(usize, &WatchedCluster), Refusal> {
-        let mut places = self.collector.places().enumerate();
+    /// Returns the cluster that a request names, with its index. A request that names none means the first
+    /// cluster.
+    fn cluster(&self, query: &Query) -> Result<(usize, &WatchedCluster), Refusal> {
+        let mut clusters = self.collector.clusters().enumerate();
         if let Some(name) = &query.cluster {
-            let found = places.find(|(_, place)| place.name == *name);
+            let found = clusters.find(|(_, cluster)| cluster.name == *name);
             return found.ok_or_else(|| not_found(&format!("cluster={name}")));
         }
 
         let index = query.source.unwrap_or(0);
-        places.nth(index).ok_or_else(|| not_found(&format!("source={index}")))
+        clusters.nth(index).ok_or_else(|| not_found(&format!("source={index}")))
     }
 
     /// Returns the reader that a request names, if the person's roles allow this act on it.
     fn reader(&self, act: Act, query: &Query) -> Result<Key, Refusal> {
-        let (source, place) = self.place(query)?;
+        let (source, cluster) = self.cluster(query)?;
         let Some(name) = &query.name else {
             return Err(Refusal(
                 StatusCode::BAD_REQUEST,
@@ -149,17 +149,17 @@ impl<'a> Visit<'a> {
             ));
         };
 
-        let name = if place.is_kafka() { name.clone() } else { canonical_path(name) };
-        let key = Key { source, cluster: place.name.clone(), name };
-        self.frame.rights.require(act, place, Some(&key.name)).map_err(forbidden)?;
+        let name = if cluster.is_kafka() { name.clone() } else { canonical_path(name) };
+        let key = Key { source, cluster: cluster.name.clone(), name };
+        self.frame.rights.require(act, cluster, Some(&key.name)).map_err(forbidden)?;
         Ok(key)
     }
 
     /// Returns the permit for the records of the reader that a request names.
     fn record_permit(&self, query: &Query) -> Result<RecordPermit, Refusal> {
         let key = self.reader(Act::Look, query)?;
-        let (_, place) = self.place(query)?;
-        RecordPermit::new(&self.frame.rights, place, &key).map_err(forbidden)
+        let (_, cluster) = self.cluster(query)?;
+        RecordPermit::new(&self.frame.rights, cluster, &key).map_err(forbidden)
     }
 
     /// Returns the JSON for a path below `/api/`.
@@ -205,10 +205,10 @@ impl<'a> Visit<'a> {
         }
     }
 
-    /// Returns the boards of all places. A query that names an unknown cluster is refused.
+    /// Returns the boards of all clusters. A query that names an unknown cluster is refused.
     fn boards(&self, query: &Query) -> Result<Vec<Board>, Refusal> {
         if query.cluster.is_some() {
-            self.place(query)?;
+            self.cluster(query)?;
         }
 
         let boards = self.collector.boards();
@@ -230,7 +230,7 @@ impl<'a> Visit<'a> {
 
         let mut sources = Vec::new();
         for board in &boards {
-            let WatchedCluster { name, address, system, .. } = &board.place;
+            let WatchedCluster { name, address, system, .. } = &board.cluster;
             let read_ms = board.poll.value.is_some().then_some(board.poll.time_ms);
             let mut errors = Vec::new();
             if let Some(problem) = &board.poll.problem {
@@ -247,7 +247,7 @@ impl<'a> Visit<'a> {
     /// Reads all that the view of a reader shows.
     fn detail(&self, query: &Query) -> Result<Detail, Refusal> {
         let key = self.reader(Act::Look, query)?;
-        let (_, place) = self.place(query)?;
+        let (_, cluster) = self.cluster(query)?;
 
         // The story and the poll are both started before the first wait, so that they are read at the same
         // time.
@@ -264,14 +264,28 @@ impl<'a> Visit<'a> {
 
         let check = story.value.as_ref().map(|story| &story.check);
         let marks = self.collector.source.marks();
-        let findings =
-            findings::merge_for_reader(place, &key.name, &poll, check, &marks, self.collector.clock.now().0);
+        let findings = findings::merge_for_reader(
+            cluster,
+            &key.name,
+            &poll,
+            check,
+            &marks,
+            self.collector.clock.now().0,
+        );
 
-        let mut detail =
-            Detail { key, place: place.clone(), poll, period, story, polled_story, findings, records: None };
+        let mut detail = Detail {
+            key,
+            cluster: cluster.clone(),
+            poll,
+            period,
+            story,
+            polled_story,
+            findings,
+            records: None,
+        };
 
         // Only Kafka shows records without a change to the reader.
-        if place.is_kafka()
+        if cluster.is_kafka()
             && let Ok(permit) = self.record_permit(query)
             && let Some(lane) = detail.lane_for_records(query)
         {

@@ -43,7 +43,7 @@ pub(super) fn open(visit: &Visit<'_>, query: &Query, body: &[u8], path: &str) ->
 /// Shows one record whole, with its neighbours.
 pub(super) fn record(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let permit = visit.record_permit(query)?;
-    let (_, place) = visit.place(query)?;
+    let (_, cluster) = visit.cluster(query)?;
     let Some(lane) = &query.lane else {
         let why = "the address names no partition; add lane=TOPIC:PARTITION";
         return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
@@ -58,13 +58,13 @@ pub(super) fn record(visit: &Visit<'_>, query: &Query) -> Result<Response, Refus
     let row = poll.value.as_ref().and_then(|statuses| statuses.row(&permit.key().name));
 
     let opened = views::record::Opened { key: permit.key(), row, lane, offset, read: &read };
-    Ok(visit.view(views::record::page(&visit.frame_now(), place, &opened)))
+    Ok(visit.view(views::record::page(&visit.frame_now(), cluster, &opened)))
 }
 
 /// Shows what a group has done with a record. A search shows which keys exist.
 pub(super) fn trace(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let permit = visit.record_permit(query)?;
-    let (_, place) = visit.place(query)?;
+    let (_, cluster) = visit.cluster(query)?;
     let (Some(lane), Some(text)) = (&query.lane, &query.record) else {
         let why = "the address names no record; add lane=TOPIC:P&record=OFFSET, or lane=TOPIC&record=KEY";
         return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
@@ -75,5 +75,5 @@ pub(super) fn trace(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusa
     let traced = within_limit(visit, || visit.collector.source.trace(&permit, search));
     let poll = poll.get();
     let row = poll.value.as_ref().and_then(|statuses| statuses.row(&permit.key().name));
-    Ok(visit.view(views::trace::page(&visit.frame_now(), place, permit.key(), row, query, &traced)))
+    Ok(visit.view(views::trace::page(&visit.frame_now(), cluster, permit.key(), row, query, &traced)))
 }

@@ -42,7 +42,8 @@ fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> 
     let sees_all_groups = !visit.has_own_login();
 
     for (source, board) in boards.iter().enumerate() {
-        let may_look = |reader: Option<&str>| visit.frame.rights.allows(Act::Look, &board.place.name, reader);
+        let may_look =
+            |reader: Option<&str>| visit.frame.rights.allows(Act::Look, &board.cluster.name, reader);
         let visible_names = || board.rows().iter().map(|row| Some(row.name.as_str()));
 
         for (reader, findings) in board.findings.all() {
@@ -55,7 +56,7 @@ fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> 
 
         for alert in &sent {
             let reader = alert.reader.as_deref();
-            if alert.cluster != board.place.name || !may_look(reader) {
+            if alert.cluster != board.cluster.name || !may_look(reader) {
                 continue;
             }
             if sees_all_groups || visible_names().any(|name| name == reader) {
@@ -71,12 +72,12 @@ fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> 
 /// the person sees. So each silenced finding leads to its silence.
 fn visible_silences<'b>(visit: &Visit<'_>, board: &'b Board) -> Vec<ShownSilence<'b>> {
     let rights = &visit.frame.rights;
-    let cluster = &board.place.name;
+    let cluster = &board.cluster.name;
     let marks = visit.collector.source.marks();
     let mut visible_names: Option<BTreeSet<&str>> = None;
 
     let mut shown = Vec::new();
-    for silence in marks.active_silences(&board.place, visit.collector.clock.now().0) {
+    for silence in marks.active_silences(&board.cluster, visit.collector.clock.now().0) {
         let mut silence = silence.clone();
         let may_end = visit.frame.may_silence(cluster, &silence.readers);
 
@@ -96,7 +97,7 @@ fn visible_silences<'b>(visit: &Visit<'_>, board: &'b Board) -> Vec<ShownSilence
             }
             silence.readers = silence.readers.narrowed_to(names);
         }
-        shown.push(ShownSilence { place: &board.place, silence, may_end });
+        shown.push(ShownSilence { cluster: &board.cluster, silence, may_end });
     }
     shown
 }
@@ -119,17 +120,17 @@ pub(super) fn document(visit: &Visit<'_>, query: &Query) -> Result<Value, Refusa
     for subject in &overview.readers {
         for finding in subject.findings {
             let mut value = json!(finding);
-            value["cluster"] = json!(subject.board.place.name);
+            value["cluster"] = json!(subject.board.cluster.name);
             value["reader"] = json!(subject.reader);
             findings.push(value);
         }
     }
 
     let mut silences = Vec::new();
-    for ShownSilence { place, silence, .. } in &overview.silences {
+    for ShownSilence { cluster, silence, .. } in &overview.silences {
         let Acknowledged { user, reason, time_ms, until_ms } = &silence.by;
         silences.push(json!({
-            "id": silence.id, "cluster": place.name, "readers": silence.readers.to_string(), "rule": silence.rule,
+            "id": silence.id, "cluster": cluster.name, "readers": silence.readers.to_string(), "rule": silence.rule,
             "user": user, "reason": reason, "time_ms": time_ms, "until_ms": until_ms,
         }));
     }
@@ -139,14 +140,16 @@ pub(super) fn document(visit: &Visit<'_>, query: &Query) -> Result<Value, Refusa
 /// Refuses the request unless the person may move all readers that the silence covers.
 fn require_right_to_silence(
     visit: &Visit<'_>,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     silence: &Silence,
 ) -> Result<(), Refusal> {
-    if visit.frame.rights.allows_matching(Act::Move, &place.name, &silence.readers) {
+    if visit.frame.rights.allows_matching(Act::Move, &cluster.name, &silence.readers) {
         return Ok(());
     }
-    let why =
-        format!("no role lets you silence all that this names in {}; name only your own readers", place.name);
+    let why = format!(
+        "no role lets you silence all that this names in {}; name only your own readers",
+        cluster.name
+    );
     Err(Refusal(StatusCode::FORBIDDEN, why))
 }
 
@@ -155,7 +158,7 @@ fn require_right_to_silence(
 pub(super) fn begin(visit: &Visit<'_>, query: &Query, form: Option<Draft>) -> Result<Response, Refusal> {
     require_changes_allowed(visit)?;
     require_role_for_marks(visit)?;
-    let (_, place) = visit.place(query)?;
+    let (_, cluster) = visit.cluster(query)?;
 
     let Some(draft) = form else {
         let draft = Draft {
@@ -163,17 +166,17 @@ pub(super) fn begin(visit: &Visit<'_>, query: &Query, form: Option<Draft>) -> Re
             rule: query.rule.clone().unwrap_or_default(),
             ..Draft::default()
         };
-        return Ok(visit.view(silence::form(&visit.frame, place, &draft, None)));
+        return Ok(visit.view(silence::form(&visit.frame, cluster, &draft, None)));
     };
 
     let show_again = |status, why: &str| {
-        Ok(visit.site.html(status, silence::form(&visit.frame, place, &draft, Some(why))))
+        Ok(visit.site.html(status, silence::form(&visit.frame, cluster, &draft, Some(why))))
     };
-    let silence = match parse_draft(&draft, place, visit.frame.user, visit.collector.clock.now().0) {
+    let silence = match parse_draft(&draft, cluster, visit.frame.user, visit.collector.clock.now().0) {
         Ok(silence) => silence,
         Err(why) => return show_again(StatusCode::BAD_REQUEST, &why),
     };
-    if let Err(Refusal(status, why)) = require_right_to_silence(visit, place, &silence) {
+    if let Err(Refusal(status, why)) = require_right_to_silence(visit, cluster, &silence) {
         visit
             .site
             .log
@@ -196,7 +199,7 @@ pub(super) fn begin(visit: &Visit<'_>, query: &Query, form: Option<Draft>) -> Re
 /// form.
 fn parse_draft(
     draft: &Draft,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     user: Option<&str>,
     time_ms: i64,
 ) -> Result<Silence, String> {
@@ -231,21 +234,22 @@ fn parse_draft(
         time_ms,
         until_ms: Some(time_ms + duration_ms),
     };
-    Ok(Silence::new(place.address.clone(), readers, rule, by))
+    Ok(Silence::new(cluster.address.clone(), readers, rule, by))
 }
 
 /// Ends a silence before its time.
 pub(super) fn end(visit: &Visit<'_>, query: &Query, form: &EndForm) -> Result<Response, Refusal> {
     require_changes_allowed(visit)?;
     require_role_for_marks(visit)?;
-    let (_, place) = visit.place(query)?;
+    let (_, cluster) = visit.cluster(query)?;
     let marks = visit.collector.source.marks();
 
     // A silence that has ended by itself meanwhile needs nothing more.
-    if let Some(silence) =
-        marks.active_silences(place, visit.collector.clock.now().0).find(|silence| silence.id == form.silence)
+    if let Some(silence) = marks
+        .active_silences(cluster, visit.collector.clock.now().0)
+        .find(|silence| silence.id == form.silence)
     {
-        require_right_to_silence(visit, place, silence)?;
+        require_right_to_silence(visit, cluster, silence)?;
         visit.collector.source.end_silence(silence)?;
 
         let readers = silence.readers.to_string();

@@ -7,7 +7,7 @@ use crate::line::Line;
 use crate::views::words;
 
 fn with_line<T>(row: &ReaderStatus, look: impl Fn(&Line<'_>) -> T) -> T {
-    look(&Line::new(0, &place(), row, None, Some(&[]), &seen(Statuses::default(), 0)))
+    look(&Line::new(0, &cluster(), row, None, Some(&[]), &seen(Statuses::default(), 0)))
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn the_time_to_a_loss_is_shown_for_a_running_group_only_beside_a_warning() {
     let group = ReaderStatus { members: Some(vec![member]), ..row("billing", When::At(7_200_000)) };
     let explanation = |findings: &[Finding]| {
         let poll = seen(Statuses::default(), 0);
-        words::loss(&Line::new(0, &place(), &group, None, Some(findings), &poll), 0).1
+        words::loss(&Line::new(0, &cluster(), &group, None, Some(findings), &poll), 0).1
     };
     assert_ne!(explanation(&[]), "retention reaches them");
     assert_eq!(explanation(&[finding("behind-limit", Severity::Warning)]), "retention reaches them");

@@ -55,7 +55,7 @@ struct Counting {
     marks: Mutex<Arc<Marks>>,
 }
 
-pub(crate) fn place() -> WatchedCluster {
+pub(crate) fn cluster() -> WatchedCluster {
     let (name, address) = ("eu".to_owned(), "brokers".to_owned());
     WatchedCluster {
         name,
@@ -97,9 +97,9 @@ pub(crate) fn seen<T>(value: T, time_ms: i64) -> Seen<T> {
     Seen { value: Some(Arc::new(value)), time_ms, problem: None, period: HOUR }
 }
 
-pub(crate) fn board(place: WatchedCluster, poll: Seen<Statuses>, checks: Seen<Checks>) -> Board {
-    let findings = Findings::new(&place, &poll, &checks, &Marks::default(), poll.time_ms);
-    Board { place, poll, checks, findings: Arc::new(findings) }
+pub(crate) fn board(cluster: WatchedCluster, poll: Seen<Statuses>, checks: Seen<Checks>) -> Board {
+    let findings = Findings::new(&cluster, &poll, &checks, &Marks::default(), poll.time_ms);
+    Board { cluster, poll, checks, findings: Arc::new(findings) }
 }
 
 pub(crate) fn row(name: &str, loss: When) -> ReaderStatus {
@@ -132,8 +132,8 @@ impl Backend for Counting {
         Clock::default()
     }
 
-    fn places(&self) -> Vec<WatchedCluster> {
-        vec![place(), WatchedCluster { name: "queues".to_owned(), system: "nats", depth: 2, ..place() }]
+    fn clusters(&self) -> Vec<WatchedCluster> {
+        vec![cluster(), WatchedCluster { name: "queues".to_owned(), system: "nats", depth: 2, ..cluster() }]
     }
 
     fn poll(&self, source: usize) -> Result<Statuses, Problem> {
@@ -502,7 +502,7 @@ fn the_list_begins_with_who_loses_data_first() {
     ];
     let poll = seen(Statuses { rows, findings: Arc::new(polled.into()), ..Statuses::default() }, 0);
     let checks = seen(Checks { readers: readers.into(), ..Checks::default() }, 0);
-    let boards = [board(place(), poll, checks)];
+    let boards = [board(cluster(), poll, checks)];
     let names = |query: Query| {
         Listing::new(&boards, &Index::new(&boards), &query, &Rights::default())
             .lines
@@ -546,7 +546,7 @@ fn below_the_findings_the_list_has_those_furthest_behind_and_they_are_not_green(
         ("sink".to_owned(), vec![finding("commit-without-epoch", Severity::Notice)]),
     ];
     let poll = seen(Statuses { rows, findings: Arc::new(findings.into()), ..Statuses::default() }, 0);
-    let boards = [board(place(), poll, seen(Checks::default(), 0))];
+    let boards = [board(cluster(), poll, seen(Checks::default(), 0))];
     let listing = Listing::new(&boards, &Index::new(&boards), &Query::default(), &Rights::default());
     let (names, healths): (Vec<_>, Vec<_>) =
         listing.lines.iter().map(|line| (&*line.row.name, line.health())).unzip();
@@ -575,7 +575,7 @@ fn leftovers_of_tools_come_last_and_the_filter_finds_client_ids() {
         row("g", When::Never),
     ];
     let poll = seen(Statuses { rows, ..Statuses::default() }, 0);
-    let boards = [board(place(), poll, seen(Checks::default(), 0))];
+    let boards = [board(cluster(), poll, seen(Checks::default(), 0))];
     let names = |query: Query| -> Vec<String> {
         let listing = Listing::new(&boards, &Index::new(&boards), &query, &Rights::default());
         listing.lines.iter().map(|line| line.row.name.clone()).collect()

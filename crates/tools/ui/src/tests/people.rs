@@ -55,7 +55,7 @@ fn in_file<T>(text: &str, read: impl FnOnce(&std::path::Path) -> Result<T, Error
 }
 
 fn roles(text: &str) -> Result<Roles, String> {
-    in_file(text, |path| Roles::read(path, &counting(&[]).places()))
+    in_file(text, |path| Roles::read(path, &counting(&[]).clusters()))
 }
 
 /// A page with these roles behind a proxy that names people.

@@ -12,7 +12,7 @@ use crate::views::{self, Frame};
 fn detail(row: ReaderStatus, findings: Vec<Finding>, story: Story) -> Detail {
     Detail {
         key: Key { source: 0, cluster: "eu".to_owned(), name: row.name.clone() },
-        place: place(),
+        cluster: cluster(),
         poll: seen(Statuses { rows: vec![row], ..Statuses::default() }, 0),
         period: Period::Last(3_600_000),
         story: seen(story, 0),
@@ -135,7 +135,7 @@ fn the_filter_finds_the_words_in_the_column_problem() {
     ];
     let findings = Arc::new([("c".to_owned(), vec![finding("skipped-records", Severity::Critical)])].into());
     let poll = seen(Statuses { rows, findings, ..Statuses::default() }, 0);
-    let boards = [board(place(), poll, seen(Checks::default(), 0))];
+    let boards = [board(cluster(), poll, seen(Checks::default(), 0))];
     for (text, expected) in [("no consumer", "a"), ("orders:2 stands", "b"), ("records skipped", "c")] {
         let query = Query { q: Some(text.to_owned()), ..Query::default() };
         let listing = Listing::new(&boards, &Index::new(&boards), &query, &Rights::default());

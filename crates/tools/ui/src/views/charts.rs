@@ -33,7 +33,7 @@ pub(super) fn card(detail: &Detail, query: &Query, unit: &str, may_move: bool) -
                     (choice(unit, lag_in == LagIn::Records, &Query { lag: None, ..query.clone() }))
                     (choice("time", lag_in == LagIn::Time, &Query { lag: Some(LagIn::Time), ..query.clone() }))
                 }
-                @if detail.place.is_kafka() {
+                @if detail.cluster.is_kafka() {
                     nav.spans aria-label="Rows of the heat map" {
                         span { "Heat map by" }
                         (choice("partition", rows == Rows::Partitions, &Query { rows: None, ..query.clone() }))
@@ -88,15 +88,15 @@ fn choice(label: &str, is_chosen: bool, query: &Query) -> Markup {
 fn data(detail: &Detail, story: &Story, query: &Query, unit: &str, may_move: bool) -> Markup {
     let charts = &story.charts;
     let times: Vec<String> = charts.times_ms.iter().map(i64::to_string).collect();
-    let can_plan = may_move && detail.place.targets.is_some();
+    let can_plan = may_move && detail.cluster.targets.is_some();
     let plan_link = can_plan.then(|| Query::for_reader(&detail.key).link("plan"));
     html! {
         div #chart-data hidden data-times=(times.join(",")) data-unit=(unit) data-window=(format_ms(charts.window_ms))
             data-time-lag=(numbers(&charts.time_lag_ms)) data-in-time[query.lag == Some(LagIn::Time)]
-            data-from=[axis_start_ms(&charts.times_ms, detail.period, query)] data-positions=(detail.place.terms().positions)
-            data-plan=[plan_link] data-recorded-since=[story.recorded_since_ms] data-seeks-times[detail.place.seeks_times] {
+            data-from=[axis_start_ms(&charts.times_ms, detail.period, query)] data-positions=(detail.cluster.terms().positions)
+            data-plan=[plan_link] data-recorded-since=[story.recorded_since_ms] data-seeks-times[detail.cluster.seeks_times] {
             (values("total", &charts.total, &html! {}))
-            @match (query.rows.unwrap_or_default(), detail.place.is_kafka()) {
+            @match (query.rows.unwrap_or_default(), detail.cluster.is_kafka()) {
                 (Rows::Members, true) => (heat_map(&charts.members, "member", Some("partition"))),
                 (Rows::Partitions, true) => { (heat_map(&charts.lanes, "partition", Some("member"))) (offline_partitions(detail)) }
                 (_, false) => (heat_map(&charts.lanes, "lane", None)),

@@ -16,7 +16,7 @@ use crate::shared::Seen;
 /// All that the view of one reader shows.
 pub(crate) struct Detail {
     pub(crate) key: Key,
-    pub(crate) place: WatchedCluster,
+    pub(crate) cluster: WatchedCluster,
     pub(crate) poll: Seen<Statuses>,
     pub(crate) period: Period,
     pub(crate) story: Seen<Story>,
@@ -86,7 +86,7 @@ impl Detail {
 
     /// Whether the lane is in the topic that the query names. Without such a topic, all lanes are chosen.
     pub(super) fn is_chosen(&self, lane: &Lane, query: &Query) -> bool {
-        query.selects_topic(self.place.topic(&lane.name))
+        query.selects_topic(self.cluster.topic(&lane.name))
     }
 
     /// The rates that the chart shows for the present, unless it is zoomed into the past.

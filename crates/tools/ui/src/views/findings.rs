@@ -15,19 +15,19 @@ use crate::query::Query;
 /// The most findings of one rule in a view. `doctor` shows all.
 const SAME_RULE_MAX: usize = 50;
 
-/// Shows the findings about a reader, or without a key those about the place, in one box for each rule.
+/// Shows the findings about a reader, or without a key those about the cluster, in one box for each rule.
 pub(super) fn boxes(
     frame: &Frame<'_>,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     key: Option<&Key>,
     findings: &[Finding],
 ) -> Markup {
-    html! { @for same_rule in by_rule(findings) { (rule_box(frame, place, key, &same_rule)) } }
+    html! { @for same_rule in by_rule(findings) { (rule_box(frame, cluster, key, &same_rule)) } }
 }
 
 /// Shows findings of one rule that are all open or all marked, with their fix or their mark, and with
 /// buttons.
-fn rule_box(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, findings: &[&Finding]) -> Markup {
+fn rule_box(frame: &Frame<'_>, cluster: &WatchedCluster, key: Option<&Key>, findings: &[&Finding]) -> Markup {
     let first = findings[0];
     let common_fix = common_fix(findings);
     let needs_separate_fixes = common_fix.is_none();
@@ -47,8 +47,8 @@ fn rule_box(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, findin
                 div.actions {
                     // The button plans the fix of the first finding, so it is left out beside a merged
                     // command.
-                    @if first.is_open() && fix == first.fix { (plan_button(frame, place, key, first)) }
-                    (mark_buttons(frame, place, key, first))
+                    @if first.is_open() && fix == first.fix { (plan_button(frame, cluster, key, first)) }
+                    (mark_buttons(frame, cluster, key, first))
                     @if needs_separate_fixes && first.is_open() { span.soft { "This fixes only the first of " (findings.len()) "." } }
                 }
             }
@@ -57,23 +57,23 @@ fn rule_box(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, findin
 }
 
 /// The link to the plan of a finding's fix, if the page can plan that fix and the person may move the reader.
-fn plan_button(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
+fn plan_button(frame: &Frame<'_>, cluster: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
     let (Some(request), Some(key)) = (finding.request.as_deref(), key) else { return html! {} };
-    if !frame.rights.allows(Act::Move, &place.name, Some(&key.name)) {
+    if !frame.rights.allows(Act::Move, &cluster.name, Some(&key.name)) {
         return html! {};
     }
     html! { a.button href=(Query::for_change(key, request.clone()).link("plan")) { "Plan this fix" } }
 }
 
 /// The buttons that acknowledge or silence the findings of a rule, or that lead to the end of their mark.
-fn mark_buttons(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
+fn mark_buttons(frame: &Frame<'_>, cluster: &WatchedCluster, key: Option<&Key>, finding: &Finding) -> Markup {
     let reader = key.map(|key| key.name.as_str());
-    let may_acknowledge = frame.may_acknowledge(&place.name, reader, finding.rule);
-    let query = rule_query(place, key, finding.rule);
+    let may_acknowledge = frame.may_acknowledge(&cluster.name, reader, finding.rule);
+    let query = rule_query(cluster, key, finding.rule);
     html! {
         @if finding.is_open() {
             @if may_acknowledge { a.button href=(query.link("acknowledge")) { "Acknowledge" } }
-            (silence_button(frame, &place.name, reader, finding.rule))
+            (silence_button(frame, &cluster.name, reader, finding.rule))
         } @else if finding.is_silenced() {
             a.button href="findings#silences" { "See the silences" }
         } @else if may_acknowledge {
@@ -82,10 +82,10 @@ fn mark_buttons(frame: &Frame<'_>, place: &WatchedCluster, key: Option<&Key>, fi
     }
 }
 
-/// The query that names the findings of one rule about a reader, or without a key about the place.
-fn rule_query(place: &WatchedCluster, key: Option<&Key>, rule: &str) -> Query {
+/// The query that names the findings of one rule about a reader, or without a key about the cluster.
+fn rule_query(cluster: &WatchedCluster, key: Option<&Key>, rule: &str) -> Query {
     let name = key.map(|key| key.name.clone());
-    Query { name, rule: Some(rule.to_owned()), ..Query::for_cluster(&place.name) }
+    Query { name, rule: Some(rule.to_owned()), ..Query::for_cluster(&cluster.name) }
 }
 
 /// The link to the form that silences a rule for a reader, if the person may do that. Only the pattern `*`
@@ -158,16 +158,16 @@ fn messages(findings: &[&Finding], with_fixes: bool) -> Markup {
 /// what the person has seen.
 pub(crate) fn acknowledge_form(
     frame: &Frame<'_>,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     key: Option<&Key>,
     findings: &[&Finding],
     fingerprint: u64,
     error: Option<&str>,
 ) -> Markup {
     let rule = findings[0].rule;
-    let is_final = key.is_some() && is_final(place, rule);
+    let is_final = key.is_some() && is_final(cluster, rule);
     let content = html! {
-        (change_heading(place, key, &html! { "Acknowledge" }))
+        (change_heading(cluster, key, &html! { "Acknowledge" }))
         @if let Some(error) = error { p.notice.bad role="alert" { (error) } }
         section.card { header { h2 { (words::rule(rule)) } } ul.expect { @for finding in findings { li { (finding.message) } } } }
         @if is_final {
@@ -177,7 +177,7 @@ pub(crate) fn acknowledge_form(
             }
         }
         div.actions {
-            form method="post" action=(rule_query(place, key, rule).link("acknowledge")) {
+            form method="post" action=(rule_query(cluster, key, rule).link("acknowledge")) {
                 input type="hidden" name="seen" value=(fingerprint);
                 input.reason type="text" name="reason" maxlength=(REASON_CHARS_MAX) placeholder="Why may it stay?"
                     aria-label="Reason" required;
@@ -201,19 +201,19 @@ pub(crate) fn acknowledge_form(
 /// The view after an acknowledgement. `ended_skips` has a sentence for each skip that is no longer reported.
 pub(crate) fn acknowledged(
     frame: &Frame<'_>,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     key: Option<&Key>,
     ended_skips: &[String],
 ) -> Markup {
     let content = html! {
-        (change_heading(place, key, &html! { "The finding is acknowledged" }))
+        (change_heading(cluster, key, &html! { "The finding is acknowledged" }))
         @if !ended_skips.is_empty() {
             section.card { ul.expect {
                 @for sentence in ended_skips.iter().take(SAME_RULE_MAX) { li { (words::sentence(sentence)) } }
                 @if ended_skips.len() > SAME_RULE_MAX { li { "And " (ended_skips.len() - SAME_RULE_MAX) " more" } }
             } }
         }
-        div.actions { a.button.primary href=(link_back(key)) { @if key.is_some() { "Back to the " (place.terms().reader) } @else { "Back to the list" } } }
+        div.actions { a.button.primary href=(link_back(key)) { @if key.is_some() { "Back to the " (cluster.terms().reader) } @else { "Back to the list" } } }
     };
     frame.around("Acknowledged", Motion::Still, &html! { div.narrow { (content) } })
 }

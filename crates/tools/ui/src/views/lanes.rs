@@ -87,7 +87,7 @@ pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, que
         rank: &detail.lane_rank(),
         skips,
         skipped_lanes: skips.iter().map(|skip| (skip.lane.as_str(), skip.word())).collect(),
-        members_by_lane: members_by_lane(&detail.place, row),
+        members_by_lane: members_by_lane(&detail.cluster, row),
         needs_action: detail.findings.iter().any(Finding::needs_action),
     };
     html! {
@@ -98,8 +98,8 @@ pub(super) fn tables(frame: &Frame<'_>, detail: &Detail, row: &ReaderStatus, que
 
 /// Returns the members to which each partition is assigned. Returns `None` outside Kafka, and if the members
 /// are not known.
-fn members_by_lane<'a>(place: &WatchedCluster, row: &'a ReaderStatus) -> Option<MembersByLane<'a>> {
-    if !place.is_kafka() {
+fn members_by_lane<'a>(cluster: &WatchedCluster, row: &'a ReaderStatus) -> Option<MembersByLane<'a>> {
+    if !cluster.is_kafka() {
         return None;
     }
 
@@ -151,12 +151,12 @@ impl Tables<'_> {
 
     /// The sums by topic, the worst topic first. Only a Kafka group with several topics has this card.
     fn topics_card(&self, row: &ReaderStatus) -> Markup {
-        let place = &self.detail.place;
+        let cluster = &self.detail.cluster;
 
         // The lanes are in the order of their names, so those of one topic are next to each other.
         let mut topics: Vec<&[Lane]> =
-            row.lanes.chunk_by(|lane, next| place.topic(&lane.name) == place.topic(&next.name)).collect();
-        if !place.is_kafka() || topics.len() < 2 {
+            row.lanes.chunk_by(|lane, next| cluster.topic(&lane.name) == cluster.topic(&next.name)).collect();
+        if !cluster.is_kafka() || topics.len() < 2 {
             return html! {};
         }
         topics.sort_by_cached_key(|lanes| self.topic_rank(lanes));
@@ -189,7 +189,7 @@ impl Tables<'_> {
 
     /// The row of one topic. `lanes` has its partitions.
     fn topic_row(&self, lanes: &[Lane]) -> Markup {
-        let name = self.detail.place.topic(&lanes[0].name);
+        let name = self.detail.cluster.topic(&lanes[0].name);
         let link = Query { topic: Some(name.to_owned()), lane: None, page: None, ..self.query.clone() }
             .link("reader");
 
@@ -235,8 +235,8 @@ impl Tables<'_> {
 
     /// One page of the lanes, of all topics or of the one that the query names.
     fn lanes_card(&self, row: &ReaderStatus) -> Markup {
-        let place = &self.detail.place;
-        let terms = place.terms();
+        let cluster = &self.detail.cluster;
+        let terms = cluster.terms();
         let query = self.query;
 
         let mut lanes: Vec<&Lane> =
@@ -248,11 +248,11 @@ impl Tables<'_> {
         let page_link =
             |page| format!("{}#lanes", Query { page: Some(page), ..query.clone() }.link("reader"));
         let all_topics_link = Query { topic: None, lane: None, page: None, ..query.clone() }.link("reader");
-        let may_move = self.frame.rights.allows(Act::Move, &place.name, Some(&row.name));
+        let may_move = self.frame.rights.allows(Act::Move, &cluster.name, Some(&row.name));
 
         html! {
             section.card #lanes {
-                header { h2 { (terms.lanes_heading) } (band::legend(place.is_kafka())) }
+                header { h2 { (terms.lanes_heading) } (band::legend(cluster.is_kafka())) }
                 @if query.topic.is_some() || lanes.len() > PAGE_LANES {
                     div.tools {
                         div.actions {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use milepost_model::words::{counted, format_ms};
 
-use super::{Frame, findings, pager, place_label, spark, words};
+use super::{Frame, cluster_label, findings, pager, spark, words};
 use crate::board::Board;
 use crate::line::{Health, Line};
 use crate::listing::{Listing, PAGE_LINES};
@@ -12,7 +12,7 @@ use crate::people::Act;
 use crate::query::{Query, Show, Sort};
 use crate::trouble::{self, Tone};
 
-/// The most problems of one place that the list names.
+/// The most problems of one cluster that the list names.
 const PROBLEMS_MAX: usize = 3;
 
 /// The heading, the class and the order of each column.
@@ -37,14 +37,14 @@ pub(crate) fn page(
     failing_webhooks: &[String],
 ) -> Markup {
     let has_poll = boards.iter().any(|board| board.poll.value.is_some());
-    let has_many_places = boards.len() > 1;
-    let is_all_kafka = boards.iter().all(|board| board.place.is_kafka());
+    let has_many_clusters = boards.len() > 1;
+    let is_all_kafka = boards.iter().all(|board| board.cluster.is_kafka());
     let (title, noun) = if is_all_kafka { ("Consumer groups", "group") } else { ("Consumers", "consumer") };
     let page_link = |page| Query { page: Some(page), ..query.clone() }.link("./");
     let content = html! {
         div.heading {
             h1 { (title) a.button href="findings" { "Findings" } }
-            ul.places { @for board in boards { li { (place_with_age(frame, board, query, has_many_places)) } } }
+            ul.clusters { @for board in boards { li { (cluster_with_age(frame, board, query, has_many_clusters)) } } }
         }
         div {
             @for board in boards { (problems(frame, board)) }
@@ -55,13 +55,13 @@ pub(crate) fn page(
             div.tools { (search_form(query)) (pager(listing.page, PAGE_LINES, listing.matching, noun, page_link)) }
             table.list {
                 thead { tr { @for (label, class, sort) in COLUMNS { (column_heading(label, class, sort, query)) } } }
-                tbody { @for line in &listing.lines { (table_row(frame, line, has_many_places)) } }
+                tbody { @for line in &listing.lines { (table_row(frame, line, has_many_clusters)) } }
             }
             @if listing.lines.is_empty() { p.empty { (why_empty(frame, boards, listing, has_poll)) } }
             (links_to_gone_readers(frame, boards, query))
         }
         div #checks {
-            @for board in boards { @if frame.may_look_at_all(&board.place) { (general_findings(frame, board)) } }
+            @for board in boards { @if frame.may_look_at_all(&board.cluster) { (general_findings(frame, board)) } }
         }
         footer {
             span.keys { kbd { "/" } " filter " kbd { "j" } kbd.next { "k" } " move " kbd { "Enter" } " open " kbd { "Esc" } " back" }
@@ -71,7 +71,7 @@ pub(crate) fn page(
     frame.around(title, frame.motion_for(boards), &content)
 }
 
-/// Explains a list without lines. `has_poll` says whether any place has been read.
+/// Explains a list without lines. `has_poll` says whether any cluster has been read.
 fn why_empty(frame: &Frame<'_>, boards: &[Board], listing: &Listing<'_>, has_poll: bool) -> Markup {
     html! {
         @if listing.total > 0 { "Nothing matches. " a href="./" { "Show all" } }
@@ -88,8 +88,9 @@ fn links_to_gone_readers(frame: &Frame<'_>, boards: &[Board], query: &Query) -> 
     let mut keys = Vec::new();
     for (source, board) in boards.iter().enumerate() {
         let is_unlisted = board.poll.value.as_ref().is_some_and(|poll| poll.row(name).is_none());
-        if !name.is_empty() && is_unlisted && frame.rights.allows(Act::Look, &board.place.name, Some(name)) {
-            keys.push(Key { source, cluster: board.place.name.clone(), name: name.to_owned() });
+        if !name.is_empty() && is_unlisted && frame.rights.allows(Act::Look, &board.cluster.name, Some(name))
+        {
+            keys.push(Key { source, cluster: board.cluster.name.clone(), name: name.to_owned() });
         }
     }
     html! {
@@ -108,17 +109,17 @@ fn links_to_gone_readers(frame: &Frame<'_>, boards: &[Board], query: &Query) -> 
     }
 }
 
-/// A place and the age of its values. On a page with several places, its name switches between its own
+/// A cluster and the age of its values. On a page with several clusters, its name switches between its own
 /// readers and all readers.
-fn place_with_age(frame: &Frame<'_>, board: &Board, query: &Query, has_many_places: bool) -> Markup {
-    let name = &board.place.name;
+fn cluster_with_age(frame: &Frame<'_>, board: &Board, query: &Query, has_many_clusters: bool) -> Markup {
+    let name = &board.cluster.name;
     let is_chosen = query.cluster.as_ref() == Some(name);
     let cluster_after_click = if is_chosen { None } else { Some(name.clone()) };
     let link = Query { cluster: cluster_after_click, page: None, ..query.clone() }.link("./");
     html! {
-        @if has_many_places {
-            a.tag href=(link) title=(board.place.address) aria-current=[is_chosen.then_some("true")] { (name) }
-        } @else { (place_label(&board.place)) }
+        @if has_many_clusters {
+            a.tag href=(link) title=(board.cluster.address) aria-current=[is_chosen.then_some("true")] { (name) }
+        } @else { (cluster_label(&board.cluster)) }
         @match (&board.poll.value, &board.poll.problem) {
             (Some(_), problem) => (frame.age(board.poll.time_ms, board.poll.period, problem.as_ref().map(|problem| &*problem.message))),
             (None, Some(_)) => span.age.stale { "no answer" },
@@ -127,13 +128,13 @@ fn place_with_age(frame: &Frame<'_>, board: &Board, query: &Query, has_many_plac
     }
 }
 
-/// The notices above the list: why the poll of a place has failed or has gaps, and the worst open finding
-/// about the place itself.
+/// The notices above the list: why the poll of a cluster has failed or has gaps, and the worst open finding
+/// about the cluster itself.
 fn problems(frame: &Frame<'_>, board: &Board) -> Markup {
-    let name = &board.place.name;
+    let name = &board.cluster.name;
 
     let mut worst_finding = None;
-    if frame.may_look_at_all(&board.place) {
+    if frame.may_look_at_all(&board.cluster) {
         // The findings about polls are left out, because the notices before them say the same.
         let general = board.findings.about(None).unwrap_or_default();
         worst_finding =
@@ -220,7 +221,7 @@ fn column_heading(label: &str, class: &str, sort: Option<Sort>, query: &Query) -
 }
 
 /// The cells of one reader, in the order of [`COLUMNS`].
-fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Markup {
+fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_clusters: bool) -> Markup {
     let row = line.row;
     let key = Key { source: line.source, cluster: line.cluster.to_owned(), name: row.name.clone() };
     html! {
@@ -229,7 +230,7 @@ fn table_row(frame: &Frame<'_>, line: &Line<'_>, has_many_places: bool) -> Marku
                 div {
                     (words::mark(line.health()))
                     a href=(Query::for_reader(&key).link("reader")) { (words::name(&row.name)) }
-                    @if has_many_places { span.tag { (line.cluster) } }
+                    @if has_many_clusters { span.tag { (line.cluster) } }
                 }
             }
             td.trouble { (problem_cell(line, frame.now_ms)) }
@@ -275,7 +276,7 @@ fn problem_cell(line: &Line<'_>, now_ms: i64) -> Markup {
 /// The findings about a whole cluster, and what `doctor` could not check. The box is unfolded if a finding
 /// needs action.
 fn general_findings(frame: &Frame<'_>, board: &Board) -> Markup {
-    let name = &board.place.name;
+    let name = &board.cluster.name;
     let general = board.findings.about(None).unwrap_or_default();
     let unseen = board.checks.value.as_ref().map_or(&[][..], |checks| &checks.unseen);
     let is_checked = board.checks.value.is_some();
@@ -294,7 +295,7 @@ fn general_findings(frame: &Frame<'_>, board: &Board) -> Markup {
             @if !general.is_empty() {
                 div.card {
                     header { h2 { "Findings about " (name) } }
-                    (findings::boxes(frame, &board.place, None, general))
+                    (findings::boxes(frame, &board.cluster, None, general))
                 }
             }
             @for gap in unseen.iter().take(PROBLEMS_MAX) { p { "Not checked: " (gap) } }

@@ -118,19 +118,19 @@ impl Frame<'_> {
         html! { span.person.user title=[roles] { (user) } }
     }
 
-    /// Returns why the last poll of a place lacks readers.
+    /// Returns why the last poll of a cluster lacks readers.
     pub(crate) fn poll_gaps<'b>(&self, board: &'b Board) -> Vec<&'b str> {
         let Some(poll) = &board.poll.value else { return Vec::new() };
 
         // The reasons may name readers, so they are only for people who may look at all readers.
-        if !poll.problems.is_empty() && !self.may_look_at_all(&board.place) {
+        if !poll.problems.is_empty() && !self.may_look_at_all(&board.cluster) {
             return vec!["some readers could not be read"];
         }
         poll.problems.iter().map(String::as_str).collect()
     }
 
-    fn may_look_at_all(&self, place: &WatchedCluster) -> bool {
-        self.rights.allows(Act::Look, &place.name, None)
+    fn may_look_at_all(&self, cluster: &WatchedCluster) -> bool {
+        self.rights.allows(Act::Look, &cluster.name, None)
     }
 
     /// Whether the page allows changes, and the person may move any reader at all.
@@ -163,7 +163,7 @@ impl Frame<'_> {
         }
     }
 
-    /// Returns the motion of a view of several places, which follows the place that is polled most often.
+    /// Returns the motion of a view of several clusters, which follows the cluster that is polled most often.
     fn motion_for(&self, boards: &[Board]) -> Motion {
         let shortest_period = boards.iter().map(|board| board.poll.period).min();
         Motion::Live(shortest_period.unwrap_or(self.interval))
@@ -230,13 +230,13 @@ fn breadcrumbs(more_links: &Markup) -> Markup {
 }
 
 /// The top of a view that changes something: the way back to the reader, the title, and the cluster.
-fn change_heading(place: &WatchedCluster, key: Option<&Key>, title: &Markup) -> Markup {
+fn change_heading(cluster: &WatchedCluster, key: Option<&Key>, title: &Markup) -> Markup {
     let reader_link = html! {
         @if let Some(key) = key { a #back href=(Query::for_reader(key).link("reader")) { (words::name(&key.name)) } }
     };
     html! {
         (breadcrumbs(&reader_link))
-        div.heading { h1 { span { (title) } } ul.places { li { (place_label(place)) } } }
+        div.heading { h1 { span { (title) } } ul.clusters { li { (cluster_label(cluster)) } } }
     }
 }
 
@@ -273,7 +273,7 @@ fn pager(page: usize, per_page: usize, count: usize, thing: &str, link: impl Fn(
     }
 }
 
-/// The address of a place, with its name before it if that differs.
-fn place_label(place: &WatchedCluster) -> Markup {
-    html! { @if place.name != place.address { span.tag { (place.name) } " " } code { (place.address) } }
+/// The address of a cluster, with its name before it if that differs.
+fn cluster_label(cluster: &WatchedCluster) -> Markup {
+    html! { @if cluster.name != cluster.address { span.tag { (cluster.name) } " " } code { (cluster.address) } }
 }

@@ -18,12 +18,12 @@ const PROGRESS_PERIOD: Duration = Duration::from_secs(2);
 
 pub(crate) fn page(
     frame: &Frame<'_>,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     key: &Key,
     request: &ChangeRequest,
     Progress { operation, is_running }: &Progress,
 ) -> Markup {
-    let terms = place.terms();
+    let terms = cluster.terms();
     let end = operation.result.as_ref().map(Summary::end);
     let title = match end {
         Some(End::Applied) => "The plan was applied",
@@ -35,7 +35,7 @@ pub(crate) fn page(
     let is_gone = operation.result.as_ref().is_some_and(|result| result.deleted_offsets.is_some());
 
     let content = html! {
-        (change_heading(place, Some(key), &html! { (title) }))
+        (change_heading(cluster, Some(key), &html! { (title) }))
         p.begun {
             (summary::title(terms, request)) @if let Some(user) = &operation.user { ", by " (user) } ", " (words::time(operation.begun_ms))
             @if let Some(reason) = &operation.reason { ": " (reason) }
@@ -59,7 +59,7 @@ pub(crate) fn page(
             @if is_gone { a.button.primary href="./" { "Back to the list" } }
             @else { a.button.primary href=(Query::for_reader(key).link("reader")) { "Back to the " (terms.reader) } }
             @if !is_running {
-                @if let Some(snapshot) = &operation.snapshot { a.button href=(undo_link(place, key, request, snapshot)) { "Undo" } }
+                @if let Some(snapshot) = &operation.snapshot { a.button href=(undo_link(cluster, key, request, snapshot)) { "Undo" } }
                 @if end != Some(End::Applied) { a.button href=(Query::for_change(key, request.clone()).link("plan")) { "Plan again" } }
             }
         }
@@ -69,8 +69,8 @@ pub(crate) fn page(
 }
 
 /// The consumers of a group that has moved while it ran still run at the undo.
-fn undo_link(place: &WatchedCluster, key: &Key, request: &ChangeRequest, snapshot: &str) -> String {
-    let live = place.is_kafka() && request.is_live();
+fn undo_link(cluster: &WatchedCluster, key: &Key, request: &ChangeRequest, snapshot: &str) -> String {
+    let live = cluster.is_kafka() && request.is_live();
     let undo = ChangeRequest { snapshot: Some(snapshot.to_owned()), live, ..ChangeRequest::default() };
     Query::for_change(key, undo).link("plan")
 }

@@ -17,7 +17,7 @@ use crate::query::Query;
 /// The most lines of findings, and of sent alerts. `/api/findings` has all.
 const LINES_MAX: usize = 200;
 
-/// The findings about one reader, or without a reader about a place.
+/// The findings about one reader, or without a reader about a cluster.
 #[derive(Clone, Copy)]
 pub(crate) struct ReaderFindings<'a> {
     pub(crate) source: usize,
@@ -28,7 +28,7 @@ pub(crate) struct ReaderFindings<'a> {
 
 /// A silence as one person may see it.
 pub(crate) struct ShownSilence<'a> {
-    pub(crate) place: &'a WatchedCluster,
+    pub(crate) cluster: &'a WatchedCluster,
     pub(crate) silence: Silence,
     pub(crate) may_end: bool,
 }
@@ -36,7 +36,7 @@ pub(crate) struct ShownSilence<'a> {
 /// All that one person may see.
 #[derive(Default)]
 pub(crate) struct Overview<'a> {
-    /// The readers and places that have findings.
+    /// The readers and clusters that have findings.
     pub(crate) readers: Vec<ReaderFindings<'a>>,
     pub(crate) silences: Vec<ShownSilence<'a>>,
     pub(crate) sent: Vec<Sent>,
@@ -73,7 +73,7 @@ impl<'a> Overview<'a> {
         lines
     }
 
-    /// Counts for each rule the readers and places with a notice.
+    /// Counts for each rule the readers and clusters with a notice.
     fn notice_counts(&self) -> BTreeMap<&'static str, usize> {
         let mut counts = BTreeMap::new();
         for subject in &self.readers {
@@ -109,7 +109,7 @@ pub(crate) fn page(
 fn findings_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -> Markup {
     let lines = overview.lines();
     let notice_counts = overview.notice_counts();
-    // Until each place has a poll and a check, an empty list does not mean that all is well.
+    // Until each cluster has a poll and a check, an empty list does not mean that all is well.
     let is_judged = boards.iter().all(|board| board.poll.value.is_some() && board.checks.value.is_some());
     html! {
         section.card #open {
@@ -135,15 +135,15 @@ fn findings_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -
     }
 }
 
-/// The line for the findings of one rule about one reader or place.
+/// The line for the findings of one rule about one reader or cluster.
 fn finding_item(
     frame: &Frame<'_>,
     subject: &ReaderFindings<'_>,
     same_rule: &[&Finding],
-    has_many_places: bool,
+    has_many_clusters: bool,
 ) -> Markup {
     let first = same_rule[0];
-    let cluster = &subject.board.place.name;
+    let cluster = &subject.board.cluster.name;
     let link_to_subject = match subject.reader {
         Some(name) => {
             let key = Key { source: subject.source, cluster: cluster.clone(), name: name.to_owned() };
@@ -156,7 +156,7 @@ fn finding_item(
             div { (severity_chip(first)) }
             div {
                 strong { (words::rule(first.rule)) } " · " (link_to_subject)
-                @if has_many_places && subject.reader.is_some() { " " span.tag { (cluster) } }
+                @if has_many_clusters && subject.reader.is_some() { " " span.tag { (cluster) } }
                 @if let Some(since_ms) = first.since_ms { span.soft { " · for " (format_ms(frame.now_ms - since_ms)) } }
                 p { (first.message) @if same_rule.len() > 1 { " (and " (same_rule.len() - 1) " more like this)" } }
                 @if let Some(by) = &first.acknowledged { (mark_details(by)) }
@@ -167,16 +167,16 @@ fn finding_item(
 }
 
 fn silences_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -> Markup {
-    let has_many_places = boards.len() > 1;
+    let has_many_clusters = boards.len() > 1;
     html! {
         section.card #silences {
             header {
                 h2 { "Silences" }
                 @if frame.may_change_any() && frame.may_mark {
                     div.actions {
-                        @for Board { place, .. } in boards {
-                            a.button href=(Query::for_cluster(&place.name).link("silence")) {
-                                "New silence" @if has_many_places { " in " (place.name) }
+                        @for Board { cluster, .. } in boards {
+                            a.button href=(Query::for_cluster(&cluster.name).link("silence")) {
+                                "New silence" @if has_many_clusters { " in " (cluster.name) }
                             }
                         }
                     }
@@ -188,14 +188,14 @@ fn silences_card(frame: &Frame<'_>, boards: &[Board], overview: &Overview<'_>) -
                     @if !frame.allows_changes { " A web UI with " code { "--allow-changes" } " can silence findings." }
                 }
             }
-            ol.lines { @for shown in &overview.silences { (silence_item(shown, has_many_places)) } }
+            ol.lines { @for shown in &overview.silences { (silence_item(shown, has_many_clusters)) } }
         }
     }
 }
 
 fn silence_item(
-    ShownSilence { place, silence, may_end }: &ShownSilence<'_>,
-    has_many_places: bool,
+    ShownSilence { cluster, silence, may_end }: &ShownSilence<'_>,
+    has_many_clusters: bool,
 ) -> Markup {
     html! {
         li {
@@ -203,11 +203,11 @@ fn silence_item(
             div {
                 strong { @if let Some(rule) = &silence.rule { (words::rule(rule)) } @else { "All rules" } }
                 " · " code { (silence.readers) }
-                @if has_many_places { " " span.tag { (place.name) } }
+                @if has_many_clusters { " " span.tag { (cluster.name) } }
                 (mark_details(&silence.by))
             }
             @if *may_end {
-                form method="post" action=(Query::for_cluster(&place.name).link("unsilence")) {
+                form method="post" action=(Query::for_cluster(&cluster.name).link("unsilence")) {
                     input type="hidden" name="silence" value=(silence.id);
                     button { "End" }
                 }
@@ -217,25 +217,25 @@ fn silence_item(
 }
 
 /// Lists the alerts that webhooks have accepted.
-fn sent_card(overview: &Overview<'_>, has_webhooks: bool, has_many_places: bool) -> Markup {
+fn sent_card(overview: &Overview<'_>, has_webhooks: bool, has_many_clusters: bool) -> Markup {
     html! {
         section.card #sent {
             header { h2 { "Sent" } @if has_webhooks { span.soft { "the newest first, since this process started" } } }
             @if !has_webhooks { p.empty { "This web UI notifies nobody. " code { "--notify" } " adds webhooks." } }
             @else if overview.sent.is_empty() { p.empty { "No webhook has been sent an alert." } }
-            ol.lines { @for alert in overview.sent.iter().take(LINES_MAX) { (sent_item(alert, has_many_places)) } }
+            ol.lines { @for alert in overview.sent.iter().take(LINES_MAX) { (sent_item(alert, has_many_clusters)) } }
         }
     }
 }
 
-fn sent_item(alert: &Sent, has_many_places: bool) -> Markup {
+fn sent_item(alert: &Sent, has_many_clusters: bool) -> Markup {
     let reader_or_cluster = alert.reader.as_deref().unwrap_or(&alert.cluster);
     html! {
         li {
             div { span.chip { (alert.status) } }
             div {
                 strong { (words::rule(&alert.rule)) } " · " (words::name(reader_or_cluster))
-                @if has_many_places && alert.reader.is_some() { " " span.tag { (alert.cluster) } }
+                @if has_many_clusters && alert.reader.is_some() { " " span.tag { (alert.cluster) } }
                 span.soft { " · " (words::severity(alert.severity)) " · to " (alert.webhook) " · " (words::time(alert.time_ms)) }
                 p.soft { (alert.cost) }
             }

@@ -23,20 +23,20 @@ pub(crate) struct Planned<'a> {
     pub(crate) why_again: Option<&'a str>,
 }
 
-pub(crate) fn page(frame: &Frame<'_>, place: &WatchedCluster, planned: &Planned<'_>) -> Markup {
+pub(crate) fn page(frame: &Frame<'_>, cluster: &WatchedCluster, planned: &Planned<'_>) -> Markup {
     let Planned { key, request, change, id, why_again } = *planned;
-    let terms = place.terms();
+    let terms = cluster.terms();
     let query = Query::for_change(key, request.clone());
-    let remedies = remedies(place, request, change);
+    let remedies = remedies(cluster, request, change);
     let lacks_remedy = change.error.is_some() && remedies.is_empty();
     let is_move = request.delete.is_none() && request.skip.is_none();
     let consents = change.warnings.iter().filter(|warning| warning.needs_consent());
 
     let content = html! {
-        (change_heading(place, Some(key), &summary::title(terms, request)))
+        (change_heading(cluster, Some(key), &summary::title(terms, request)))
         @if let Some(why) = why_again { p.notice.warn role="alert" { (words::sentence(why)) ". This is a new plan." } }
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
-        @if lacks_remedy && is_move { (reader::move_form(place, key, None, &[], &query)) }
+        @if lacks_remedy && is_move { (reader::move_form(cluster, key, None, &[], &query)) }
         @if change.document.is_some() { (summary::body(terms, key, &Summary::new(change))) }
         @for warning in consents {
             div.notice.bad role="alert" {
@@ -56,7 +56,7 @@ pub(crate) fn page(frame: &Frame<'_>, place: &WatchedCluster, planned: &Planned<
             }
             @for (label, request) in remedies { a.button href=(Query::for_change(key, request).link("plan")) { (label) } }
             @if lacks_remedy { a.button href=(query.link("plan")) { "Plan again" } }
-            @if request.skip.is_some() && place.is_kafka() {
+            @if request.skip.is_some() && cluster.is_kafka() {
                 @let record = Query { lane: request.lane.clone(), offset: request.skip.clone(), ..Query::for_reader(key) };
                 a.button href=(record.link("record")) { "Read the record" }
             }
@@ -84,7 +84,7 @@ fn what_applying_does(frame: &Frame<'_>, terms: &Terms, planned: &Planned<'_>) -
 
 /// Returns the label and the request of a button for each refusal or warning that another plan would remedy.
 fn remedies(
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     request: &ChangeRequest,
     change: &Change,
 ) -> Vec<(String, ChangeRequest)> {
@@ -104,7 +104,7 @@ fn remedies(
                 add("Accept that, and plan again", ChangeRequest { force: true, ..same });
             }
             Remedy::OnlyBack => {
-                let label = format!("{} only back", place.terms().move_label);
+                let label = format!("{} only back", cluster.terms().move_label);
                 add(&label, ChangeRequest { only_back: true, ..same });
             }
             Remedy::BeginAt => {

@@ -8,8 +8,8 @@ use milepost_ops::assess::Statement;
 
 use super::detail::{Detail, stuck_lane};
 use super::{
-    Frame, Motion, band, breadcrumbs, charts, facts, figure, findings, headline, lanes, member_label,
-    place_label, records, trace, why_not_current, words,
+    Frame, Motion, band, breadcrumbs, charts, cluster_label, facts, figure, findings, headline, lanes,
+    member_label, records, trace, why_not_current, words,
 };
 use crate::Cause;
 use crate::change_request::Delete;
@@ -30,17 +30,17 @@ const MEMBER_LANES_MAX: usize = 6;
 
 /// The whole view. It is also shown for a reader that the poll lacks, because its history may still exist.
 pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup {
-    let Detail { key, place, poll, .. } = detail;
+    let Detail { key, cluster, poll, .. } = detail;
     let row = detail.row();
     let line = row.map(|row| list_line(detail, row));
     let statement = row.and_then(|row| row.statement.as_deref());
-    let terms = place.terms();
+    let terms = cluster.terms();
     let is_missing = row.is_none() && poll.value.is_some();
     let is_poll_complete = poll.value.as_ref().is_some_and(|statuses| statuses.problems.is_empty());
     let is_gone = is_missing && is_poll_complete;
     let is_grey = line.is_some_and(|line| line.is_grey);
     let may_move = frame.rights.allows(Act::Move, &key.cluster, Some(&key.name));
-    let may_trace = place.is_kafka() && frame.rights.allows(Act::SeeRecords, &key.cluster, Some(&key.name));
+    let may_trace = cluster.is_kafka() && frame.rights.allows(Act::SeeRecords, &key.cluster, Some(&key.name));
     let unit = row.map(lag_unit).filter(|unit| !unit.is_empty()).unwrap_or("records");
     let recorded_topics = detail.story.value.as_ref().map_or(&[][..], |story| &story.recorded_topics);
     let problem = match &poll.problem {
@@ -61,7 +61,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
                 @if row.is_some() { a href="#lanes" { (terms.lanes_heading) } }
                 a href="#history" { "History" }
                 @if detail.records.is_some() { a href="#records" { "Records" } }
-                @if may_move && place.targets.is_some() { a href="#move" { (terms.move_label) } }
+                @if may_move && cluster.targets.is_some() { a href="#move" { (terms.move_label) } }
             }
         }
         div.heading.tight {
@@ -71,7 +71,7 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
                 @if let Some(state) = row.and_then(|row| row.state.as_ref()) { span.tag { (state) } }
                 @if let Some(members) = row.and_then(|row| row.members.as_ref()) { span.tag { (counted(members.len(), "member")) } }
             }
-            ul.places { li { (place_label(place)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period, problem.or(outage).map(String::as_str))) } } }
+            ul.clusters { li { (cluster_label(cluster)) @if let Some(row) = row { (frame.age(row.read_ms, poll.period, problem.or(outage).map(String::as_str))) } } }
         }
         div {
             @if let Some(problem) = problem { p.notice.bad { (problem) } }
@@ -90,13 +90,13 @@ pub(crate) fn page(frame: &Frame<'_>, detail: &Detail, query: &Query) -> Markup 
         div.columns {
             div {
                 (history_card(frame, detail, may_move)) (records::card(detail, may_move))
-                @if let (true, Some(lack)) = (place.is_kafka(), frame.rights.lack) { (lack_card(lack)) }
-                @if let (Some(row), true) = (row, may_trace) { (trace::card(place, key, row, query)) }
+                @if let (true, Some(lack)) = (cluster.is_kafka(), frame.rights.lack) { (lack_card(lack)) }
+                @if let (Some(row), true) = (row, may_trace) { (trace::card(cluster, key, row, query)) }
             }
             div {
-                @if may_move { (move_form(place, key, row, recorded_topics, &with_stuck_lane(detail, query))) }
+                @if may_move { (move_form(cluster, key, row, recorded_topics, &with_stuck_lane(detail, query))) }
                 @if let Some(row) = row { (members_card(row)) }
-                @if let Some(row) = row.filter(|_| may_move && place.is_kafka()) { (deletion_card(place, key, row, query)) }
+                @if let Some(row) = row.filter(|_| may_move && cluster.is_kafka()) { (deletion_card(cluster, key, row, query)) }
             }
         }
         footer {
@@ -116,7 +116,7 @@ fn list_line<'a>(detail: &'a Detail, row: &'a ReaderStatus) -> Line<'a> {
     // Until the check has ended, an empty list of findings does not mean that the reader is well.
     let is_judged = check.is_some() || !detail.findings.is_empty();
     let findings = is_judged.then_some(detail.findings.as_slice());
-    Line::new(detail.key.source, &detail.place, row, check, findings, &detail.poll)
+    Line::new(detail.key.source, &detail.cluster, row, check, findings, &detail.poll)
 }
 
 /// Preselects the lane in which the reader is stuck, unless the query names a lane. A move is most likely
@@ -162,7 +162,7 @@ fn figures(frame: &Frame<'_>, detail: &Detail, line: &Line<'_>) -> Markup {
         dl.figures {
             (figure("Loses records", &loss, &below_loss))
             (figure("Lag", &lag, &html! { "time lag " (words::time_lag(line)) }))
-            @if !detail.place.is_kafka() { (figure("Read per second", &words::read_rate(line), &written)) }
+            @if !detail.cluster.is_kafka() { (figure("Read per second", &words::read_rate(line), &written)) }
             (figure("Catches up", &words::catch_up(line, charted_reads), &html! { "at the recent pace" }))
             (figure("Expires", &words::when(line.expiry, frame.now_ms, "no"), &below_expiry))
         }
@@ -189,7 +189,7 @@ fn findings_card(frame: &Frame<'_>, detail: &Detail, statement: Option<&Statemen
                 }
             }
             (why_not_current(&detail.story))
-            (findings::boxes(frame, &detail.place, Some(&detail.key), &shown))
+            (findings::boxes(frame, &detail.cluster, Some(&detail.key), &shown))
         }
     }
 }
@@ -228,13 +228,13 @@ fn event_item(event: &Event, movable_reader: Option<&Key>) -> Markup {
 
 /// The form that leads to a plan, filled with what the query asks for.
 pub(super) fn move_form(
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     key: &Key,
     row: Option<&ReaderStatus>,
     recorded_topics: &[String],
     query: &Query,
 ) -> Markup {
-    let Some(targets) = place.targets else {
+    let Some(targets) = cluster.targets else {
         return html! {
             section.card {
                 header { h2 { "Move" } }
@@ -247,23 +247,25 @@ pub(super) fn move_form(
     // selected.
     let all_lanes = row.map_or(&[][..], |row| &row.lanes);
     let mut topics: Vec<&str> = Vec::new();
-    if place.is_kafka() {
-        topics.extend(all_lanes.iter().map(|lane| place.topic(&lane.name)));
+    if cluster.is_kafka() {
+        topics.extend(all_lanes.iter().map(|lane| cluster.topic(&lane.name)));
         topics.extend(recorded_topics.iter().map(String::as_str));
         topics.sort_unstable();
         topics.dedup();
     }
 
-    let has_too_many_lanes =
-        place.is_kafka() && query.topic.is_none() && topics.len() != 1 && all_lanes.len() > LANE_OPTIONS_MAX;
+    let has_too_many_lanes = cluster.is_kafka()
+        && query.topic.is_none()
+        && topics.len() != 1
+        && all_lanes.len() > LANE_OPTIONS_MAX;
     let mut lanes: Vec<&str> = Vec::new();
     if !has_too_many_lanes {
-        let chosen_lanes = all_lanes.iter().filter(|lane| query.selects_topic(place.topic(&lane.name)));
+        let chosen_lanes = all_lanes.iter().filter(|lane| query.selects_topic(cluster.topic(&lane.name)));
         lanes.extend(chosen_lanes.map(|lane| lane.name.as_str()));
     }
 
     let selected = query.lane.as_ref().or(query.topic.as_ref());
-    let terms = place.terms();
+    let terms = cluster.terms();
     html! {
         section.card #move {
             header { h2 { (terms.move_label) " " (terms.positions) } }
@@ -283,7 +285,7 @@ pub(super) fn move_form(
                     label { "Only if at" input name="if_at" value=(conditions) readonly; }
                 }
                 button { "Show the plan" }
-                (date_picker(place))
+                (date_picker(cluster))
                 p #targets .soft {
                     (words::with_code(targets)) "."
                     @if lanes.is_empty() && !all_lanes.is_empty() { " For one partition, open its topic first." }
@@ -294,22 +296,22 @@ pub(super) fn move_form(
 }
 
 /// The fields with which the script fills in a target. They have no names, so the form does not send them.
-fn date_picker(place: &WatchedCluster) -> Markup {
+fn date_picker(cluster: &WatchedCluster) -> Markup {
     html! {
         div.picker {
             label { span { "Or pick a time" span data-zone {} } input #picked-time type="datetime-local" step="1"; }
             label { "And go to" select #picked-kind {
-                option value="position@" { "its " (place.terms().positions) " then" }
-                @if place.seeks_times { option value="@" { "records since then (can skip)" } }
+                option value="position@" { "its " (cluster.terms().positions) " then" }
+                @if cluster.seeks_times { option value="@" { "records since then (can skip)" } }
             } }
         }
     }
 }
 
 /// The ways to the plans that delete a Kafka group, or its offsets in one topic.
-fn deletion_card(place: &WatchedCluster, key: &Key, row: &ReaderStatus, query: &Query) -> Markup {
+fn deletion_card(cluster: &WatchedCluster, key: &Key, row: &ReaderStatus, query: &Query) -> Markup {
     let committed = row.lanes.iter().filter(|lane| lane.position.is_some());
-    let mut topics: Vec<&str> = committed.map(|lane| place.topic(&lane.name)).collect();
+    let mut topics: Vec<&str> = committed.map(|lane| cluster.topic(&lane.name)).collect();
     topics.dedup();
     if let Some(opened) = &query.topic {
         topics.retain(|topic| topic == opened);

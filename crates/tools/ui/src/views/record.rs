@@ -21,12 +21,12 @@ pub(crate) struct Opened<'a> {
     pub(crate) read: &'a Result<GroupPeek, Problem>,
 }
 
-pub(crate) fn page(frame: &Frame<'_>, place: &WatchedCluster, opened: &Opened<'_>) -> Markup {
+pub(crate) fn page(frame: &Frame<'_>, cluster: &WatchedCluster, opened: &Opened<'_>) -> Markup {
     let Opened { key, row, lane, offset, read } = *opened;
     let may_skip = frame.rights.allows(Act::Move, &key.cluster, Some(&key.name));
     let table = Table { key, lane, passed: &[], may_skip };
     let content = html! {
-        (change_heading(place, Some(key), &html! { "A record in " (lane) }))
+        (change_heading(cluster, Some(key), &html! { "A record in " (lane) }))
         section.card { (records::form(key, row, lane, offset)) }
         @match read {
             Ok(document) => {

@@ -19,14 +19,19 @@ pub(crate) struct Draft {
     pub(crate) reason: String,
 }
 
-pub(crate) fn form(frame: &Frame<'_>, place: &WatchedCluster, draft: &Draft, error: Option<&str>) -> Markup {
-    let action = Query::for_cluster(&place.name).link("silence");
+pub(crate) fn form(
+    frame: &Frame<'_>,
+    cluster: &WatchedCluster,
+    draft: &Draft,
+    error: Option<&str>,
+) -> Markup {
+    let action = Query::for_cluster(&cluster.name).link("silence");
     let content = html! {
-        (change_heading(place, None, &html! { "Silence findings" }))
+        (change_heading(cluster, None, &html! { "Silence findings" }))
         @if let Some(error) = error { p.notice.bad role="alert" { (error) } }
         form.card.silence method="post" action=(action) {
             label {
-                (place.terms().readers_heading)
+                (cluster.terms().readers_heading)
                 input name="readers" value=(draft.readers) placeholder="payments-*" required autocomplete="off" autocapitalize="none";
             }
             label { "Rule" select name="rule" {

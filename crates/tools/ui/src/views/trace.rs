@@ -13,23 +13,23 @@ use crate::{Problem, Traced};
 const OPTIONS_MAX: usize = 1_000;
 
 /// The box on the page of a group.
-pub(super) fn card(place: &WatchedCluster, key: &Key, row: &ReaderStatus, query: &Query) -> Markup {
+pub(super) fn card(cluster: &WatchedCluster, key: &Key, row: &ReaderStatus, query: &Query) -> Markup {
     // The span of this query is that of the charts, and its lane that of the records.
     let blank = Query { topic: query.topic.clone(), ..Query::default() };
     html! {
         section.card #trace {
             header { h2 { "Did the group get a record?" } }
-            (form(place, key, Some(row), &blank))
+            (form(cluster, key, Some(row), &blank))
         }
     }
 }
 
 /// The form, filled with what the query asks for. It has no default between a key and an offset, because a
 /// number can be either.
-fn form(place: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
+fn form(cluster: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
     let all_lanes = row.iter().flat_map(|row| &row.lanes).map(|lane| lane.name.as_str());
-    let lanes: Vec<&str> = all_lanes.filter(|lane| query.selects_topic(place.topic(lane))).collect();
-    let mut topics: Vec<&str> = lanes.iter().map(|lane| place.topic(lane)).collect();
+    let lanes: Vec<&str> = all_lanes.filter(|lane| query.selects_topic(cluster.topic(lane))).collect();
+    let mut topics: Vec<&str> = lanes.iter().map(|lane| cluster.topic(lane)).collect();
     topics.dedup();
 
     let mut choices: Vec<&str> = topics.into_iter().take(OPTIONS_MAX).collect();
@@ -43,7 +43,7 @@ fn form(place: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: &Q
                 option value="" { "choose…" }
                 @for choice in choices {
                     option value=(choice) selected[chosen == Some(choice)] {
-                        @if place.topic(choice) == choice { "a key in " } @else { "an offset in " } (choice)
+                        @if cluster.topic(choice) == choice { "a key in " } @else { "an offset in " } (choice)
                     }
                 }
             } }
@@ -59,15 +59,15 @@ fn form(place: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: &Q
 /// The view with the answer.
 pub(crate) fn page(
     frame: &Frame<'_>,
-    place: &WatchedCluster,
+    cluster: &WatchedCluster,
     key: &Key,
     row: Option<&ReaderStatus>,
     query: &Query,
     traced: &Result<Traced, Problem>,
 ) -> Markup {
     let content = html! {
-        (change_heading(place, Some(key), &html! { "Did " (words::name(&key.name)) " get this record?" }))
-        section.card { (form(place, key, row, query)) }
+        (change_heading(cluster, Some(key), &html! { "Did " (words::name(&key.name)) " get this record?" }))
+        section.card { (form(cluster, key, row, query)) }
         @match traced {
             Ok(traced) => (answers(traced)),
             Err(problem) => p.notice.bad role="alert" { (words::sentence(&problem.message)) "." },

@@ -20,7 +20,7 @@ use crate::model::{Checks, Lane, Point, ReaderStatus, Severity, Statuses, When};
 use crate::notify::alerts;
 use crate::notify::end_detector::EndDetector;
 use crate::notify::tracker::{self, Timing, Tracker};
-use crate::tests::{board, place, row, seen};
+use crate::tests::{board, cluster, row, seen};
 
 /// The defaults of a webhook.
 const TIMING: Timing = Timing { begin_after_ms: 30_000, end_after_ms: 300_000 };
@@ -136,7 +136,7 @@ impl Watcher {
         } else {
             statuses.rows = readers.iter().map(status).collect();
         }
-        board(place(), seen(statuses, now_ms), seen(Checks::default(), now_ms))
+        board(cluster(), seen(statuses, now_ms), seen(Checks::default(), now_ms))
     }
 
     /// What the page, the webhook and the metrics have now.
