@@ -27,6 +27,10 @@ const SAME_RATE_SHARE: f64 = 0.05;
 const HOT_CAUSE: &str = "one partition is hot, and more consumers will not help, because only one reads it: \
     find the hot key or its producer, and spread those records";
 
+/// Rates outlast a consumer that has stopped, and one that uses `assign()` is no member.
+const NO_MEMBER_CAUSE: &str =
+    "no consumer runs, or it uses assign() and is behind: `milepost group watch` tells which";
+
 /// Writes a rate with about two digits.
 pub(crate) fn figure(rate: f64) -> String {
     let scale = match rate {
@@ -159,7 +163,7 @@ fn without_rates(scene: &Scene<'_>, lane: Lane<'_>, draft: &mut Draft) {
     }
     let scaling = scaling(scene, lane);
     let cause = if scene.observation.presence == Presence::Gone {
-        "no consumer runs, or it uses assign() and is slow: `milepost group watch` tells which".to_owned()
+        NO_MEMBER_CAUSE.to_owned()
     } else if scene.moved_ms(lane).is_some() {
         format!("the consumers are too slow, unless the lag shrinks in `milepost group watch`; {scaling}")
     } else {
@@ -202,6 +206,11 @@ fn outlook(scene: &Scene<'_>, lane: Lane<'_>, total: Rates, catch_up_ms: Option<
         let cause =
             "the consumers have stopped or hang, or commit rarely: check that they run, and read their logs";
         draft.cause(Weight::Fitting, cause);
+        return;
+    }
+
+    if scene.observation.presence == Presence::Gone {
+        draft.cause(Weight::Fitting, NO_MEMBER_CAUSE);
         return;
     }
 

@@ -55,6 +55,29 @@ fn the_past_shows_what_has_changed_without_a_watcher_or_a_warning() {
 }
 
 #[test]
+fn a_headline_about_rates_is_marked_and_never_reads_more_than_all() {
+    let mut service = ten_minutes_after(1, 1, |service| service.set_all(250, 10));
+    assert!(service.state_afresh(|_| {}).is_headline_about_rates);
+    assert!(!stalled().state_afresh(|_| {}).is_headline_about_rates);
+
+    service.set_all(10, 20);
+    service.run(HOUR_MS);
+    let headline = service.state_afresh(|_| {}).headline;
+    assert_eq!(headline, "the group reads 2 records a second in orders, and 1 arrive");
+}
+
+#[test]
+fn a_group_without_members_has_no_slow_consumers() {
+    let mut service = ten_minutes_after(1, 1, |service| service.set_all(250, 80));
+    service.members.clear();
+    for _ in 0..6 {
+        service.run(STEP_MS);
+        let statement = service.state_afresh(|_| {});
+        assert!(!statement.causes.concat().contains("too slow"), "{statement:#?}");
+    }
+}
+
+#[test]
 fn the_pause_of_a_slow_batch_is_no_standstill() {
     let mut service = Service::new(1, 1);
     for _ in 0..3 {

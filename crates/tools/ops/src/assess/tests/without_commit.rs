@@ -6,6 +6,7 @@ use super::*;
 fn an_added_partition_without_a_commit_is_stuck_and_loses_records() {
     let mut group = Group { partitions: 2, uncommitted_from: 4, ..Group::prompt("billing") };
     assert_eq!(group.read_for(10 * MINUTE_MS), [("stuck", Severity::Warning, 5)]);
+    assert!(group.last[0].message.contains("an unknown offset without a commit"), "{:?}", group.last);
     group.start = 100;
     assert_eq!(group.read_for(MINUTE_MS), [("below-log-start", Severity::Critical, 0)]);
 }
