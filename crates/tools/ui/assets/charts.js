@@ -196,8 +196,9 @@ function fittedApart(names, width) {
 function rowLabels(names, width) {
   const numbers = names.map((name) => /:\d+$/.exec(name)?.[0] ?? "");
   const topics = names.map((name, index) => name.slice(0, name.length - numbers[index].length));
-  const room = width - largest([numbers.map((number) => number.length)]) * CHARACTER_WIDTH;
-  return fittedApart(topics, Math.max(room, 5 * CHARACTER_WIDTH)).map((label, index) => label + numbers[index]);
+  // A label may begin with a further ellipsis.
+  const room = width - (largest([numbers.map((number) => number.length)]) + 1) * CHARACTER_WIDTH;
+  return fittedApart(topics, Math.max(room, 6 * CHARACTER_WIDTH)).map((label, index) => label + numbers[index]);
 }
 
 /** @param {Element} parent @param {string} tag @param {Record<string, string | number>} attributes */
