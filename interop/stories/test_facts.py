@@ -245,7 +245,7 @@ def the_web_ui_states_the_facts_and_draws_the_past_at_once(incidents):
     def page(route: str, holds: str) -> str:
         return str(wait_until(lambda: re.search(holds, text := html.unescape(ui.request(f"GET {route}")[1])) and text, holds, 1))
 
-    slow = page("/reader?name=app-slow", r"The group reads [\d.]+ of [\d.]+ records a second in app-slow")
+    slow = page("/reader?name=app-slow", r"The group reads [\d.]+ records a second, and [\d.]+ arrive \(\w+ average\)")
     assert "Causes that fit" in slow
     times, written = (re.findall(f'data-{name}="([^"]*)"', slow)[0].split(",") for name in ("times", "written"))
     earlier = [float(rate) for time_ms, rate in zip(times, written, strict=True) if rate and int(time_ms) < started_ms]

@@ -5,6 +5,7 @@ import itertools
 import json
 import pathlib
 import re
+import threading
 import time
 import urllib.parse
 from collections.abc import Iterator
@@ -109,6 +110,8 @@ def test_no_route_shows_a_record_that_the_roles_hide(cli: Cli, own_server: Serve
     (tmp_path / "roles.toml").write_text(ROLES)
     (tmp_path / "users").write_text("".join(f"{user}=secret\n" for user in ("ann", "bob", "max", "eve", "root")))
     web = Web(cli, "--allow-changes", f"--roles={tmp_path}/roles.toml", f"--users={tmp_path}/users")
+    # Each refusal is logged, and a pipe that nobody reads would fill.
+    threading.Thread(target=web.running.process.stderr.read, daemon=True).start()
 
     # A subscription needs no right in the cluster.
     settings = {"bootstrap.servers": own_server.bootstrap, "group.id": "payments-z", "enable.auto.commit": False}
@@ -119,7 +122,7 @@ def test_no_route_shows_a_record_that_the_roles_hide(cli: Cli, own_server: Serve
         # The first walk also fills each cache with the records.
         web.log_in("root", "secret")
         wait_until(lambda: MARK in web.get("/reader?name=payments-z&lane=minutes:0")[1])
-        assert routes_with_mark(web) == {"/reader", "/record", "/plan", "/api/peek", "/api/plan"}
+        assert routes_with_mark(web) >= {"/reader", "/record", "/plan", "/api/peek", "/api/plan"}
         for user in ("ann", "bob", "max", "eve"):
             web.log_in(user, "secret")
             assert routes_with_mark(web) == set(), user

@@ -263,7 +263,7 @@ def test_a_repair_from_the_chart_covers_the_partitions_without_a_commit(page, cl
     # A second repair keeps the offsets that the first one has added.
     page.goto(f"{url}/plan?name=billing&to=position@{second}000")
     expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*0"))
-    assert "deletes" not in page.locator(".steps").inner_text()
+    assert page.locator(".steps", has_text="deletes").count() == 0
     assert read_until(server, "unread", "latest") == ["unread"]
 
 
@@ -337,6 +337,8 @@ def test_a_plan_that_deletes_an_offset_does_not_promise_to_skip_nothing(page, cl
     expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*0"))
     apply(page)
     page.goto(f"{plan}&to=position@{before_ms}")
+    expect(page.get_by_role("link", name="Begin there at the start")).to_be_visible()
+    page.goto(f"{plan}&delete=offsets&lane=refunds")
     assert "deletes" in page.locator(".steps").inner_text()
     expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*unknown"))
 

@@ -151,7 +151,8 @@ def test_a_live_change_shows_its_progress_and_its_undo_outlasts_a_restart(
     def start() -> Web:
         web = Web(cli, "--allow-changes", f"--users={tmp_path}/users", f"--roles={tmp_path}/roles.toml")
         web.log_in("ann", "secret")
-        page.context.set_extra_http_headers(web.identity)
+        name, value = web.identity["Cookie"].split("=")
+        page.context.add_cookies([{"name": name, "value": value, "url": f"http://{web.host}"}])
         return web
 
     (tmp_path / "users").write_text("ann=secret\n")
@@ -209,7 +210,7 @@ def test_an_acknowledgement_covers_only_its_form_and_says_that_it_is_final(cli: 
         assert "This is final" in form and "seven days" not in form and "skipped" not in form, form
         [told] = wait_until(lambda: [alert for alert in receiver.alerts("/all", "lost-offsets") if alert["status"] != "begins"])
         assert told["acknowledged"]["reason"] == "retired <b>"
-    wait_until(lambda: "by the page: retired &lt;b&gt;" in web.get("/reader?name=billing")[1])
+    wait_until(lambda: re.search("acknowledged</span> by [^<]*: retired &lt;b&gt;", web.get("/reader?name=billing")[1]), pause_seconds=0.2)
 
     commit(server, "billing", "orders", 80)
     found = cli.run("doctor", "billing", "--format", "json").out
@@ -266,7 +267,7 @@ def test_the_way_back_keeps_the_filter_the_order_and_the_scroll_position(page: P
     page.goto(serve(cli) + "/?sort=name")
     page.get_by_label("Filter", exact=True).fill("app")
     expect(page.locator("tbody tr")).to_have_count(60)
-    for go_back in (lambda: page.keyboard.press("Escape"), button(page, "Overview").click):
+    for go_back in (lambda: page.keyboard.press("Escape"), page.locator("#up").click):
         button(page, "app-50").scroll_into_view_if_needed()
         position = page.evaluate("scrollY")
         button(page, "app-50").click()
@@ -286,7 +287,7 @@ def test_small_screens_lose_nothing(page: Page, cli: Cli, server: Server) -> Non
             for part in parts:
                 expect(page.locator(part).first).to_be_visible()
             # The charts follow a new width in the next frames.
-            page.wait_for_function("document.documentElement.scrollWidth <= innerWidth")
+            wait_until(lambda: page.evaluate("document.documentElement.scrollWidth <= innerWidth"), f"{view} does not fit")
             if folder := os.environ.get("SCREENSHOTS"):
                 page.screenshot(path=f"{folder}/{view}-{width}.png", full_page=True)
             labels = page.locator("#plot .row .name").all_text_contents()
