@@ -84,7 +84,8 @@ impl Findings {
         Some(&check.findings)
     }
 
-    /// Returns the findings about the cluster, which have no name, and then those of each reader that has any.
+    /// Returns the findings about the cluster, which have no name, and then those of each reader that has
+    /// any.
     pub(crate) fn all(&self) -> impl Iterator<Item = (Option<&str>, &[Finding])> {
         let general = std::iter::once((None, self.general.as_slice()));
         let merged =
@@ -98,8 +99,8 @@ impl Findings {
         general.chain(merged).chain(only_checked)
     }
 
-    /// Dates each finding about the cluster that has no start: it holds since the earlier list had a finding of
-    /// its rule, or else since now.
+    /// Dates each finding about the cluster that has no start: it holds since the earlier list had a finding
+    /// of its rule, or else since now.
     pub(crate) fn continue_from(&mut self, earlier: &Self, now_ms: i64) {
         for finding in self.general.iter_mut().filter(|finding| finding.since_ms.is_none()) {
             let predecessor = earlier.general.iter().find(|earlier| earlier.rule == finding.rule);

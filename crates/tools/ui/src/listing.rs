@@ -126,8 +126,8 @@ pub(crate) struct Listing<'a> {
     pub(crate) lines: Vec<Line<'a>>,
 }
 
-/// What a query and a person's rights say about all readers of a cluster, so that it need not be asked for each
-/// reader.
+/// What a query and a person's rights say about all readers of a cluster, so that it need not be asked for
+/// each reader.
 struct ClusterFilter {
     is_chosen: bool,
     may_look_at_all: bool,

@@ -93,8 +93,8 @@ impl Source for Metrics {
     }
 }
 
-/// The page is ready once the first poll of any cluster has ended, even in a failure: people need the page most
-/// while a cluster is away.
+/// The page is ready once the first poll of any cluster has ended, even in a failure: people need the page
+/// most while a cluster is away.
 pub(crate) fn readiness(collector: &Collector) -> Health {
     let has_ended_a_poll = |board: &Board| board.poll.value.is_some() || board.poll.problem.is_some();
     if collector.peek().iter().any(has_ended_a_poll) {

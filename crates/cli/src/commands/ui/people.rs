@@ -55,8 +55,8 @@ pub(super) struct PeopleFlags {
     proxy_secret: Option<PathBuf>,
     /// The roles in this file say who may look, see records and move
     ///
-    /// With --roles, a person who has no role cannot view records or change anything, and sees no group if any
-    /// role limits `look`. With --users or --user-header, only a role lets people view records.
+    /// With --roles, a person who has no role cannot view records or change anything, and sees no group if
+    /// any role limits `look`. With --users or --user-header, only a role lets people view records.
     #[arg(long, value_name = "FILE", help_heading = SECURITY, hide_short_help = true)]
     roles: Option<PathBuf>,
 }

@@ -53,7 +53,6 @@ mod tests {
 
     use super::RULE;
     use crate::facts::{Log, PartitionFacts};
-    use crate::finding::Fix;
     use crate::testing::{findings, partition, well};
 
     #[test]

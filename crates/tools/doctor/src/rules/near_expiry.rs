@@ -125,7 +125,7 @@ mod tests {
             RULE.find(&facts).remove(0).fix
         };
         let command = Command::new("group reset", &["g", "+0"]).flag("--keep-metadata").flag("--all-topics");
-        let again = Fix::from(moves::renew("g"));
+        let again = Fix::from(crate::moves::renew("g"));
         assert_eq!(again.command(), Some(command.flag("--renew")));
         assert_eq!(fix(GroupKind::OffsetsOnly), again);
         assert_eq!(fix(GroupKind::Consumer), again);

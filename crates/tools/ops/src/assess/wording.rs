@@ -45,7 +45,8 @@ pub(super) fn time_of_day(time_ms: i64, now_ms: i64) -> String {
 pub(super) fn position_in_words(lane: &LaneObservation<'_>) -> String {
     match (lane.position.and_then(|position| position.text), lane.number()) {
         (Some(text), _) => format!("position {text}"),
-        // The number is only where the log ended at the first look, and the consumer may be anywhere before it.
+        // The number is only where the log ended at the first look, and the consumer may be anywhere before
+        // it.
         (None, Some(_)) if lane.is_uncommitted => "an unknown offset without a commit".to_owned(),
         (None, Some(number)) => format!("offset {number}"),
         (None, None) => "its position".to_owned(),

@@ -34,7 +34,8 @@ pub(super) fn store_in_history(
         LOST_OFFSETS => accept(Accepts::LostOffsets, &[]),
         OVERWRITTEN_MOVE => accept(Accepts::OverwrittenMoves, &lanes),
         _ => {
-            // A finding about new partitions names a topic. The other findings of its rule name one partition.
+            // A finding about new partitions names a topic. The other findings of its rule name one
+            // partition.
             lanes.retain(|lane| lane.partitions.is_empty());
             if rule != UNCERTAIN_START.id || lanes.is_empty() {
                 return Ok(Vec::new());

@@ -1,7 +1,7 @@
 //! Sorts the results of a watcher's check by reader.
 //!
-//! A *cluster* is a Kafka cluster or another server of the page, and a *pipeline* is all addresses of one profile.
-//! A *gap* is something that the check could not see.
+//! A *cluster* is a Kafka cluster or another server of the page, and a *pipeline* is all addresses of one
+//! profile. A *gap* is something that the check could not see.
 
 use std::collections::BTreeSet;
 
@@ -80,7 +80,8 @@ fn convert_skip(skip: &doctor::SkipFacts) -> Skip {
     }
 }
 
-/// Picks the results about one cluster from a check of a whole pipeline. `base` is the address of the cluster.
+/// Picks the results about one cluster from a check of a whole pipeline. `base` is the address of the
+/// cluster.
 pub(super) fn results_for_address(checked: &Checked, base: &Address) -> Checks {
     let Examined { readers, found, flags, .. } = &checked.examined;
     let concerns_cluster = |address: &Address| address.is_within(base) || base.is_within(address);

@@ -31,8 +31,8 @@ fn is_valid(name: &str) -> bool {
 /// Names the clusters of one profile. If `has_brokers` is set, the first cluster is the profile's own Kafka
 /// cluster.
 ///
-/// The Kafka cluster, or a profile's only address, gets the name of the profile. The only server of another system
-/// gets `PROFILE-SYSTEM`. All other clusters keep their address as their name.
+/// The Kafka cluster, or a profile's only address, gets the name of the profile. The only server of another
+/// system gets `PROFILE-SYSTEM`. All other clusters keep their address as their name.
 pub(super) fn name_after_profile(profile: &str, clusters: &mut [WatchedCluster], has_brokers: bool) {
     let systems: Vec<&str> = clusters.iter().map(|cluster| cluster.system).collect();
     for (index, cluster) in clusters.iter_mut().enumerate() {

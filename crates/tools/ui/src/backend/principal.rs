@@ -1,5 +1,5 @@
-//! Reads and changes the clusters of a page with the rights of one principal: the profile's login, or that of a
-//! person.
+//! Reads and changes the clusters of a page with the rights of one principal: the profile's login, or that of
+//! a person.
 //!
 //! A *cluster* is a Kafka cluster or another server of the page. A *poll* reads its positions, and a *check*
 //! applies the rules of `doctor`. *Marks* are acknowledgements and silences.
@@ -55,8 +55,8 @@ pub(super) struct Principal {
     setup: Arc<Setup>,
     /// The login of a person, or `None` for the login of the profile.
     login: Option<Login>,
-    /// The state of each cluster, in the order of [`Setup::clusters`]. An argument `source` is an index into this
-    /// list.
+    /// The state of each cluster, in the order of [`Setup::clusters`]. An argument `source` is an index into
+    /// this list.
     clusters: Vec<ClusterState>,
     /// The last check of each pipeline, in the order of [`Setup::pipelines`].
     pipeline_checks: Vec<Mutex<LastCheck>>,
@@ -241,8 +241,8 @@ impl Principal {
         Ok(watcher.with_monitor(|monitor| monitor.add_surroundings(&group.group, around)))
     }
 
-    /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the cluster with the
-    /// index `source` whose findings are proven to be gone.
+    /// Reads the marks (acknowledgements and silences) again. Ends each acknowledgement in the cluster with
+    /// the index `source` whose findings are proven to be gone.
     fn reload_marks(&self, source: usize, checks: &Checks) {
         let shows_one_group = matches!(self.setup.origins[source], Origin::Kafka { group: Some(_), .. });
         // The cluster may hide groups from a person's own login.

@@ -1,8 +1,8 @@
 //! The clusters and servers that a page shows. They are fixed at the start, so no request can lead the page
 //! to another server or file.
 //!
-//! Each of them is a *cluster*, and an argument `source` is the index of one. A *pipeline* is all addresses of
-//! one profile.
+//! Each of them is a *cluster*, and an argument `source` is the index of one. A *pipeline* is all addresses
+//! of one profile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -182,8 +182,8 @@ impl StoredMarks {
     }
 }
 
-/// Returns the marks that have not ended, and deletes the files of the others. `convert` also gets the name and
-/// the version of the file. Whatever fails is added to `errors`, and a mark stays if its file does.
+/// Returns the marks that have not ended, and deletes the files of the others. `convert` also gets the name
+/// and the version of the file. Whatever fails is added to `errors`, and a mark stays if its file does.
 fn read_and_prune<S: DeserializeOwned, T>(
     files: &Result<Files, Error>,
     convert: impl Fn(S, String, u32) -> T,

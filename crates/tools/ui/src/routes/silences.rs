@@ -68,8 +68,8 @@ fn collect_overview<'b>(visit: &Visit<'_>, boards: &'b [Board]) -> Overview<'b> 
     overview
 }
 
-/// Returns the silences that the person may see whole, and of the others the parts that concern something which
-/// the person sees. So each silenced finding leads to its silence.
+/// Returns the silences that the person may see whole, and of the others the parts that concern something
+/// which the person sees. So each silenced finding leads to its silence.
 fn visible_silences<'b>(visit: &Visit<'_>, board: &'b Board) -> Vec<ShownSilence<'b>> {
     let rights = &visit.frame.rights;
     let cluster = &board.cluster.name;

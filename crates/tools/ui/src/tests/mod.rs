@@ -179,7 +179,8 @@ impl Backend for Counting {
         Ok(crate::Traced { document, notes: Vec::new() })
     }
 
-    /// The target `latest` has two warnings that need consent, and the notes say whether a snapshot is granted.
+    /// The target `latest` has two warnings that need consent, and the notes say whether a snapshot is
+    /// granted.
     fn plan(&self, _: &Key, request: &ChangeRequest, grant: &Grant) -> (Change, Option<Apply>) {
         self.privileged.fetch_add(1, Ordering::SeqCst);
         let mut change = Change::default();

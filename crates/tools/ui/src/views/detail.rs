@@ -46,8 +46,9 @@ impl Detail {
         self.poll.value.as_ref()?.row(&self.key.name)
     }
 
-    /// Returns a key that sorts the lanes with the worst first. A lane with a warning, and then one that stands
-    /// still, comes before any forecast, because the forecasts of a quiet lane change with each record.
+    /// Returns a key that sorts the lanes with the worst first. A lane with a warning, and then one that
+    /// stands still, comes before any forecast, because the forecasts of a quiet lane change with each
+    /// record.
     pub(super) fn lane_rank(&self) -> impl Fn(&Lane) -> LaneRank {
         let warnings = self.findings.iter().filter(|finding| finding.is_serious() && finding.rule != SKIPPED);
         let warned: BTreeSet<&str> = warnings.clone().filter_map(|finding| finding.lane.as_deref()).collect();

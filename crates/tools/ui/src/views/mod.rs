@@ -138,8 +138,8 @@ impl Frame<'_> {
         self.allows_changes && self.rights.may_move_any()
     }
 
-    /// Whether the person may acknowledge the findings of a rule about a reader, or without a reader about the
-    /// cluster. For a skip, the cluster checks who acknowledges it.
+    /// Whether the person may acknowledge the findings of a rule about a reader, or without a reader about
+    /// the cluster. For a skip, the cluster checks who acknowledges it.
     fn may_acknowledge(&self, cluster: &str, reader: Option<&str>, rule: &str) -> bool {
         self.allows_changes
             && (self.may_mark || rule == SKIPPED)
@@ -151,8 +151,8 @@ impl Frame<'_> {
         self.allows_changes && self.may_mark && self.rights.allows_matching(Act::Move, cluster, readers)
     }
 
-    /// Says "live", or how old the values are if a read has failed since, or if they are older than polls with
-    /// this period explain.
+    /// Says "live", or how old the values are if a read has failed since, or if they are older than polls
+    /// with this period explain.
     fn age(&self, read_ms: i64, period: Duration, problem: Option<&str>) -> Markup {
         let age_ms = self.now_ms - read_ms;
         let usual_age = (period * 2).min(self.interval * 2 + LIVE_MAX);

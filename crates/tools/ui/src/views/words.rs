@@ -232,8 +232,8 @@ pub(super) fn records_without_position(lane: &Lane) -> u64 {
     }
 }
 
-/// Shows the lag of a whole reader. If it lacks only the lanes without a position, their records give the lag an
-/// upper bound.
+/// Shows the lag of a whole reader. If it lacks only the lanes without a position, their records give the lag
+/// an upper bound.
 pub(crate) fn reader_lag(row: &ReaderStatus) -> Markup {
     let uncommitted = row.lanes.iter().map(records_without_position).fold(0, u64::saturating_add);
     let is_bounded = |lane: &Lane| {

@@ -12,7 +12,8 @@ const FACTS_IN_MESSAGE_MAX: usize = 4;
 pub struct Statement {
     /// One short sentence.
     pub headline: String,
-    /// Whether the headline only compares reads with writes. A view with rates of its own states those instead.
+    /// Whether the headline only compares reads with writes. A view with rates of its own states those
+    /// instead.
     #[serde(skip)]
     pub is_headline_about_rates: bool,
     /// What was measured, or what the cluster has said. The most telling fact comes first.
