@@ -208,7 +208,7 @@ impl Site {
             self.log
                 .event("refused", &[("user", visit.frame.user), ("path", Some(path)), ("why", Some(&why))]);
         }
-        self.refuse(request, &visit.frame, Refusal(status, why), visit.way_back(request))
+        self.refuse(request, &visit.frame, Refusal(status, why), visit.way_back(request).as_ref())
     }
 
     /// Answers `/readyz`. A page that polls only for its visitors has nothing to wait for.
@@ -256,13 +256,13 @@ impl Site {
         request: &Request<Bytes>,
         frame: &Frame<'_>,
         Refusal(status, why): Refusal,
-        way_on: Option<Link>,
+        way_on: Option<&Link>,
     ) -> Response {
         if request.uri().path().starts_with("/api/") {
             return as_json(status, &json!({ "error": why }));
         }
         if status != StatusCode::UNAUTHORIZED {
-            return self.html(status, views::refusal(frame, &why, way_on.as_ref()));
+            return self.html(status, views::refusal(frame, &why, way_on));
         }
 
         // The login ends with a redirect, which can repeat only a GET.

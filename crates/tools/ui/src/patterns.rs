@@ -73,7 +73,7 @@ impl Patterns {
         while let Some(letter) = letters.next() {
             match letter {
                 '\\' => {
-                    pattern.push(letters.next_if(|next| matches!(next, ',' | '!' | '\\')).unwrap_or('\\'))
+                    pattern.push(letters.next_if(|next| matches!(next, ',' | '!' | '\\')).unwrap_or('\\'));
                 }
                 ',' => list.add(&std::mem::take(&mut pattern), std::mem::take(&mut is_exclusion)),
                 '!' if !is_exclusion && pattern.trim().is_empty() => is_exclusion = true,

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use milepost_client::Cluster;
 use milepost_history::{Acknowledgement, EventKind, Evidence, GapReason, History, Tier, Took};
+use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
-use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::{Offset, Timestamp};
 use milepost_ops::assess::Surroundings;
 use milepost_ops::documents::rebalances::RebalanceSeries;
@@ -20,7 +20,7 @@ use milepost_ops::recorded::tracks::Recorded;
 use milepost_ops::recorded::{self, HistoryOrigin, OffsetsLog, Wanted, readers};
 use milepost_positions::Address;
 
-use super::setup::Subject;
+use super::setup::{Subject, visible_group};
 use super::traces;
 use crate::Problem;
 use crate::charts::{Charts, Jump, Period, PolledLane, Polls, Recording, Samples};
@@ -40,16 +40,6 @@ const EVENTS_MAX: usize = 100;
 /// The most events that are read from the history. It exceeds [`EVENTS_MAX`], because many may be folded into
 /// one.
 const UNFOLDED_EVENTS_MAX: usize = 5_000;
-
-/// Returns the facts of a group, or an error if the cluster does not show the group to this login.
-/// No ACL guards a kept history, so this check must come before any use of one.
-pub(super) fn visible_group(cluster: &mut Cluster, name: &str) -> Result<GroupFacts, Problem> {
-    let group = gather::group(cluster, name)?;
-    if let Some(why) = group.unknown {
-        return Err(why.into());
-    }
-    Ok(group)
-}
 
 /// Reads the story of a Kafka group. `polls` returns the web UI's own samples, `check` runs `doctor` on the
 /// group, and `look` looks around it.

@@ -26,7 +26,7 @@ use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject};
+use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject, visible_group};
 use super::trails::Trails;
 use super::{acknowledgements, changes, checks, documents, past, records, traces};
 use crate::charts::Recording;
@@ -130,8 +130,7 @@ impl Principal {
             return problem;
         }
         // If this read fails too, the first problem is the one to report.
-        let group =
-            self.connect(key.source).and_then(|mut cluster| past::visible_group(&mut cluster, &key.name));
+        let group = self.connect(key.source).and_then(|mut cluster| visible_group(&mut cluster, &key.name));
         let Ok(group) = group else { return problem };
 
         let filter = lane.and_then(|lane| lane.parse::<TopicFilter>().ok());
@@ -148,7 +147,7 @@ impl Principal {
         let subject = self.subject(key)?;
         let has_own_login = self.login.is_some();
         if subject.is_group() && has_own_login {
-            past::visible_group(&mut self.connect(key.source)?, &key.name)?;
+            visible_group(&mut self.connect(key.source)?, &key.name)?;
         }
         Ok(subject)
     }
@@ -426,7 +425,7 @@ impl Backend for Principal {
         if !subject.is_group() {
             return Err(Problem::invalid("only the records of a Kafka group can be traced"));
         }
-        let group = past::visible_group(&mut self.connect(key.source)?, &key.name)?;
+        let group = visible_group(&mut self.connect(key.source)?, &key.name)?;
         traces::trace(&group, &subject, permit, search)
     }
 

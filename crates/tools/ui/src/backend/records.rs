@@ -7,8 +7,7 @@ use milepost_model::Offset;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::inspect::peek;
 
-use super::past::visible_group;
-use super::setup::Subject;
+use super::setup::{Subject, visible_group};
 use crate::{Cause, Excerpt, Problem, RecordPermit};
 
 /// The most bytes of keys and values that the page keeps for one view.

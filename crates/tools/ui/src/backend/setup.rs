@@ -9,8 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use milepost_client::{Clock, Login};
+use milepost_client::{Clock, Cluster, Login};
 use milepost_kafka_admin::history::kept::Location;
+use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_ops::addresses::{self, is_kafka};
 use milepost_ops::doctor::FixFlags;
 use milepost_ops::monitor::{Memory, Owner};
@@ -26,9 +27,9 @@ use milepost_systems::{Moves, System, kafka};
 
 use super::names;
 use super::stored_marks::StoredMarks;
-use crate::Log;
 use crate::collector::slow_interval;
 use crate::model::WatchedCluster;
+use crate::{Log, Problem};
 
 /// The default of `--timeout` for polls. It is short because the next poll tries again.
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -468,6 +469,16 @@ impl Subject {
     pub(super) const fn is_group(&self) -> bool {
         self.address.is_none()
     }
+}
+
+/// Returns the facts of a group, or an error if the cluster does not show the group to this login.
+/// No ACL guards a kept history, so this check must come before any use of one.
+pub(super) fn visible_group(cluster: &mut Cluster, name: &str) -> Result<GroupFacts, Problem> {
+    let group = gather::group(cluster, name)?;
+    if let Some(why) = group.unknown {
+        return Err(why.into());
+    }
+    Ok(group)
 }
 
 #[cfg(test)]

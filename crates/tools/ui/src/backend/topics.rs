@@ -13,8 +13,7 @@ use milepost_model::Timestamp;
 use milepost_ops::Session;
 use milepost_ops::recorded::{self, OffsetsLog, Wanted};
 
-use super::past::visible_group;
-use super::setup::Subject;
+use super::setup::{Subject, visible_group};
 use crate::people::committed_topics;
 use crate::{ChangeRequest, Problem, Reach};
 
