@@ -46,16 +46,17 @@ def bytes_or_none(value):
     return varint(-1) if value is None else varint(len(value)) + value
 
 
-def record(index, value, key=None):
-    body = b"\0" + varint(0) + varint(index) + bytes_or_none(key) + bytes_or_none(value) + varint(0)
+def record(index, value, key=None, headers=()):
+    body = b"\0" + varint(0) + varint(index) + bytes_or_none(key) + bytes_or_none(value) + varint(len(headers))
+    body += b"".join(bytes_or_none(name) + bytes_or_none(content) for name, content in headers)
     return varint(len(body)) + body
 
 
-def batch(values, producer=(-1, -1), base_sequence=-1, timestamp=None, keys=None, attributes=0):
+def batch(values, producer=(-1, -1), base_sequence=-1, timestamp=None, keys=None, attributes=0, headers=()):
     """One uncompressed batch of the given values, of now unless it is said when: old records are not kept."""
     timestamp = int(time.time() * 1000) if timestamp is None else timestamp
     keys = keys or [None] * len(values)
-    records = b"".join(record(index, value, key) for index, (value, key) in enumerate(zip(values, keys)))
+    records = b"".join(record(index, value, key, headers) for index, (value, key) in enumerate(zip(values, keys)))
     producer_id, producer_epoch = producer
     covered = struct.pack(
         ">hiqqqhii",

@@ -6,7 +6,6 @@ import json
 import pathlib
 import re
 import threading
-import time
 import urllib.parse
 from collections.abc import Iterator
 from typing import Any
@@ -30,6 +29,8 @@ pytestmark = [pytest.mark.skipif(not CHROMIUM, reason="no Chromium on this machi
 
 ROUTER = pathlib.Path(__file__).parents[2] / "crates" / "tools" / "ui" / "src" / "routes" / "mod.rs"
 MARK = "merger-with-acme"
+# A trace shows no part of a record, but tells that the record, or its key, exists.
+TRACED = 'traced"><header><h2>minutes:'
 ROLES = """
 [roles.payments]
 users = ["ann"]
@@ -79,7 +80,7 @@ def kafka(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory)
 
 def routes() -> list[str]:
     """Returns the paths in the source of the router, so that no new one escapes the walk."""
-    paths = sorted(set(re.findall(r'"(/[a-z/]*)" =>', ROUTER.read_text())))
+    paths = sorted(set(re.findall(r'"(/[^"]*)" =>', ROUTER.read_text())))
     assert {"/", "/record", "/apply", "/api/peek"} <= set(paths)
     return paths
 
@@ -94,7 +95,7 @@ def routes_with_mark(web: Web) -> set[str]:
         answers = [web.get(url)[1]]
         status, answer = web.post(url, **question)
         answers.append(web.get("/" + web.headers["Location"].removeprefix("./"))[1] if status == 303 else answer)
-        if any(MARK in answer for answer in answers):
+        if any(MARK in answer or TRACED in answer for answer in answers):
             leaking.add(path)
     return leaking
 
@@ -103,7 +104,9 @@ def test_no_route_shows_a_record_that_the_roles_hide(cli: Cli, own_server: Serve
     with own_server.connect() as connection:
         team.fill(connection, "payments-in", 1, 10)
         wire.create_topic(connection, "minutes")
-        marked = batches.batch([MARK.encode()] * 5, keys=[b"key"] * 5, timestamp=int(time.time() * 1000))
+        mark = MARK.encode()
+        # A view repeats the key that a person searches for, so that key has no mark.
+        marked = batches.batch([mark] * 5, keys=[mark] * 4 + [b"key"], headers=[(mark, mark)])
         assert wire.produce(connection, "minutes", 0, marked)[0] == wire.NO_ERROR
         team.commit(connection, "payments-z", {("payments-in", 0): 4})
         team.commit(connection, "board", {("minutes", 0): 1})
@@ -122,16 +125,19 @@ def test_no_route_shows_a_record_that_the_roles_hide(cli: Cli, own_server: Serve
         # The first walk also fills each cache with the records.
         web.log_in("root", "secret")
         wait_until(lambda: MARK in web.get("/reader?name=payments-z&lane=minutes:0")[1])
-        assert routes_with_mark(web) >= {"/reader", "/record", "/plan", "/api/peek", "/api/plan"}
+        assert routes_with_mark(web) >= {"/reader", "/record", "/trace", "/plan", "/api/peek", "/api/plan"}
         for user in ("ann", "bob", "max", "eve"):
             web.log_in(user, "secret")
             assert routes_with_mark(web) == set(), user
 
         web.log_in("ann", "secret")
         assert "record 4" in web.get("/api/peek?name=payments-z")[1]
-        # A pause would commit an offset in each topic of the subscription, and so open its records.
-        paused = web.get("/plan?name=payments-z&to=0&lane=payments-in&live=true&begin=earliest")[1]
-        assert "your roles add n" in paused and "Apply this plan" not in paused
+        # A pause would commit an offset in each topic of the subscription, and so open its records to Ann.
+        for user in ("ann", "max", "root"):
+            web.log_in(user, "secret")
+            for change in ("to=0&lane=payments-in&live=true&begin=earliest", "to=0&lane=minutes&live=true"):
+                refused = web.get(f"/plan?name=payments-z&{change}")[1]
+                assert "roles forbid" in refused and "Apply this plan" not in refused, (user, visible(refused))
 
     # The result of a skip is open to people who may not see its record.
     web.log_in("root", "secret")

@@ -43,6 +43,18 @@ pub struct RemovedFacts {
     pub cause: String,
 }
 
+impl RemovedFacts {
+    /// Whether somebody must restore this offset. The finding about lost offsets shows only such offsets.
+    #[must_use]
+    pub const fn is_needed(&self) -> bool {
+        let may_return = !self.is_intended && !self.is_throw_away;
+        if self.repeated_records > 0 {
+            return may_return;
+        }
+        self.waiting_records > 0 && ((self.has_reader && !self.is_confirmed) || may_return)
+    }
+}
+
 /// Somebody moved a group just before milepost renewed its offset, so the renewal took that move back.
 #[derive(Clone, Debug)]
 pub struct OverwrittenFacts {

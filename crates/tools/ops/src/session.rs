@@ -85,7 +85,7 @@ pub struct Session {
     pub is_brief: bool,
     /// Whether facts and causes leave out the names of Kafka's users, because roles limit what people see.
     pub hides_users: bool,
-    /// The only topics in which a change may give a group offsets, if roles limit the person.
+    /// The only topics in which a change may give a group offsets, if roles forbid it to add a topic.
     pub writable_topics: Option<BTreeSet<String>>,
     /// Who connects.
     pub identity: Identity,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use milepost_client::TopicPartition;
 use milepost_doctor::{LOST_OFFSETS, Need, RULES};
 use milepost_ops::assess::visibility::Unguarded;
 use milepost_ops::documents::trace::Outcome;
@@ -164,6 +165,9 @@ pub struct Check {
     /// The events that have removed the offsets which it lacks.
     #[serde(skip)]
     pub removals: BTreeSet<String>,
+    /// The partitions that the finding about lost offsets covers.
+    #[serde(skip)]
+    pub lost_partitions: Vec<TopicPartition>,
     /// Whether the findings that need `__consumer_offsets` may be missing.
     #[serde(skip)]
     pub lacks_commits: bool,
@@ -183,6 +187,7 @@ impl Default for Check {
             expiry: When::Unknown(Why::NotTold),
             skips: Vec::new(),
             removals: BTreeSet::new(),
+            lost_partitions: Vec::new(),
             lacks_commits: false,
         }
     }

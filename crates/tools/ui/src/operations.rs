@@ -122,11 +122,12 @@ impl Operations {
         Ok(stored.map(|operation| Progress { operation, is_running: false }))
     }
 
-    /// Returns the id of the operation that is changing this reader now.
-    pub(crate) fn running_on(&self, changed: &Changed) -> Option<String> {
+    /// Returns the operation that is changing this reader now, with its id.
+    pub(crate) fn running_on(&self, changed: &Changed) -> Option<(String, Operation)> {
         let entries = lock(&self.entries);
         let mut running = entries.iter().filter(|entry| entry.phase == Phase::Running);
-        running.find(|entry| entry.operation.changed == *changed).map(|entry| entry.id.clone())
+        let entry = running.find(|entry| entry.operation.changed == *changed)?;
+        Some((entry.id.clone(), entry.operation.clone()))
     }
 
     /// Returns the operation on this reader that has saved the snapshot, without its result.

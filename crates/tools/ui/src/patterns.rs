@@ -2,13 +2,13 @@
 //!
 //! A pattern must match a whole name. `*` stands for any text, and every other character for itself. A
 //! leading `!` makes a pattern an *exclusion*, which wins over all other patterns of its list. A list with
-//! only exclusions takes all other names.
+//! only exclusions takes all other names, unless it is a list of people.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use milepost_ops::pattern::matches;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use crate::model::WatchedCluster;
 
@@ -42,6 +42,12 @@ impl<'a> From<Option<&'a str>> for Names<'a> {
 
 impl From<Vec<String>> for Patterns {
     fn from(patterns: Vec<String>) -> Self {
+        Self::as_written(patterns).completed()
+    }
+}
+
+impl Patterns {
+    fn as_written(patterns: Vec<String>) -> Self {
         let mut list = Self::default();
         for pattern in patterns {
             match pattern.strip_prefix('!') {
@@ -49,11 +55,15 @@ impl From<Vec<String>> for Patterns {
                 None => list.included.push(pattern),
             }
         }
-        list.completed()
+        list
     }
-}
 
-impl Patterns {
+    /// Reads a list of people, in which exclusions alone take nobody. A role has two such lists, so a `*`
+    /// implied in one would give the role to people whom neither names.
+    pub(crate) fn deserialize_people<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Vec::deserialize(deserializer).map(Self::as_written)
+    }
+
     pub(crate) fn all() -> Self {
         Self::single(ANY)
     }

@@ -192,6 +192,8 @@ pub trait Backend: Send + Sync {
 pub struct Grant {
     /// From where the change may take its positions.
     pub reach: Reach,
+    /// Whether the change may give a Kafka group its first offset in a topic.
+    pub may_add_topics: bool,
     /// Whether the plan may be applied.
     pub may_apply: bool,
     /// The plan of a skip shows the record, and so needs this.

@@ -2,6 +2,7 @@
 //!
 //! The file of an operation holds a [`Summary`], so its fields are a stored format.
 
+use milepost_ops::Remark;
 use milepost_ops::change::{Document, partition_result};
 use milepost_ops::documents::offset_change::{self, Group, Partition, Written};
 use milepost_ops::documents::positions::changes::{ReadBack, Step};
@@ -26,7 +27,6 @@ pub(crate) struct Summary {
     pub(crate) rows: Vec<Row>,
     pub(crate) forecast: Option<String>,
     pub(crate) notes: Vec<String>,
-    /// The warnings that need no consent.
     pub(crate) warnings: Vec<Warning>,
     /// The command that makes the same change.
     pub(crate) command: Option<String>,
@@ -142,22 +142,28 @@ pub(crate) struct Warning {
     pub(crate) may_lose_records: bool,
 }
 
+impl From<&Remark> for Warning {
+    fn from(warning: &Remark) -> Self {
+        Self { text: warning.to_string(), may_lose_records: warning.may_lose_records() }
+    }
+}
+
 impl Summary {
+    /// Leaves out the warnings that need consent, because the view of a plan shows those with their boxes.
+    pub(crate) fn for_plan(change: &Change) -> Self {
+        let warnings = change.warnings.iter().filter(|warning| !warning.needs_consent());
+        Self { warnings: warnings.map(Warning::from).collect(), ..Self::new(change) }
+    }
+
     pub(crate) fn new(change: &Change) -> Self {
         // The notes of a change end with its warnings, as on standard error.
         let note_count = change.notes.len().saturating_sub(change.warnings.len());
-        let warnings = change.warnings.iter().filter(|warning| !warning.needs_consent());
         let mut summary = Self {
             error: change.error.clone(),
             is_outdated: change.is_outdated,
             forecast: change.forecast.clone(),
             notes: change.notes[..note_count].to_vec(),
-            warnings: warnings
-                .map(|warning| Warning {
-                    text: warning.to_string(),
-                    may_lose_records: warning.may_lose_records(),
-                })
-                .collect(),
+            warnings: change.warnings.iter().map(Warning::from).collect(),
             command: change.command.clone(),
             undo: change.undo.clone(),
             resend: change.resend.clone(),

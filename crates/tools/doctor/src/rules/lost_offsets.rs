@@ -32,17 +32,8 @@ fn check(facts: &Facts) -> Vec<Hit> {
     facts.removed.iter().filter_map(|(group, removed)| hit(facts, group, removed)).collect()
 }
 
-/// Whether somebody must restore this offset.
-pub(super) fn is_needed(removed: &RemovedFacts) -> bool {
-    let may_return = !removed.is_intended && !removed.is_throw_away;
-    if removed.repeated_records > 0 {
-        return may_return;
-    }
-    removed.waiting_records > 0 && ((removed.has_reader && !removed.is_confirmed) || may_return)
-}
-
 fn hit(facts: &Facts, group: &str, removed: &[RemovedFacts]) -> Option<Hit> {
-    let needed: Vec<&RemovedFacts> = removed.iter().filter(|removed| is_needed(removed)).collect();
+    let needed: Vec<&RemovedFacts> = removed.iter().filter(|removed| removed.is_needed()).collect();
     let first = *needed.iter().min_by_key(|removed| (removed.is_assumed, removed.time))?;
     let waiting: i64 = needed.iter().map(|removed| removed.waiting_records).sum();
     let deleted: i64 = needed.iter().map(|removed| removed.deleted_records).sum();

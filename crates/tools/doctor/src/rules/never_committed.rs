@@ -1,6 +1,6 @@
 //! A partition is assigned to a member, but has no committed offset.
 
-use super::{Hit, Rule, lost_offsets};
+use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Fix, Severity};
 use crate::info::RuleInfo;
@@ -31,7 +31,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<
         && !removed.is_confirmed
     {
         // The rule `lost-offsets` reports this partition.
-        if lost_offsets::is_needed(removed) {
+        if removed.is_needed() {
             return None;
         }
         if !removed.is_assumed {

@@ -1,6 +1,6 @@
 //! A group without members has committed offsets for some of its partitions, while records wait in others.
 
-use super::{Hit, Rule, lost_offsets};
+use super::{Hit, Rule};
 use crate::facts::{Facts, GroupFacts, PartitionFacts, Position};
 use crate::finding::{Severity, Subject};
 use crate::info::RuleInfo;
@@ -87,7 +87,7 @@ fn hit(facts: &Facts, group: &GroupFacts, partitions: &[PartitionFacts]) -> Opti
 fn unread_without_commit(facts: &Facts, group: &GroupFacts, partition: &PartitionFacts) -> Option<i64> {
     let records = if let Some(removed) = facts.removed_in(group, partition) {
         // The rule `lost-offsets` reports this partition.
-        if lost_offsets::is_needed(removed) {
+        if removed.is_needed() {
             return None;
         }
         removed.waiting_records

@@ -188,12 +188,20 @@ impl Pipeline {
     }
 
     /// Whether milepost may log in at an address in another system than Kafka. Any doubt counts as a login.
-    pub fn has_credentials(&self, address: &Address) -> Result<bool, Problem> {
+    pub fn has_credentials(&self, address: &Address) -> Result<bool, Error> {
         // These systems also find a login by themselves: in a file, in the account or in the cloud.
         const WITH_IMPLICIT_LOGIN: [&str; 2] = ["postgres", "kinesis"];
         const SECRETS: [&str; 8] = ["user", "password", "token", "creds", "nkey", "cert", "key", "jwt"];
 
         let system = System::for_address(address)?;
+        // Some systems keep their offsets or records in Kafka, which their adapters read with its login.
+        if system.options.contains(&"bootstrap")
+            && let Some(session) = self.session_for_adapter(address.option("bootstrap"))?
+            && session.has_credentials()?
+        {
+            return Ok(true);
+        }
+
         let is_given = |name: &str| {
             let variable = format!("{}_{name}", system.name).to_uppercase();
             address.option(name).is_some() || self.session.environment.get(&variable).is_some()
@@ -242,15 +250,20 @@ impl Pipeline {
         self.settings.iter().filter_map(without_prefix).collect()
     }
 
-    /// Connects to these brokers, or else to the pipeline's Kafka cluster. Returns `None` if there is
-    /// neither.
-    fn connect_kafka(&self, bootstrap: Option<&str>) -> Result<Option<milepost_client::Cluster>, Error> {
+    /// Returns the session for these brokers, or else for the pipeline's Kafka cluster. Returns `None` if
+    /// there is neither.
+    fn session_for_adapter(&self, bootstrap: Option<&str>) -> Result<Option<Session>, Error> {
         let address = match bootstrap {
             Some(brokers) => Some(from_brokers(brokers)?),
             None => self.kafka(),
         };
-        let Some(address) = address else { return Ok(None) };
-        self.kafka_session(&address).connect_with_default_timeout(self.timeout).map(Some)
+        Ok(address.map(|address| self.kafka_session(&address)))
+    }
+
+    /// Connects with [`Pipeline::session_for_adapter`].
+    fn connect_kafka(&self, bootstrap: Option<&str>) -> Result<Option<milepost_client::Cluster>, Error> {
+        let Some(session) = self.session_for_adapter(bootstrap)? else { return Ok(None) };
+        session.connect_with_default_timeout(self.timeout).map(Some)
     }
 }
 

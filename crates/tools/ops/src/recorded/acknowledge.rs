@@ -91,8 +91,8 @@ impl Accepted {
 pub enum Accepts<'a> {
     /// Skips, lost offsets, overwritten moves, gaps, and the risk in new partitions.
     All,
-    /// Only the lost offsets.
-    LostOffsets,
+    /// Only the lost offsets of these partitions.
+    LostOffsetsIn(&'a [Place]),
     /// Only the moves that a renewal has overwritten.
     OverwrittenMoves,
     /// The risk in new partitions.
@@ -118,7 +118,7 @@ impl Accepts<'_> {
                 log.is_some_and(|log| skip.offsets.end <= log.start.offset)
             }
             Self::All | Self::NewPartitions => true,
-            Self::LostOffsets | Self::OverwrittenMoves => false,
+            Self::LostOffsetsIn(_) | Self::OverwrittenMoves => false,
         }
     }
 }
@@ -161,7 +161,7 @@ pub fn acknowledge(
         return Err(absence.into());
     }
 
-    if !matches!(accepts, Accepts::All | Accepts::LostOffsets) {
+    if !matches!(accepts, Accepts::All | Accepts::LostOffsetsIn(_)) {
         accepted.clear();
     }
     accepted.extend(skips.iter().filter(|skip| accepts.takes_skip(skip, &facts)).map(Accepted::skip));
@@ -239,6 +239,10 @@ fn choose(accepts: Accepts<'_>, mut events: Vec<Accepted>, added: &[AddedPartiti
     match accepts {
         Accepts::All => {}
         Accepts::NewPartitions => events.retain(|event| event.is_unverified && is_in_added(event)),
+        Accepts::LostOffsetsIn(shown) => {
+            events.retain(|event| shown.contains(&event.range.place));
+            return events;
+        }
         _ => return events,
     }
     for added in added {
@@ -368,12 +372,20 @@ mod tests {
             has_waited: true,
             has_begun: true,
         }];
-        for (accepts, expected) in
-            [(Accepts::All, &[5, 9][..]), (Accepts::LostOffsets, &[5]), (Accepts::NewPartitions, &[9])]
-        {
-            let lost = Accepted::offset(Place::new("refunds", PartitionIndex(0)), Offset(5), time, "lost");
-            let chosen = choose(accepts, vec![lost], &added);
-            assert_eq!(chosen.iter().map(|accepted| accepted.range.to.0).collect::<Vec<_>>(), expected);
+        let shown = [Place::new("refunds", PartitionIndex(0))];
+        let lost = || Accepted::offset(shown[0].clone(), Offset(5), time, "lost");
+        let unshown = || Accepted::offset(Place::new("retired", PartitionIndex(0)), Offset(7), time, "lost");
+
+        for (accepts, expected) in [
+            (Accepts::All, &[5, 7, 9][..]),
+            (Accepts::LostOffsetsIn(&shown), &[5]),
+            (Accepts::NewPartitions, &[9]),
+        ] {
+            // The new partition counts once, whether or not its first commit is among the events.
+            for events in [vec![lost(), unshown()], vec![lost(), unshown(), Accepted::added(&added[0])]] {
+                let chosen = choose(accepts, events, &added);
+                assert_eq!(chosen.iter().map(|accepted| accepted.range.to.0).collect::<Vec<_>>(), expected);
+            }
         }
     }
 }

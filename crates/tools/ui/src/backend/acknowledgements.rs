@@ -31,7 +31,7 @@ pub(super) fn store_in_history(
         SKIPPED => {
             accept(Accepts::SkipsIn(&Vec::from_iter(shown.skips.iter().filter_map(skipped_range))), &[])
         }
-        LOST_OFFSETS => accept(Accepts::LostOffsets, &[]),
+        LOST_OFFSETS => accept(Accepts::LostOffsetsIn(&shown.lost_partitions), &[]),
         OVERWRITTEN_MOVE => accept(Accepts::OverwrittenMoves, &lanes),
         _ => {
             // A finding about new partitions names a topic. The other findings of its rule name one

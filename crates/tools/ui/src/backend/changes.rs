@@ -35,10 +35,13 @@ pub(super) fn plan(
     check_grant(&subject, asked, grant)?;
 
     let mut lanes = topics::named_by(&subject, asked, reach)?;
-    if reach == Reach::Limited && subject.is_group() {
+    if !grant.may_add_topics && subject.is_group() {
         let own_topics = topics::own_topics(&subject, asked)?;
         if asked.lane.is_none() {
-            lanes.retain(|topic| own_topics.contains(topic));
+            for topic in lanes.extract_if(.., |topic| !own_topics.contains(topic)) {
+                let note = format!("{topic} is left out, because the group has no offset there");
+                subject.session.reporter.note(&note);
+            }
         }
         subject.session.writable_topics = Some(own_topics);
         refuse_new_topics(&subject.session, lanes.iter().map(String::as_str))?;
@@ -94,14 +97,15 @@ fn check_grant(subject: &Subject, asked: &ChangeRequest, grant: &Grant) -> Resul
     Ok(())
 }
 
-/// Refuses lanes outside the topics to which a limited reach confines the session.
+/// Refuses lanes outside the topics to which roles confine the session.
 fn refuse_new_topics<'a>(session: &Session, lanes: impl Iterator<Item = &'a str>) -> Result<(), Error> {
     let Some(own_topics) = &session.writable_topics else { return Ok(()) };
     for lane in lanes {
         let TopicFilter { topic, .. } = lane.parse().map_err(Error::Usage)?;
         if !own_topics.contains(&topic) {
             return Err(Error::Failed(format!(
-                "the group has no offset in the topic {topic:?}, and your roles add none; choose one of its topics"
+                "the group has no offset in the topic {topic:?}, and roles forbid a first one here; \
+                 choose one of its topics, or use the command line"
             )));
         }
     }

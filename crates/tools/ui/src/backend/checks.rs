@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use milepost_client::TopicPartition;
 use milepost_doctor::{self as doctor, GroupFacts, Retention, expires};
 use milepost_kafka_admin::{Cause, Reason};
 use milepost_ops::doctor::{Checked, Examined};
@@ -36,6 +37,10 @@ pub(super) fn results_for_groups(checked: &Checked) -> Checks {
     for (group, removals) in &facts.removed {
         if let Some(check) = checks.readers.get_mut(group) {
             check.removals = removals.iter().map(|removal| removal.event.clone()).collect();
+            let needed = removals.iter().filter(|removal| removal.is_needed());
+            check.lost_partitions = needed
+                .map(|removal| TopicPartition::new(removal.topic.as_str(), removal.partition))
+                .collect();
         }
     }
 
@@ -58,6 +63,7 @@ fn check_without_findings(checked: &Checked, group: &GroupFacts) -> Check {
         expiry: first_expiry(checked, group),
         skips: group.skips.iter().map(convert_skip).collect(),
         removals: BTreeSet::new(),
+        lost_partitions: Vec::new(),
     }
 }
 

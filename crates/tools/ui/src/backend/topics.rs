@@ -1,5 +1,5 @@
-//! The topics of a change: those in which a whole Kafka group goes back to a time, and those to which a
-//! limited reach confines it.
+//! The topics of a change: those in which a whole Kafka group goes back to a time, and those to which roles
+//! confine it.
 //!
 //! `--all-topics` leaves out partitions without a committed offset, and a consumer would by default skip
 //! their records. So the web UI names each topic.
@@ -92,9 +92,8 @@ fn history_at(
     Ok(recorded::load(session, cluster, &wanted)?.history)
 }
 
-/// Returns the only topics in which a person with a limited reach may give a group offsets: those in which it
-/// has some, or had some in the past to which the change returns. The page would show the records of any
-/// other topic afterwards.
+/// Returns the topics of a change that must add none: those in which the group has offsets, or had some in
+/// the past to which the change returns. The page would show the records of any other topic afterwards.
 pub(super) fn own_topics(subject: &Subject, asked: &ChangeRequest) -> Result<BTreeSet<String>, Problem> {
     // The notes about the history are dropped, because a plan that rests on the history repeats them.
     let (session, _) = subject.session.with_notes();

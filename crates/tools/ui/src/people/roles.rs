@@ -6,7 +6,7 @@ use std::path::Path;
 use milepost_ops::{Error, settings};
 use serde::Deserialize;
 
-use crate::model::WatchedCluster;
+use crate::model::{Key, WatchedCluster};
 use crate::patterns::{Names, Patterns};
 
 /// What a person does with a reader.
@@ -72,10 +72,10 @@ pub struct Roles {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Role {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "Patterns::deserialize_people")]
     users: Patterns,
     /// The groups of people that the proxy names.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "Patterns::deserialize_people")]
     user_groups: Patterns,
     #[serde(default = "Patterns::all")]
     clusters: Patterns,
@@ -98,7 +98,8 @@ impl Roles {
         for (name, role) in &roles.roles {
             let invalid = |why: String| Error::Usage(format!("{}: the role {name:?}: {why}", path.display()));
             if role.users.is_empty() && role.user_groups.is_empty() {
-                return Err(invalid("nobody has it; set users or user_groups".to_owned()));
+                let why = r#"nobody has it; name people in users or user_groups, or write "*" for everybody"#;
+                return Err(invalid(why.to_owned()));
             }
             role.clusters.check_clusters(clusters).map_err(invalid)?;
         }
@@ -246,6 +247,16 @@ impl<'a> Rights<'a> {
             return false;
         }
         self.roles.is_none() || self.own_roles.iter().any(|(_, role)| !role.moves.is_empty())
+    }
+
+    /// Whether a first offset of this group in a topic could show that topic to somebody who may not see it.
+    /// That depends on the roles of all people, and not on who makes the change.
+    pub(crate) fn would_open_new_topic(&self, key: &Key) -> bool {
+        let Some(file) = self.roles else { return false };
+        file.roles.values().any(|role| {
+            let shows = |readers| file.role_allows(role, Act::SeeRecords, &key.cluster, readers);
+            shows(Names::One(&key.name)) && !shows(Names::All)
+        })
     }
 
     /// Returns the reach of the person's changes in a cluster. It is unlimited only if no change could show

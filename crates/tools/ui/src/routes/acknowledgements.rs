@@ -183,6 +183,7 @@ fn fingerprint(shown: &Check, rule: &str) -> u64 {
     };
     if rule == LOST_OFFSETS {
         parts.extend(shown.removals.iter().cloned());
+        parts.extend(shown.lost_partitions.iter().map(ToString::to_string));
     }
     stable_hash(parts.iter().map(String::as_str))
 }
@@ -194,7 +195,7 @@ fn fingerprint_parts_of_skips(skips: &[Skip]) -> Vec<String> {
         // only their lane counts.
         let mut overtakings = skips.iter().filter(|other| other.lane == skip.lane && other.event.is_none());
         let is_overtaken_repeatedly = overtakings.nth(1).is_some();
-        if is_overtaken_repeatedly {
+        if skip.event.is_none() && is_overtaken_repeatedly {
             parts.push(skip.lane.clone());
         } else {
             parts.push(format!("{} {} {:?}", skip.lane, skip.from, skip.event));
@@ -202,4 +203,41 @@ fn fingerprint_parts_of_skips(skips: &[Skip]) -> Vec<String> {
     }
     parts.dedup();
     parts
+}
+
+#[cfg(test)]
+mod tests {
+    use milepost_client::TopicPartition;
+    use milepost_model::PartitionIndex;
+    use milepost_ops::documents::trace::Outcome;
+
+    use super::*;
+
+    /// Returns the fingerprint of skips that follow each other in one lane. Those of retention have no event.
+    fn fingerprint_of_skips(events: &[Option<&str>]) -> u64 {
+        let skips = (0..).zip(events).map(|(from, event)| Skip {
+            lane: "orders:0".to_owned(),
+            from,
+            until: from + 1,
+            event: event.map(str::to_owned),
+            outcome: Outcome::Skipped,
+        });
+        fingerprint(&Check { skips: skips.collect(), ..Check::default() }, SKIPPED)
+    }
+
+    #[test]
+    fn a_skip_with_an_event_is_news_also_while_retention_overtakes_its_lane() {
+        let shown = fingerprint_of_skips(&[None, None]);
+        assert_eq!(fingerprint_of_skips(&[None, None, None]), shown);
+        assert_ne!(fingerprint_of_skips(&[None, None, Some("7")]), shown);
+    }
+
+    #[test]
+    fn a_further_partition_of_the_same_removal_is_news() {
+        let of_partitions = |count| {
+            let lost = (0..count).map(|index| TopicPartition::new("orders", PartitionIndex(index)));
+            fingerprint(&Check { lost_partitions: lost.collect(), ..Check::default() }, LOST_OFFSETS)
+        };
+        assert_ne!(of_partitions(1), of_partitions(2));
+    }
 }

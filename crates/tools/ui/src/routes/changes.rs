@@ -20,7 +20,7 @@ use crate::responses::{Refusal, Response, forbidden, parse, redirect};
 use crate::summary::Summary;
 use crate::views::plan::Planned;
 use crate::views::{self, Link};
-use crate::{Apply, Change, Grant, Log, lock};
+use crate::{Apply, Change, Grant, Log, Reach, lock};
 
 /// How long the click on Apply waits for the result. Most changes end sooner, and need no view of their
 /// progress.
@@ -63,8 +63,8 @@ enum Click {
     Applied,
     /// To a new plan for this query, for this reason.
     PlanAgain(Box<Query>, &'static str),
-    /// To the operation with this id, which is changing the same reader.
-    Blocked(String),
+    /// To a refusal with this way on, because another operation is changing the same reader.
+    Blocked(Link),
 }
 
 /// Plans the change that a query asks for, if the person may see that plan.
@@ -77,8 +77,10 @@ pub(super) fn plan_change(
     let key = visit.reader(Act::Move, query)?;
     let asked = query.request();
 
+    let reach = frame.rights.reach(&key.cluster, collector.clusters());
     let mut grant = Grant {
-        reach: frame.rights.reach(&key.cluster, collector.clusters()),
+        reach,
+        may_add_topics: reach == Reach::Everything && !frame.rights.would_open_new_topic(&key),
         may_apply,
         records: None,
         is_own_snapshot: false,
@@ -162,9 +164,8 @@ pub(super) fn apply(visit: &Visit<'_>, query: &Query, body: &[u8]) -> Result<Res
         Click::PlanAgain(query, why) => {
             Ok(visit.site.html(StatusCode::CONFLICT, plan_view(visit, &query, Some(why))?))
         }
-        Click::Blocked(id) => {
+        Click::Blocked(way_on) => {
             let why = "nothing was changed, because another change of this reader is running";
-            let way_on = Link { label: "See that change".to_owned(), url: operation_link(&id) };
             Ok(visit.site.html(StatusCode::CONFLICT, views::refusal(&visit.frame, why, Some(&way_on))))
         }
     }
@@ -199,8 +200,13 @@ fn begin_operation(visit: &Visit<'_>, query: &Query, form: &ApplyForm) -> Result
         ));
     }
     // Two changes at once would both find the offsets that their plans have shown.
-    if let Some(other) = site.operations.running_on(&changed) {
-        return Ok(Click::Blocked(other));
+    if let Some((id, other)) = site.operations.running_on(&changed) {
+        let way_on = if may_see(visit, &other) {
+            Link { label: "See that change".to_owned(), url: operation_link(&id) }
+        } else {
+            Link { label: "Plan again".to_owned(), url: plan.query.link("plan") }
+        };
+        return Ok(Click::Blocked(way_on));
     }
 
     let key = visit.reader(Act::Move, &plan.query)?;

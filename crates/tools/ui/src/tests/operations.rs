@@ -19,7 +19,8 @@ fn each_warning_that_needs_consent_has_a_box_that_must_be_ticked() {
         view = again;
     }
     assert_eq!(source.applied.load(Ordering::SeqCst), 0);
-    assert!(page.apply("", &(form_in(&view) + &"&accept=skips-records".repeat(2))).contains("was applied"));
+    let result = page.apply("", &(form_in(&view) + &"&accept=skips-records".repeat(2)));
+    assert!(["was applied", "topic-a", "topic-b"].iter().all(|words| result.contains(words)), "{result}");
 }
 
 #[test]
@@ -47,6 +48,22 @@ fn all_clicks_on_a_plan_lead_to_its_progress_and_another_plan_waits() {
     let result = page.until(&operation_path(&form), "", "The plan was applied");
     assert!(result.contains("Undo") && !result.contains("data-refresh-ms"), "{result}");
     assert_eq!(source.applied.load(Ordering::SeqCst), 1);
+}
+
+#[test]
+fn a_person_who_may_not_see_the_running_change_is_led_to_a_new_plan() {
+    let source = counting(&["g"]);
+    let own_source = source.clone();
+    let log_in = move |_: &str, _: &str| Ok(own_source.clone() as Arc<dyn Backend>);
+    let page = Served::with(Options { access: Access::Login(Box::new(log_in)), ..options(counting(&[])) });
+    let ann = page.log_in("ann");
+    let bob = page.log_in("bob");
+
+    let gate = source.gate.lock().unwrap();
+    assert_eq!(page.post("/apply", &ann, &page.plan(&ann)).0, 303);
+    let (status, refusal) = page.post("/apply", &bob, &page.plan(&bob));
+    drop(gate);
+    assert!(status == 409 && refusal.contains("Plan again") && !refusal.contains("operation?"), "{refusal}");
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use milepost_ops::{Error, Notes};
+use milepost_ops::pipeline::Pipeline;
+use milepost_ops::{Error, Notes, Session};
+use milepost_positions::Address;
 
 use super::{Counting, Served, counting, finding, header, options};
 use crate::model::Severity;
@@ -222,6 +224,7 @@ fn mistakes_in_roles_are_named() {
     for (text, words) in [
         ("[roles.a]\nusers = ['x']\nmoves = ['*']", "line 3: unknown field `moves`"),
         ("[roles.a]\nmove = ['*']", "nobody has it"),
+        ("[roles.a]\nusers = ['!bob']\nuser_groups = ['!guests']", "nobody has it"),
         (
             "[roles.a]\nusers = ['x']\nclusters = ['EU']",
             "no cluster is named \"EU\"; use one of these: eu, queues",
@@ -252,6 +255,41 @@ fn an_exclusion_wins_in_each_list_of_a_role() {
             expected,
             "{user} {route}{name}"
         );
+    }
+}
+
+#[test]
+fn an_exclusion_of_people_gives_the_role_to_nobody_and_wins_over_the_other_list() {
+    let page = signed_on(Some(
+        "[roles.a]\nuser_groups = ['payments']\nusers = ['!bob']\nrecords = ['*']\n\
+         [roles.b]\nusers = ['zoe']\nuser_groups = ['!guests']\nrecords = ['*']",
+    ));
+    for (user, groups, expected) in [
+        ("ann", "payments", 200),
+        ("bob", "payments", 403),
+        ("eve", "staff", 403),
+        ("zoe", "staff", 200),
+        ("zoe", "staff, guests", 403),
+    ] {
+        assert_eq!(
+            status(&page, "GET /api/peek?", "name=g", &person(user, groups)),
+            expected,
+            "{user} {groups}"
+        );
+    }
+}
+
+#[test]
+fn nobody_adds_a_topic_to_a_group_whose_records_a_limited_role_shows() {
+    let page = signed_on(Some(
+        "[roles.all]\nusers = ['root']\nrecords = ['*']\nmove = ['*']\n\
+         [roles.some]\nusers = ['ann']\nrecords = ['pay*']\nmove = ['pay*', 'g']",
+    ));
+    for (user, group, is_refused) in
+        [("ann", "pay", true), ("ann", "g", true), ("root", "pay", true), ("root", "g", false)]
+    {
+        let (_, plan) = page.send(&format!("GET /plan?name={group}&to=0&lane=new"), &person(user, ""), "");
+        assert_eq!(plan.contains("the topic is foreign"), is_refused, "{user} {group}");
     }
 }
 
@@ -335,5 +373,24 @@ fn a_bcrypt_hash_is_always_a_hash_and_a_quoted_password_is_refused() {
         (&format!("[hashed]\nann:{hash}"), "remove any other line"),
     ] {
         assert!(read(text).err().is_some_and(|why| why.contains(words) && !why.contains("secret")), "{text}");
+    }
+}
+
+#[test]
+fn the_login_to_kafka_counts_as_credentials_of_the_systems_that_read_kafka() {
+    let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p";
+    for (address, settings, expected) in [
+        ("connect+http://127.0.0.1:1?bootstrap=127.0.0.1:2", login, true),
+        ("zookeeper://127.0.0.1:1?bootstrap=127.0.0.1:2", login, true),
+        ("flink:///checkpoints?bootstrap=127.0.0.1:2", login, true),
+        ("connect+http://127.0.0.1:1?bootstrap=127.0.0.1:2", "", false),
+        ("nats://127.0.0.1:1", login, false),
+    ] {
+        let has_credentials = in_file(settings, |path| {
+            let mut session = Session::new(Default::default(), Arc::new(Notes::default()));
+            session.client_config = Some(path.to_owned());
+            Pipeline::with(&session, Vec::new())?.has_credentials(&Address::parse(address)?)
+        });
+        assert_eq!(has_credentials, Ok(expected), "{address} {settings}");
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn page(frame: &Frame<'_>, cluster: &WatchedCluster, planned: &Planne
         @if let Some(why) = why_again { p.notice.warn role="alert" { (words::sentence(why)) ". This is a new plan." } }
         @if let Some(error) = &change.error { p.notice.bad role="alert" { (error) } }
         @if lacks_remedy && is_move { (reader::move_form(cluster, key, None, &[], &query)) }
-        @if change.document.is_some() { (summary::body(terms, key, &Summary::new(change))) }
+        @if change.document.is_some() { (summary::body(terms, key, &Summary::for_plan(change))) }
         @for warning in consents {
             div.notice.bad role="alert" {
                 @if id.is_some() {

@@ -474,13 +474,13 @@ fn refuse_other_move(
 }
 
 /// A pause gives the group offsets in all topics to which it subscribes, and a subscription needs no right.
-/// So a person whom roles limit could otherwise get any topic into the group.
+/// Where roles show records by group, such an offset would open the topic, whoever has made the change.
 fn refuse_other_topics(session: &Session, running: &RunningGroup) -> Result<(), Error> {
     let Some(allowed) = &session.writable_topics else { return Ok(()) };
     let Some(topic) = running.topics.difference(allowed).next() else { return Ok(()) };
     Err(Error::Failed(format!(
-        "the group subscribes to {topic:?} without an offset there, and your roles add no topic; \
-         stop its consumers, or ask somebody whose role covers all groups"
+        "the group subscribes to {topic:?} without an offset there; a pause would commit one, and roles \
+         forbid that here; stop its consumers, or use the command line"
     )))
 }
 
