@@ -338,6 +338,7 @@ def test_a_plan_that_deletes_an_offset_does_not_promise_to_skip_nothing(page, cl
     apply(page)
     page.goto(f"{plan}&to=position@{before_ms}")
     expect(page.get_by_role("link", name="Begin there at the start")).to_be_visible()
+    expect(page.get_by_role("link", name="Begin there at the end")).to_have_count(0)
     page.goto(f"{plan}&delete=offsets&lane=refunds")
     assert "deletes" in page.locator(".steps").inner_text()
     expect(page.locator(".figures")).to_contain_text(re.compile(r"Never reads\s*unknown"))

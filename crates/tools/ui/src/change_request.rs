@@ -47,12 +47,11 @@ pub enum Delete {
     Offsets,
 }
 
-/// Where a running group begins in partitions without an offset.
+/// Where a running group begins in partitions without an offset. The end is no choice here: it moves while a
+/// plan waits, so no plan could count the records that are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Begin {
     /// At the first record.
     Earliest,
-    /// At the present end.
-    Latest,
 }

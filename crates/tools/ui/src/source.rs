@@ -293,6 +293,9 @@ pub struct Change {
     /// Whether the plan was not applied, because somebody may have moved its group since.
     #[serde(skip)]
     pub is_outdated: bool,
+    /// Whether the group begins at the start of partitions without an offset, which the document may lack.
+    #[serde(skip)]
+    pub begins_at_start: bool,
     /// Why the plan or the change has failed.
     pub error: Option<String>,
 }

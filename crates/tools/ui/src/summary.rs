@@ -243,7 +243,13 @@ fn totals(group: &Group, change: &Change) -> Totals {
     } else {
         None
     };
-    Totals { replayed: Amount::records(group.replayed, bound(group.is_share_group)), skipped }
+    // A consumer without an offset may be anywhere in its partition, so a first offset may take it back.
+    let gets_first_offset =
+        |partition: &Partition| partition.is_planned && partition.offsets.old_offset.is_none();
+    let may_repeat_more = change.begins_at_start || group.partitions.iter().any(gets_first_offset);
+    let replayed_bound =
+        if may_repeat_more && !group.is_share_group { Bound::AtLeast } else { bound(group.is_share_group) };
+    Totals { replayed: Amount::records(group.replayed, replayed_bound), skipped }
 }
 
 fn partition_rows(group: &Group) -> Vec<Row> {

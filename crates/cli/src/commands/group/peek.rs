@@ -237,7 +237,10 @@ fn whole_lines(
         text += &format!("header: {header}\n");
     }
     for (label, content) in [("key", key), ("value", value)] {
-        text += &format!("{label}: {}\n", content.as_ref().map_or("null".into(), Content::whole));
+        text += &match content {
+            Some(content) => format!("{label}: {}\n", content.whole()),
+            None => format!("{label} is null\n"),
+        };
     }
     // A record may have the escape sequences of a terminal.
     visible_lines(&text).into_owned()

@@ -52,7 +52,9 @@ pub(super) fn plan(
     let request = ops_request(&subject, asked, &lanes, reach)?;
     let options = ops_options(&subject, asked, &lanes)?;
 
-    let mut change = Change { command: equivalent_command(&subject, asked, &lanes), ..Change::default() };
+    let begins_at_start = asked.begin.is_some();
+    let command = equivalent_command(&subject, asked, &lanes);
+    let mut change = Change { command, begins_at_start, ..Change::default() };
     let prepared = prepare(&subject.session, request, &options, may_apply, &mut change);
     change.notes = take_notes(&subject, &change);
     change.error = prepared.as_ref().err().map(Error::to_string);
@@ -60,7 +62,7 @@ pub(super) fn plan(
     let Ok(Some(prepared)) = prepared else { return Ok((change, None)) };
     let command = change.command.clone();
     let on_click: Apply = Box::new(move |approval, on_snapshot| {
-        let mut applied = Change { command, ..Change::default() };
+        let mut applied = Change { command, begins_at_start, ..Change::default() };
         let result = apply(&subject.session, prepared, approval, on_snapshot, &mut applied);
         applied.is_outdated =
             matches!(&result, Err(Error::Refused(refusal)) if refusal.code == Code::Outdated);
@@ -291,10 +293,7 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Re
             conditions.split(',').map(str::parse).collect::<Result<_, _>>().map_err(Problem::new)?;
     }
 
-    options.begin = asked.begin.map(|begin| match begin {
-        Begin::Earliest => change::Begin::Earliest,
-        Begin::Latest => change::Begin::Latest,
-    });
+    options.begin = asked.begin.map(|Begin::Earliest| change::Begin::Earliest);
     if asked.is_live() {
         options.live = Some(change::Live::new(Some(WATCH), change::MissingMembers::default()));
     }
@@ -369,10 +368,8 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> 
     if asked.only_back && is_reset {
         flags += " --only-back";
     }
-    match asked.begin {
-        Some(Begin::Earliest) => flags += " --begin-at earliest",
-        Some(Begin::Latest) => flags += " --begin-at latest",
-        None => {}
+    if asked.begin == Some(Begin::Earliest) {
+        flags += " --begin-at earliest";
     }
 
     flags += &session.history_flag();

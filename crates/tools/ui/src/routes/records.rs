@@ -48,6 +48,15 @@ pub(super) fn record(visit: &Visit<'_>, query: &Query) -> Result<Response, Refus
         let why = "the address names no partition; add lane=TOPIC:PARTITION";
         return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
     };
+    // An offset names a record only within one partition.
+    if !lane.contains(':') {
+        let first_partition = Query {
+            lane: Some(format!("{lane}:0")),
+            offset: query.offset.clone(),
+            ..Query::for_reader(permit.key())
+        };
+        return Ok(redirect(&first_partition.link("/record")));
+    }
     let typed = query.offset.as_deref().filter(|text| !text.trim().is_empty());
     let offset = typed.map(parse_offset).transpose().map_err(Problem::invalid)?;
 

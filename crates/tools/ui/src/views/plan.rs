@@ -108,11 +108,7 @@ fn remedies(
                 add(&label, ChangeRequest { only_back: true, ..same });
             }
             Remedy::BeginAt => {
-                add(
-                    "Begin there at the start",
-                    ChangeRequest { begin: Some(Begin::Earliest), ..same.clone() },
-                );
-                add("Begin there at the end", ChangeRequest { begin: Some(Begin::Latest), ..same });
+                add("Begin there at the start", ChangeRequest { begin: Some(Begin::Earliest), ..same });
             }
             Remedy::Event(event) => {
                 let undo =

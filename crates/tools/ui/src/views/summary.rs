@@ -61,7 +61,11 @@ pub(super) fn body(terms: &Terms, key: &Key, summary: &Summary) -> Markup {
 
 fn figures(totals: &Totals, partitions: usize) -> Markup {
     let unit = |amount: Option<&Amount>| {
-        html! { "records" @if amount.is_some_and(|amount| amount.bound == Bound::AtMost) { " at most" } }
+        let noun = if amount.is_some_and(|amount| amount.count == 1) { "record" } else { "records" };
+        html! { (noun) @if amount.is_some_and(|amount| amount.bound == Bound::AtMost) { " at most" } }
+    };
+    let replayed = html! {
+        @if totals.replayed.bound == Bound::AtLeast { "≥ " } (words::number(totals.replayed.count))
     };
     let skipped = match &totals.skipped {
         Some(Amount { count, bound, .. }) => {
@@ -71,7 +75,7 @@ fn figures(totals: &Totals, partitions: usize) -> Markup {
     };
     html! {
         dl.figures {
-            (figure("Reads again", &html! { (words::number(totals.replayed.count)) }, &unit(Some(&totals.replayed))))
+            (figure("Reads again", &replayed, &unit(Some(&totals.replayed))))
             (figure("Never reads", &skipped, &unit(totals.skipped.as_ref())))
             (figure("Partitions", &html! { (partitions) }, &html! { "in the plan" }))
         }

@@ -125,6 +125,13 @@ fn plan_for_group(
     }
     let old = facts.committed.get(&partition);
     collect_good(session, &mut cluster, &partition, from..bad.start, old, &log, &mut passed)?;
+    if old.is_none() && bad.end < log.end.offset {
+        session.note(&format!(
+            "{} has no offset in {partition}, so a consumer that has begun at the end goes back to offset {}",
+            shown_name(name),
+            bad.end
+        ));
+    }
 
     let mut plan = reset::plan(&facts, &Destination::At(bad.end), Metadata::Cleared);
     // A running group may pass the bad record by itself before the write, and must not be moved back then.
