@@ -22,8 +22,14 @@ pub(super) const OWN_PREFIX: &str = "MILEPOST_";
 /// dash.
 pub(super) fn kafka_name(variable: &str) -> Option<String> {
     let name = variable.strip_prefix("KAFKA_CFG_").or_else(|| variable.strip_prefix("KAFKA_"))?;
-    // Bitnami's image has a variable of its own for this setting.
-    let name = if name == "TLS_CLIENT_AUTH" { "SSL_CLIENT_AUTH" } else { name }.to_ascii_lowercase();
+    let name = name.to_ascii_lowercase();
+    // Bitnami's image has variables of its own that demand certificates, for all listeners or for one.
+    if let Some(listener) = name.strip_prefix("tls_").and_then(|rest| rest.strip_suffix("client_auth")) {
+        return Some(match listener.strip_suffix('_') {
+            Some(listener) => format!("listener.name.{listener}.ssl.client.auth"),
+            None => "ssl.client.auth".to_owned(),
+        });
+    }
     Some(name.replace("___", "-").replace("__", "\0").replace('_', ".").replace('\0', "_"))
 }
 

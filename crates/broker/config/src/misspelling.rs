@@ -23,8 +23,10 @@ use super::unserved::{UNSERVED_SETTINGS, Unserved};
 /// The last words of known names that are units.
 const UNITS: [&str; 5] = ["bytes", "hours", "minutes", "ms", "seconds"];
 /// Units that no setting of Kafka has, each with one that stands in for it.
-const FOREIGN_UNITS: [(&str, &[&str]); 2] =
-    [("ms", &["days", "weeks", "months", "years", "mins", "secs", "millis"]), ("bytes", &["kb", "mb", "gb"])];
+const FOREIGN_UNITS: [(&str, &[&str]); 2] = [
+    ("ms", &["days", "weeks", "months", "years", "hrs", "mins", "secs", "millis"]),
+    ("bytes", &["kb", "mb", "gb"]),
+];
 /// Two words with this many equal first letters count as forms of one.
 const STEM_BYTES: usize = 3;
 /// In a name below this length, two other letters make another word.

@@ -152,6 +152,8 @@ fn the_variables_of_kafkas_images_are_settings_and_others_are_ignored_with_one_n
     );
     assert!(load(&[("KAFKA_NUM_PARTITIONS", "many")]).is_err());
     assert_eq!(kafka_name("KAFKA_LISTENER_NAME_A___B__C_SSL").unwrap(), "listener.name.a-b_c.ssl");
+    assert_eq!(kafka_name("KAFKA_TLS_CLIENT_AUTH").unwrap(), "ssl.client.auth");
+    assert_eq!(kafka_name("KAFKA_TLS_CLIENT_CLIENT_AUTH").unwrap(), "listener.name.client.ssl.client.auth");
 }
 
 type Load<'a> = dyn Fn(&mut Loader) -> Result<(), ConfigError> + 'a;

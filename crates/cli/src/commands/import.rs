@@ -56,7 +56,7 @@ pub(crate) struct Import {
     /// result has no ACLs and no users, and its topics keep all records.
     #[arg(long)]
     accept_no_metadata: bool,
-    /// Import a Kafka folder even if it lacks topics or partitions that its metadata log knows
+    /// Import a Kafka folder that lacks some topics or partitions
     #[arg(long)]
     accept_incomplete: bool,
     /// Read and check everything, but write nothing

@@ -33,7 +33,7 @@ pub(super) struct KafkaMetadata {
     broker_configs: BTreeMap<String, Configs>,
     acls: BTreeMap<AclId, MetadataRecord>,
     credentials: BTreeMap<(String, i8), Arc<ScramCredential>>,
-    /// The users who have lost a password since the snapshot.
+    /// The users who have lost a password, as far as the log goes back.
     deleted_users: BTreeSet<String>,
     /// The state to which an open transaction returns if it does not end.
     before_transaction: Option<Box<Self>>,
@@ -71,6 +71,11 @@ impl KafkaMetadata {
             if batch.next_offset() > next_offset {
                 metadata.replay_batch(batch, path)?;
                 next_offset = batch.next_offset();
+            } else {
+                // A snapshot has no trace of deleted users, but the log before it may.
+                let mut earlier = Self::default();
+                earlier.replay_batch(batch, path)?;
+                metadata.deleted_users.append(&mut earlier.deleted_users);
             }
         }
         if next_offset == Offset::ZERO {

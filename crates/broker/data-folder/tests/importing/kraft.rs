@@ -115,9 +115,16 @@ fn a_folder_that_lacks_a_topic_or_its_last_partition_is_refused() {
 #[test]
 fn a_user_whom_kafka_has_deleted_stays_deleted() {
     let target = tempfile::tempdir().unwrap();
-    source_with(0, &[topic(ORDERS), record(22, &[&text("bob"), &[1]])]).import(target.path()).unwrap();
+    let deletion = |user| record(22, &[&text(user), &[1]]);
+    let source = source_with(0, &[deletion("before"), deletion("after")]);
+    let snapshot = [control_batch(0), batches(1, &[topic(ORDERS)]).concat(), control_batch(2)].concat();
+    source.put("__cluster_metadata-0/00000000000000000001-0000000001.checkpoint", &snapshot);
+    source.import(target.path()).unwrap();
+
     let (_, metadata) = opened(target.path());
-    assert!(metadata.image().credentials().was_deleted("bob"));
+    for user in ["before", "after"] {
+        assert!(metadata.image().credentials().was_deleted(user), "{user}");
+    }
 }
 
 #[test]

@@ -40,7 +40,7 @@ impl StartValues {
     }
 
     fn values_for_broker(&self, image: &MetadataImage, broker: &str) -> Values {
-        let mut own = configs(image, broker);
+        let mut own = changes_for_broker(image, broker);
         let for_all_brokers = configs(image, ALL_BROKERS);
         if self.is_in_cluster {
             own.retain(|name, _| !SHARED_SETTINGS.contains(&name.as_str()));
@@ -56,7 +56,7 @@ impl StartValues {
         if !self.is_in_cluster {
             return self.values.shared();
         }
-        self.changed(&configs(image, &self.broker), &BTreeMap::new()).shared()
+        self.changed(&changes_for_broker(image, &self.broker), &BTreeMap::new()).shared()
     }
 
     /// The shared settings that somebody has set: the stored ones, and the given ones that replace them.
@@ -74,15 +74,6 @@ impl StartValues {
             shared.retain(|name, value| {
                 !is_default(name, value) || given.get(name) == Some(value) || stays(name)
             });
-        }
-
-        // The data must not lose its retention because the next server has another `node.id`.
-        let former = image.configs_of_single_brokers().filter(|set| set.broker != self.broker);
-        for (name, value) in former.flat_map(|set| &set.configs) {
-            let stored = shared.get(name).map(String::as_str);
-            if SHARED_SETTINGS.contains(&name.as_str()) && keeps_as_much(name, value, stored) {
-                shared.insert(name.clone(), value.clone());
-            }
         }
 
         let is_new_cluster = image.takeovers().is_empty();
@@ -136,6 +127,18 @@ impl StartValues {
     fn changed(&self, own: &BTreeMap<String, String>, for_all_brokers: &BTreeMap<String, String>) -> Values {
         self.values.with_changes(own, for_all_brokers)
     }
+}
+
+/// The changes for one broker. Those of shared settings belong to the data, so they also count if they were
+/// made while the server had another `node.id`.
+fn changes_for_broker(image: &MetadataImage, broker: &str) -> BTreeMap<String, String> {
+    let mut changes = BTreeMap::new();
+    for set in image.configs_of_single_brokers() {
+        changes.extend(set.configs.clone());
+    }
+    changes.retain(|name, _| broker != ALL_BROKERS && SHARED_SETTINGS.contains(&name.as_str()));
+    changes.extend(configs(image, broker));
+    changes
 }
 
 fn configs(image: &MetadataImage, broker: &str) -> BTreeMap<String, String> {
