@@ -6,6 +6,7 @@ import json
 import pathlib
 import re
 import shlex
+import time
 
 import pytest
 from confluent_kafka import Consumer
@@ -228,10 +229,15 @@ def test_a_failed_lookup_interrupts_no_other_group(scene):
 def test_groups_that_will_not_read_the_new_partition_are_left_out(scene):
     scene.alter("--yes").ok()
     scene.server.produce(5, 1)
-    scene.ask(commit, "only-0", {("t", 0): 0})
+    scene.server.produce(10, 0)
+    # One commit may be an import for a subscriber, but a series shows a consumer with assign().
+    scene.ask(commit, "imported", {("t", 0): 0})
+    for offset in range(10):
+        scene.ask(commit, "only-0", {("t", 0): offset})
+        time.sleep(0.01)
     done = scene.alter("--yes", "--format", "json", count=3).json()
     assert [left["group"] for left in done["left_out"]] == ["only-0"]
-    assert [scene.ask(wire.committed, name, "t", 2) for name in ("a", "b", "only-0")] == [0, 0, None]
+    assert [scene.ask(wire.committed, name, "t", 2) for name in ("a", "b", "imported", "only-0")] == [0, 0, 0, None]
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])

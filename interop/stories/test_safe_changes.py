@@ -284,10 +284,22 @@ def test_a_saved_offset_beyond_the_end_needs_a_start(service, line, tmp_path):
     service.check.judge(service.run)
 
 
-def test_only_back_leaves_an_offset_beyond_the_end_alone(service):
+def test_the_undo_line_of_a_deletion_starts_a_partition_that_was_added_since(service):
+    stop_after(service, [0, 0])
+    undo = undo_line(service, "group delete NAME")
+    run(service, "topic alter NAME --partitions 3 --yes").ok()
+    service.ask(wire.wait_for_leaders, 3)
+    service.write(9, (2,))
+    run(service, undo).ok()
+    assert read_all(service.server, service.name, service.name) == [str(number) for number in range(9)]
+
+
+def test_no_rewind_takes_an_offset_beyond_the_end_to_the_end(service):
     service.write(10)
     stop_at(service.server, service.name, service.name, [500, 0])
     run(service, "group reset NAME 5 --topic NAME:0 --only-back --yes").ok()
+    for target in ("-10", f"@{int(time.time() * 1000)}"):
+        accepting(run(service, f"group reset NAME {target} --topic NAME:0 --yes"), "skips-records")
     service.check.judge(lambda: service.run("earliest"))
 
 
@@ -330,7 +342,7 @@ def test_a_pattern_of_a_shell_deletes_no_other_group(kafka, cli):
     service = Service(kafka, cli, "latest-prices")
     service.stop_with_backlog()
     stop_at(kafka, "test-1", service.name, [0, 0])
-    for pattern in ("test-*", "test-*|tmp-*", "(test|tmp)-*"):
+    for pattern in ("test-*", "test-*|tmp-*", "(test|tmp)-*", "test-.*"):
         accepting(cli.run("group", "delete", "--match", pattern, "--yes"), "shell-pattern")
     service.check.judge(service.run)
 

@@ -61,8 +61,8 @@ pub(crate) fn fit(fix: Fix, group: &GroupFacts) -> Fix {
     }
 
     change.is_live = true;
-    // A removed consumer forgets its position where it has no usable offset. An undo begins at the start there
-    // by itself.
+    // A removed consumer forgets its position where it has no usable offset. An undo begins at the start
+    // there by itself.
     let is_reset = matches!(change.kind, MoveKind::Reset(_) | MoveKind::Renew);
     if is_reset && group.partitions.iter().any(has_records_but_no_usable_offset) {
         change.begins_at_earliest = true;

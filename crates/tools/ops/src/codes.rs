@@ -101,7 +101,7 @@ codes! {
 
     PositionElsewhere, "position-elsewhere", Consent, "The consumers keep their positions somewhere else, so the change does not reach them.";
     MayBeOverwritten, "may-be-overwritten", Consent, "A consumer without membership is committing, and overwrites the change.";
-    ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell.";
+    ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell, or matches a name only from within a word.";
     UnmatchedExclusion, "unmatched-exclusion", Consent, "An exclusion matches no group.";
     UncertainCopy, "uncertain-copy", Consent, "An offset from another topic or cluster is not translated, and may mean another record.";
     InFlightData, "in-flight-data", Consent, "A Flink state has records that the job has read but not processed, and a copy skips them.";

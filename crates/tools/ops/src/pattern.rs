@@ -1,6 +1,7 @@
 //! Patterns of names, in which `*` stands for any text, and every other character for itself.
 
 pub use milepost_client::pattern::matches;
+use regex::Regex;
 
 /// Returns the regular expression that the user probably meant, if `expression` or one of its alternatives
 /// looks like the pattern of a shell.
@@ -18,6 +19,14 @@ pub(crate) fn meant_by_shell_pattern(expression: &str) -> Option<String> {
     }
     // "Anything until the end" adds nothing to a regular expression.
     Some(format!("^{}$", alternatives[0]).trim_end_matches(".*$").to_owned())
+}
+
+/// Whether an expression matches a name only from within a word, as `test-.*` matches `latest-prices`.
+pub(crate) fn matches_only_within_word(expression: &Regex, name: &str) -> bool {
+    let is_within_word = |start: usize| {
+        name[..start].ends_with(char::is_alphabetic) && name[start..].starts_with(char::is_lowercase)
+    };
+    expression.is_match(name) && expression.find_iter(name).all(|found| is_within_word(found.start()))
 }
 
 /// In a pattern such as `test-*` or `test-[0-9]?`, a wildcard follows no dot, and only brackets and

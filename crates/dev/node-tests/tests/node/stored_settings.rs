@@ -58,10 +58,12 @@ fn a_change_overrides_the_stored_retention() {
 
 #[test]
 fn a_change_for_one_broker_keeps_the_records_under_another_node_id() {
-    let mut broker = single_with_record(&[]);
-    assert_eq!(change(&mut broker, "1", &[("log.retention.ms", SET, Some("7776000000"))]), Ok(()));
-    broker.kill_and_set(&["node.id=5"]);
-    assert!(has_record_after(&mut broker, 20));
+    for (name, value) in [("log.retention.ms", "7776000000"), ("log.cleanup.policy", "compact")] {
+        let mut broker = single_with_record(&[]);
+        assert_eq!(change(&mut broker, "1", &[(name, SET, Some(value))]), Ok(()));
+        broker.kill_and_set(&["node.id=5", "log.retention.hours=168"]);
+        assert!(has_record_after(&mut broker, 20), "{name}");
+    }
 }
 
 #[test]

@@ -163,7 +163,7 @@ impl Cover<'_> {
     /// With a usable offset, the move to the end is a skip like any other.
     fn only_guesses_end(&self, planned: &Move, facts: &PartitionFacts, log: LogFacts) -> bool {
         let is_beyond_end = planned.clamped.is_some_and(|clamped| clamped.asked > planned.new.offset);
-        is_beyond_end && !self.names_loss && !has_usable_offset(facts, log)
+        is_beyond_end && !log.is_empty() && !self.names_loss && !has_usable_offset(facts, log)
     }
 
     /// Judges a partition that the plan does not touch. `left_out` says why it has no target.

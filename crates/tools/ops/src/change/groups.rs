@@ -168,6 +168,7 @@ impl GroupChange {
             facts.plan = Some(plan);
             facts.reading = &readings[index];
             facts.takes_all_topics = takes_all_topics;
+            facts.names_loss = intent.names_loss;
             facts.topics = topics;
             facts.topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
             facts.expiring_until = expiring_until.as_ref();

@@ -222,7 +222,10 @@ fn returns_from_beyond_end(facts: &Facts<'_>) -> Option<Remark> {
     let message = format!(
         "{place}: the offset is beyond the end of the log, so the group may not have read the records before the new one"
     );
-    Some(Remark::manual(Code::FirstOffset, message, "check that it has, or use `milepost group undo`"))
+    // A number that was clamped to the end has not named the end.
+    let is_clamped = plan.moves.iter().any(|planned| planned.is_late_return() && planned.clamped.is_some());
+    let code = if facts.names_loss && !is_clamped { Code::FirstOffset } else { Code::SkipsRecords };
+    Some(Remark::manual(code, message, "check that it has, or use `milepost group undo`"))
 }
 
 /// Nearly every retired group has lag, so only the deletion of a kept group is a warning.

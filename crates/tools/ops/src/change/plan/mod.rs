@@ -25,8 +25,10 @@ use milepost_kafka_admin::Target;
 use milepost_kafka_admin::formats::OffsetFile;
 use milepost_kafka_admin::plan::Unchanged;
 use milepost_kafka_admin::plan::delete_offsets::{self, Gone, Unsubscribed};
+use milepost_kafka_admin::shown_name;
 use milepost_model::Timestamp;
 use milepost_model::words::format_duration;
+use regex::Regex;
 
 use forward::Forward;
 
@@ -86,6 +88,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         ));
     }
     warn_of_mistakes(session, &request);
+    let expression = expression_of(&request).cloned();
     let forward = Forward::from_request(session, &request);
     let names_loss = forward.as_ref().is_none_or(Forward::names_loss);
     let implied_begin = if options.only_back { None } else { implied_begin(&request) };
@@ -93,6 +96,9 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     let needs_review = !matches!(request, Request::Renew { .. });
 
     let mut prepared = plan_by_kind(session, request, &options)?;
+    if let Some(expression) = &expression {
+        warn_of_match_within_word(session, expression, &prepared);
+    }
     if prepared.is_undo() {
         prepared.begin_like_undo();
     }
@@ -118,8 +124,7 @@ fn implied_begin(request: &Request) -> Option<Begin> {
 
 /// Warns of a request that may reach other groups, or connect in another way, than its author means.
 fn warn_of_mistakes(session: &Session, request: &Request) {
-    if let Request::Reset(Reset { selection, .. }) | Request::Delete(selection) = request
-        && let Some(expression) = &selection.filter.pattern
+    if let Some(expression) = expression_of(request)
         && let Some(meant) = pattern::meant_by_shell_pattern(expression.as_str())
     {
         let message = format!(
@@ -130,6 +135,29 @@ fn warn_of_mistakes(session: &Session, request: &Request) {
     }
 
     session.warn_of_unread_security();
+}
+
+fn expression_of(request: &Request) -> Option<&Regex> {
+    let (Request::Reset(Reset { selection, .. }) | Request::Delete(selection)) = request else { return None };
+    selection.filter.pattern.as_ref()
+}
+
+/// Kafka's own expressions match whole names, so their users do not expect `test-.*` to find `latest-prices`.
+fn warn_of_match_within_word(session: &Session, expression: &Regex, prepared: &Prepared) {
+    // A shell pattern has its warning already.
+    if pattern::meant_by_shell_pattern(expression.as_str()).is_some() {
+        return;
+    }
+    let subjects = prepared.subjects();
+    let stray = subjects.iter().find(|subject| pattern::matches_only_within_word(expression, &subject.name));
+    if let Some(subject) = stray {
+        let message = format!(
+            "{} also matches {}, because a regular expression matches anywhere in a name",
+            quote::quoted(expression.as_str()),
+            shown_name(&subject.name)
+        );
+        session.warn(Remark::new(Code::ShellPattern, message, Remedy::Match(format!("^({expression})"))));
+    }
 }
 
 fn plan_by_kind(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {

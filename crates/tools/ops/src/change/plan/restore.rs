@@ -11,6 +11,7 @@ use milepost_history::History;
 use milepost_kafka_admin::plan::{OffsetPlan, restore};
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
+use milepost_model::Offset;
 use milepost_positions::{Address, Target};
 use milepost_systems::kafka::logs::partition_lane_name;
 
@@ -146,6 +147,12 @@ pub(super) fn plan_for_groups(
             }
         }
 
+        let is_deletion =
+            operation_of(log.as_ref(), &header.name).is_some_and(|operation| operation.kind == Kind::Delete);
+        if is_deletion && !is_share {
+            start_added_partitions(&mut cluster, &now, options, &mut partitions)?;
+        }
+
         let ids = topic_ids.remove(group).unwrap_or_default();
         let facts = gather::restore(&mut cluster, &now, partitions, &ids)?;
         let mut plan = restore::plan(&facts);
@@ -175,6 +182,29 @@ pub(super) fn plan_for_groups(
         }
     }
     Ok((GroupChange::new(session, cluster, plans)?, passes))
+}
+
+/// Adds the start of each partition that the topics have got while the group was deleted, because nobody
+/// could commit it then.
+fn start_added_partitions(
+    cluster: &mut Cluster,
+    now: &GroupFacts,
+    options: &Options,
+    saved: &mut BTreeMap<TopicPartition, Option<Committed>>,
+) -> Result<(), Error> {
+    let topics: BTreeSet<&str> = saved.keys().map(|partition| &*partition.topic).collect();
+    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+    let committed = gather::committed(now);
+    for topic in &metadata.topics {
+        for listed in &topic.partitions {
+            let partition = TopicPartition::new(topic.name.as_str(), listed.index);
+            if options.takes(&partition) && !committed.contains_key(&partition) {
+                let start = Committed { offset: Offset::ZERO, leader_epoch: None, metadata: String::new() };
+                saved.entry(partition).or_insert(Some(start));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Warns of a change after an operation that only the history has, such as one on another machine.
