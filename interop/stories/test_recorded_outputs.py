@@ -233,6 +233,7 @@ NATS = {
 
 NATS_KEEPER = """
     group reset $K/kept latest --yes
+    group reset $K/kept latest --yes --accept keeper
     group snapshot restore $LAST --yes
 """
 

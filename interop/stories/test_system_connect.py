@@ -13,7 +13,7 @@ from harness.database import programs
 from harness.patience import wait_until
 from harness.secured import AUTHORITY
 from harness.server import Milepost
-from harness.systems.conformance import conform
+from harness.systems.conformance import conform, scraped
 from harness.systems.connect import DATABASE_PASSWORD, PASSWORD, USER, Connector, Debezium, FileRig, Worker
 from harness.systems.postgres import Postgres, postgres
 
@@ -31,8 +31,8 @@ def findings(cli: Cli, *addresses: str) -> dict[str, dict[str, Any]]:
 
 def move(cli: Cli, address: str, target: str) -> list[str]:
     """Returns the arguments of the undo."""
-    moved = cli.run("group", "reset", address, target, "--yes", "--accept", "skips-records", "--format", "json")
-    return shlex.split(moved.json()["undo"])[1:]
+    moved = cli.run("group", "reset", address, target, "--yes", "--accept", "skips-records,keeper", "--format", "json").json()
+    return shlex.split(moved["undo"])[1:]
 
 
 def logins(cli: Cli, worker: Worker) -> None:
@@ -53,6 +53,35 @@ def files_and_restores(cli: Cli, rig: FileRig) -> None:
     assert younger in connector.offsets() and str(2**63 - 1) in cli.run("group", "describe", rig.address).ok()
     cli.run("group", "snapshot", "restore", "one-file", "--yes").ok()
     assert connector.offsets() == before
+
+
+def a_password_is_masked_and_restored_whole(cli: Cli, worker: Worker) -> None:
+    connector = FileRig(worker, "secret").connector
+    whole = {"partition": {"filename": "mongodb://app:hunter2@db/shop"}, "offset": {"position": 1, "url": "jdbc:x://db?password=hunter2"}}
+    lane, address = '{"filename":"mongodb://app:***@db/shop"}', connector.address
+    ran = [cli.run("group", "reset", address, connector.file(**whole), "--yes")]
+    recorder = cli.start("record", address, "--poll-interval", "1", "--sample-interval", "1")
+    wait_until(lambda: '"progress"' in cli.run("group", "history", address, "--format", "json").out, "no position was recorded", 0.5)
+    ran.append(cli.run("group", "snapshot", "create", address, "--name", "secret"))
+    ran.append(cli.run("group", "delete-offsets", address, "--lane", lane, "--yes"))
+    assert connector.offsets() == []
+    ran.append(cli.run("group", "snapshot", "diff", "secret"))
+    wait_until(lambda: '"removal"' in cli.run("group", "history", address, "--format", "json").out, "no removal was recorded", 0.5)
+    ran += [recorder.stop(), cli.run("group", "snapshot", "restore", "secret", "--yes", "--format", "json")]
+    assert connector.offsets() == [whole]
+
+    views = [("describe", address), ("history", address), ("snapshot", "show", "secret"), ("operations", address)]
+    ran += [cli.run("group", *view, *flags) for view in views for flags in ([], ["--format", "json"])]
+    ran.append(cli.run("group", "watch", address, "-n", "1", "--format", "json"))
+    assert [one for one in ran if one.code != 0] == [] and lane in cli.run("group", "describe", address).out
+    ran += [cli.run("doctor", address), cli.run("group", "delete-offsets", address, "--lane", "absent", "--yes")]
+    ran.append(cli.run("group", "reset", address, connector.file(whole["partition"], {"position": "text"}), "--yes"))
+    exporter = cli.start("exporter", address, "--listen", "127.0.0.1:0")
+    metrics = f"http://{exporter.line().split('listen=')[1]}/metrics"
+    page = cli.start("ui", address, "--listen", "0", "--interval", "0.5")
+    view = f"{page.line().split('ui=')[1]}/reader?name=secret"
+    shown = [wait_until(lambda: scraped(metrics)), wait_until(lambda: "app:***" in (text := scraped(view) or "") and text)]
+    assert [one for one in (*shown, *ran, exporter.stop(), page.stop()) if "hunter2" in str(one)] == []
 
 
 def orphans(cli: Cli, worker: Worker, rig: FileRig) -> None:
@@ -107,6 +136,9 @@ def debezium_starts_over_under_a_new_name(cli: Cli, old: Debezium) -> None:
     old.insert(3)
     other_prefix = Connector(old.worker, "other-prefix", "unused", old.config | {"topic.prefix": "other"})
     assert "topic.prefix" in cli.run("group", "copy", old.address, other_prefix.address, "--yes").err
+    other_slot = Connector(old.worker, "other-slot", "unused", old.config | {"slot.name": "other"})
+    ran = cli.run("group", "copy", old.address, other_slot.address, "--yes")
+    assert ran.code == 1 and "--accept uncertain-copy" in ran.err and other_slot.offsets() == [], ran
 
     new = Connector(old.worker, "successor", old.topic, old.config)
     cli.run("group", "copy", old.address, f"{new.address}?postgres=milepost@127.0.0.1:{old.database.port}", "--yes").ok()
@@ -148,6 +180,7 @@ def going_back(cli: Cli, debezium: Debezium) -> None:
     debezium.insert(2)
     assert debezium.rows(1) == [2]
     [old] = debezium.offsets()
+    cli.run("group", "snapshot", "create", debezium.address, "--name", "at-2").ok()
     debezium.insert(3, 4)
     assert debezium.rows(2) == [3, 4]
     ran = cli.run("group", "reset", debezium.address, debezium.file(old["partition"], None), "--yes")
@@ -161,6 +194,8 @@ def going_back(cli: Cli, debezium: Debezium) -> None:
     for address, words in ((debezium.address, "?postgres="), (checked, "its slot is at")):
         ran = cli.run("group", "reset", address, debezium.file(**old), "--yes")
         assert ran.code == 1 and "cannot go back" in ran.err and words in ran.err, ran
+    ran = cli.run("group", "snapshot", "restore", "at-2", "--yes")
+    assert ran.code == 1 and "--accept unchecked-rewind" in ran.err and debezium.offsets() != [old], ran
     whole_profile(cli, debezium, old)
     [now] = debezium.offsets()
 
@@ -194,8 +229,8 @@ def silent_loss(cli: Cli, debezium: Debezium) -> None:
     debezium.insert(8, 9)
     undo = move(cli, debezium.slot, "latest")
     assert findings(cli, *pipeline)["slot-ahead-of-reader"]["severity"] == "critical"
-    [undone] = cli.run(*undo, "--format", "json").json()["readers"]
-    cli.run(*shlex.split(undone["staying_keeper"]["release"])[1:]).ok()
+    [undone] = cli.run(*undo, "--accept=unchecked-rewind", "--format", "json").json()["readers"]
+    cli.run(*shlex.split(undone["staying_keeper"]["release"])[1:], "--accept=last-copy").ok()
     assert findings(cli, *pipeline) == {}
 
     database.sql(f"select pg_replication_slot_advance('{debezium.name}', pg_current_wal_lsn())", database=debezium.name)
@@ -237,7 +272,9 @@ def undo_of_both_positions(cli: Cli, worker: Worker, database: Postgres) -> None
     assert debezium.rows(1) == [5]
     debezium.stop()
     database.sql("rollback prepared 'open'", database="store")
-    cli.run(*undo).ok()
+    refused = cli.run(*undo)
+    assert refused.code == 1 and "--accept unchecked-rewind" in refused.err, refused
+    cli.run(*undo, "--accept=unchecked-rewind").ok()
     assert findings(cli, *pipeline)["reader-ahead-of-slot"]["severity"] == "warning"
 
     profiles = pathlib.Path(cli.folder.name, "milepost", "config.toml")
@@ -250,7 +287,7 @@ def undo_of_both_positions(cli: Cli, worker: Worker, database: Postgres) -> None
     rows = debezium.rows(4)
     # The slot may not have confirmed row 2 before the move.
     assert (rows if rows[0] == 3 else rows[1:] + debezium.rows(1)) == [3, 4, 5, 6]
-    cli.run(*shlex.split(undone["staying_keeper"]["release"])[1:]).ok()
+    cli.run(*shlex.split(undone["staying_keeper"]["release"])[1:], "--accept=last-copy").ok()
     profiles.unlink()
 
     database.sql("create table receipts (number int primary key)", database="store")
@@ -403,6 +440,7 @@ def test_connect_and_debezium(cli: Cli, own_server: Milepost, tmp_path: pathlib.
 def test_connectors_start_over_and_change_their_names(cli: Cli, own_server: Milepost, tmp_path: pathlib.Path) -> None:
     cli.environment.update(CONNECT_USER=USER, CONNECT_PASSWORD=PASSWORD, MILEPOST_BOOTSTRAP=own_server.bootstrap)
     with postgres() as database, Worker(tmp_path, own_server.bootstrap).running() as worker:
+        a_password_is_masked_and_restored_whole(cli, worker)
         starting_over_and_renaming(cli, worker)
         debezium_starts_over_under_a_new_name(cli, Debezium(worker, database.start(), "shop"))
 

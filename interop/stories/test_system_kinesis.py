@@ -141,6 +141,49 @@ def logins_are_checked(cli: Cli, moto: Moto) -> None:
     assert not [name for name, (_, secret) in users.items() if secret in repr(ran) or secret.encode() in stored]
 
 
+def a_rewind_covers_a_lease_at_latest(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "latest").with_table()
+    app.produce(2)
+    app.write(shard(0), "LATEST")
+    cli.run("group", "reset", app.address, "@-1h", "--only-back", "--yes").ok()
+    assert app.consume(2) == [1, 2]
+
+
+def a_move_creates_a_missing_lease(cli: Cli, moto: Moto) -> None:
+    """The worker's initial position is the oldest record, so only the lease can make it begin at the second."""
+    app = Application(moto, "unleased", shards=2).with_table()
+    lease = app.rows()[shard(0)]
+    delete = {"TableName": app.name, "Key": {"leaseKey": {"S": shard(0)}}}
+    app.produce(2)
+    for target in (["earliest"], ["@-1h", "--only-back"]):
+        moto.call("dynamodb", "DeleteItem", **delete)
+        cli.run("group", "reset", app.address, *target, "--yes").ok()
+        assert set(app.rows()[shard(0)]) == set(lease)
+    moto.call("dynamodb", "DeleteItem", **delete)
+    cli.run("group", "reset", app.address, app.places[2], "--lane", shard(0), "--yes").ok()
+    assert app.consume(1) == [2]
+    cli.run("group", "undo", app.address, "--yes").ok()
+    assert app.consume(2) == [1, 2]
+
+
+def the_wrong_stream_needs_consent(cli: Cli, moto: Moto) -> None:
+    app, other = Application(moto, "right").with_table(), Application(moto, "wrong")
+    other.produce(1)
+    app.produce(2)
+    app.write(shard(0), app.places[2])
+    ran = cli.run("group", "reset", app.address.replace("stream=right", "stream=wrong"), "earliest", "--yes")
+    assert ran.code == 1 and "--accept other-source" in ran.err, ran
+    app.produce(1)
+    assert app.consume(1) == [3]
+
+
+def test_a_move_covers_every_shard_of_the_right_stream(cli: Cli) -> None:
+    with running_moto(cli) as moto:
+        a_rewind_covers_a_lease_at_latest(cli, moto)
+        a_move_creates_a_missing_lease(cli, moto)
+        the_wrong_stream_needs_consent(cli, moto)
+
+
 def test_kcl_3_and_written_leases(cli: Cli) -> None:
     with running_moto(cli) as moto:
         conform(cli, Application(moto, "billing").with_table())

@@ -45,7 +45,7 @@ def filled(client: Client, count: int, stream: dict[str, Any] | None = None, nam
 
 def move(cli: Cli, consumer: Consumer, *arguments: str) -> dict[str, Any]:
     """The plan of the one reader, with the command that undoes it."""
-    moved = cli.run("group", "reset", consumer.address, *arguments, "--yes", "--format", "json").json()
+    moved = cli.run("group", "reset", consumer.address, *arguments, "--yes", "--accept=keeper", "--format", "json").json()
     return {**moved["readers"][0], "undo_command": shlex.split(moved["undo"] or "")[1:]}
 
 
@@ -107,10 +107,10 @@ def test_a_keeper_holds_what_an_interest_stream_would_delete(cli: Cli, js: Clien
     consumer = filled(js, 10, {"retention": "interest"}, "OTHER")
     moved = move(cli, consumer, "8")
     [keeper] = Suite(cli, consumer).keepers()
-    cli.run("group", "delete", keeper, "--yes").ok()
+    cli.run("group", "delete", keeper, "--yes", "--accept=last-copy").ok()
     wait_until(lambda: consumer.state()["messages"] == 3, "the skipped messages stayed")
     ran = cli.run("group", "reset", consumer.address, "1", "--yes")
-    assert "the messages before 8 are gone" in ran.out + ran.err, ran
+    assert ran.code == 1 and "the messages before 8 are gone" in ran.out + ran.err, ran
     assert consumer.consume(3) == [8, 9, 10]
 
 

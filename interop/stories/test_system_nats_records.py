@@ -40,7 +40,7 @@ def printed(command: str) -> list[str]:
 
 
 def reset(cli: Cli, consumer: Consumer, *arguments: str) -> Any:
-    return cli.run("group", "reset", consumer.address, *arguments, "--yes", "--format", "json").json()
+    return cli.run("group", "reset", consumer.address, *arguments, "--yes", "--accept=keeper", "--format", "json").json()
 
 
 def read_on(consumer: Consumer, check: RecordCheck) -> None:
@@ -110,7 +110,7 @@ def test_the_undo_of_a_move_back_leaves_one_keeper(cli, js):
     Consumer(js, "ORDERS", "other")
     check.wrote(consumer.publish(5))
     check.processed(consumer.consume(3))
-    undone = cli.run(*printed(reset(cli, consumer, "earliest")["undo"]), "--format", "json").json()
+    undone = cli.run(*printed(reset(cli, consumer, "earliest")["undo"]), "--accept=keeper", "--format", "json").json()
     cli.run(*printed(undone["readers"][0]["keeper"]["release"])).ok()
     assert not Suite(cli, consumer).keepers()
     js.api("CONSUMER.DELETE.ORDERS.other")
@@ -144,7 +144,7 @@ def test_a_move_keeps_and_names_the_messages_that_were_given_up(cli, js):
 
     check.judge(handle_dead_letters_and_read_on)
     [plan] = moved["readers"]
-    assert (plan["undo"], plan["steps"][0]["deletes"]["amount"]) == ("partial", 3), plan
+    assert (plan["undo"], plan["steps"][0]["held"]["amount"]) == ("partial", 3), plan
     assert "had given up" in undone["staying_keeper"]["cost"], undone
 
 
@@ -178,7 +178,7 @@ def test_known_limits_stop_a_command_before_it_changes_anything(cli, js):
     one, other, check = Consumer(js, "ORDERS", deliver_policy="new"), Consumer(js, "ORDERS", "other"), RecordCheck()
     third = Consumer(js, "ORDERS", "third")
     check.wrote(one.publish(3))
-    js.update_stream("ORDERS", max_consumers=4)
+    js.update_stream("ORDERS", max_consumers=5)
     ran = cli.run("group", "reset", other.address, third.address, "latest", "--yes")
     assert ran.code == 1 and "need 2 keepers" in ran.err and other.info()["num_pending"] == 3, ran
     js.update_stream("ORDERS", max_consumers=1)
@@ -195,7 +195,7 @@ def test_a_refused_move_leaves_no_keeper(cli, tmp_path):
         consumer, check = Consumer(js, "ORDERS"), RecordCheck()
         check.wrote(consumer.publish(3))
         cli.environment.update(NATS_USER="viewer", NATS_PASSWORD="x")
-        ran = cli.run("group", "reset", consumer.address, "latest", "--yes")
+        ran = cli.run("group", "reset", consumer.address, "latest", "--yes", "--accept=keeper")
         assert ran.code != 0 and "nothing was moved" in ran.err and consumer.state()["consumer_count"] == 1, ran
         check.judge(lambda: read_on(consumer, check))
 
@@ -233,7 +233,7 @@ def test_an_undo_that_was_killed_after_it_deleted_the_consumer_can_run_again(cli
     check.wrote(consumer.publish(5))
     with contextlib.closing(Proxy(lambda: ("127.0.0.1", int(js.address.rpartition(":")[2])))) as proxy:
         address = consumer.unreachable(proxy.port)
-        cli.run("group", "reset", address, "4", "--recreate", "--yes").ok()
+        cli.run("group", "reset", address, "4", "--recreate", "--yes", "--accept=keeper").ok()
         undo = ("group", "undo", address, "--recreate", "--irreversible", "--yes")
         proxy.sent.clear()
         proxy.lost = b"CONSUMER.DELETE.ORDERS.billing "
@@ -279,8 +279,9 @@ def test_an_undo_without_its_keeper_names_the_gaps_of_an_interest_stream(cli, js
     moved = reset(cli, consumer, "latest")
     cli.run(*printed(moved["readers"][0]["keeper"]["release"])).ok()
     wait_until(lambda: consumer.state()["messages"] == 1, "the server did not clean up")
-    undone = cli.run(*printed(moved["undo"])).ok()
-    check.judge(lambda: read_on(consumer, check), skips=said("may miss", undone))
+    undone = cli.run(*printed(moved["undo"]), "--accept=keeper")
+    assert undone.code == 1, undone
+    check.judge(lambda: read_on(consumer, check), skips=said("may miss", undone.err))
 
 
 def test_a_move_and_its_undo_name_the_limits_that_delete_skipped_messages(cli, js):
@@ -292,9 +293,9 @@ def test_a_move_and_its_undo_name_the_limits_that_delete_skipped_messages(cli, j
     assert plan["undo"] == "partial", plan
     assert re.findall(r"max_\w+", plan["undo_detail"]) == ["max_age", "max_msgs", "max_bytes", "max_msgs_per_subject"]
     check.wrote(consumer.publish(1, "c"))
-    undone = cli.run(*printed(moved["undo"])).ok()
-    assert "max_msgs_per_subject (2) has removed" in undone
-    check.judge(lambda: read_on(consumer, check), skips=said("may miss", undone))
+    undone = cli.run(*printed(moved["undo"]))
+    assert undone.code == 1 and "max_msgs_per_subject (2) has removed" in undone.err, undone
+    check.judge(lambda: read_on(consumer, check), skips=said("may miss", undone.err))
     assert check.skipped() == [2]
 
 
@@ -329,7 +330,7 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
 
         def move(*arguments):
             nonlocal claimed
-            ran = cli.run(*arguments, "--format", "json")
+            ran = cli.run(*arguments, "--accept=keeper", "--format", "json")
             # In a cluster, a work queue would delete the skipped messages, so milepost refuses to skip any.
             is_refused = (retention, size) == ("workqueue", 3) and "cannot be undone" in ran.err
             # Messages that the consumer has processed meanwhile may be gone, and milepost cannot tell those from lost ones.
@@ -354,7 +355,7 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
                 move(*printed(moved["undo"]))
             # A user may try to release each keeper at once.
             for keeper in Suite(cli, consumer).keepers():
-                cli.run("group", "delete", keeper, "--yes")
+                cli.run("group", "delete", keeper, "--yes", "--accept=last-copy")
         check.judge(lambda: read_on(consumer, check), replays=UpTo(claimed))
 
 

@@ -86,10 +86,12 @@ def test_a_later_open_message_is_skipped_and_no_other(cli, js):
 @pytest.mark.parametrize(("retention", "seq"), [("limits", 6), ("interest", 3), ("interest", 6)])
 def test_the_undo_brings_a_skipped_message_back(cli, js, retention, seq):
     stuck = Stuck(cli, js, retention=retention)
+    # A skip makes no keeper, so an interest stream keeps the message only for another consumer.
+    Consumer(js, "ORDERS", "audit")
     stuck.let_expire()
     plan = stuck.skip(seq).ok()
     stuck.let_expire()
-    stuck.run("undo", "--yes").ok()
+    stuck.run("undo", "--yes", "--accept=keeper").ok()
     stuck.judge(replays=said("brings back", plan))
 
 

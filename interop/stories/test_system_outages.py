@@ -168,10 +168,12 @@ def test_a_skip_without_a_keeper_saves_the_message_to_publish(cli, js):
     consumer = Consumer(js, "ORDERS")
     js.run(js.connection.publish("ORDERS.a", b"\xff order", headers={"Trace": "a {{b}}", "Nats-Msg-Id": "1"}))
     consumer.publish(1)
-    ran = cli.run("group", "skip", consumer.address, "--offset", "1", "--no-keeper", "--yes")
-    [command] = re.findall(r"its subject: (.*)", ran.out + ran.err)
+    cli.run("group", "skip", consumer.address, "--offset", "1", "--yes").ok()
+    wait_until(lambda: consumer.state()["messages"] == 1, "the stream kept the message")
+    ran = cli.run("group", "undo", consumer.address, "--yes")
+    [command] = re.findall(r"its subject or topic: (.*)", ran.err)
     *words, subject, _, file = shlex.split(command)
-    assert (ran.code, subject) == (0, "ORDERS.a") and "--jetstream" in words
+    assert (ran.code, subject) == (1, "ORDERS.a") and "--jetstream" in words
     assert [word for word in words if "header" in word] == ['--header=Trace:a {{"{{"}}b}}']
     with open(file, "rb") as payload:
         assert payload.read() == b"\xff order"
@@ -241,7 +243,7 @@ def test_a_subscription_that_an_error_has_disabled_and_the_move_past_its_row(cli
     plan = cli.run("group", "reset", copy.address, logged, "--dry-run")
     [past] = re.findall(r"does NOT pass .* move to (\w+/\w+)", plan.out + plan.err)
     assert "NO committed transaction" in plan.out + plan.err
-    moved = cli.run("group", "reset", copy.address, past, "--yes")
+    moved = cli.run("group", "reset", copy.address, past, "--yes", "--accept=keeper")
     assert moved.code == 0 and "passes 1 transaction with 1 row" in moved.out + moved.err
     assert sorted(copy.catch_up()) == [1, 2, 3]
 
@@ -289,7 +291,7 @@ def test_a_keeper_stays_while_any_slot_beside_it_has_an_unknown_reader(cli, data
     copy.insert(2)
     database.sql("select pg_create_logical_replication_slot('elsewhere', 'pgoutput')")
     copy.insert(1)
-    cli.run("group", "reset", f"{database.server}/postgres/elsewhere", "latest", "--yes").ok()
+    cli.run("group", "reset", f"{database.server}/postgres/elsewhere", "latest", "--yes", "--accept=keeper").ok()
     ran = cli.run("doctor", database.server)
     assert "last copy" in ran.out and "group delete" not in ran.out, ran
 
@@ -308,7 +310,7 @@ def test_an_undo_leaves_a_subscription_that_has_applied_more_than_it_confirmed(c
     database.sql("select pg_drop_replication_slot('unconfirmed')")
 
     peeked = cli.run("group", "peek", copy.address)
-    moved = cli.run("group", "reset", copy.address, "latest", "--yes")
+    moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--accept=keeper")
     assert all(ran.code == 0 and "may have applied the first" in ran.out + ran.err for ran in (peeked, moved)), (peeked, moved)
     cli.run("group", "undo", copy.address, "--yes").ok()
     found = findings(cli, database.server)["reader-ahead-of-slot"]
@@ -333,7 +335,7 @@ def test_a_move_to_the_end_of_a_busy_server(cli, database):
     try:
         wait_until(lambda: database.sql("select count(*) from noise") != "0")
         for flag in ["--dry-run"] * 5 + ["--yes"]:
-            cli.run("group", "reset", copy.address, "latest", flag).ok()
+            cli.run("group", "reset", copy.address, "latest", flag, "--accept=keeper").ok()
         assert "beyond the end" in cli.run("group", "reset", copy.address, "FF/0", "--yes").err
     finally:
         done.set()

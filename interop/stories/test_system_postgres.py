@@ -36,7 +36,7 @@ def findings(cli: Cli, address: str) -> dict[str, dict[str, Any]]:
 
 def skip_all(cli: Cli, rig: SlotRig) -> list[str]:
     """Moves the slot to the end, and returns the arguments of the undo."""
-    return shlex.split(cli.run("group", "reset", rig.address, "latest", "--yes", "--format", "json").json()["undo"])[1:]
+    return shlex.split(cli.run("group", "reset", rig.address, "latest", "--yes", "--accept=keeper", "--format", "json").json()["undo"])[1:]
 
 
 def undone(cli: Cli, undo: list[str]) -> list[str]:
@@ -79,15 +79,15 @@ def test_an_undo_needs_its_keeper_and_survives_an_interruption(cli: Cli, databas
     undo = skip_all(cli, rig)
     [keeper] = keepers(database)
     assert cli.run("group", "delete", rig.address, "--yes").code != 0
-    cli.run("group", "delete", f"{database.server}/{keeper}", "--yes").ok()
+    cli.run("group", "delete", f"{database.server}/{keeper}", "--yes", "--accept=last-copy").ok()
     ran = cli.run(*undo)
     assert ran.code == 1 and "cannot move it back" in ran.err and database.slot("billing", "database") == "billing", ran
 
-    ran = cli.run("group", "reset", f"{database.server}/postgres/billing", "latest", "--yes")
+    ran = cli.run("group", "reset", f"{database.server}/postgres/billing", "latest", "--yes", "--accept=keeper")
     assert ran.code == 1 and f"use {rig.address}" in ran.err, ran
     rig.produce(1)
     database.sql("select pg_create_physical_replication_slot('standby' || n) from generate_series(1, 19) n")
-    ran = cli.run("group", "reset", rig.address, "latest", "--yes")
+    ran = cli.run("group", "reset", rig.address, "latest", "--yes", "--accept=keeper")
     assert ran.code == 1 and "max_replication_slots" in ran.err and "--irreversible" in ran.err, ran
 
 
@@ -101,7 +101,7 @@ def test_a_lost_slot_is_named_also_after_it_was_created_again(cli: Cli, database
         database.sql("select pg_switch_wal()")
     database.sql("checkpoint")
     assert findings(cli, database.server)["position-invalid"]["severity"] == "critical"
-    assert "invalidated" in cli.run("group", "reset", rig.address, "latest", "--yes").err
+    assert "invalidated" in cli.run("group", "reset", rig.address, "latest", "--yes", "--accept=keeper").err
 
     recorder = cli.start("record", database.server, "--poll-interval", "1", "--sample-interval", "1")
     wait_until(lambda: "position-invalid" in cli.run("group", "history", rig.address, "--format", "json").out, "no loss was recorded", 0.5)
@@ -155,17 +155,17 @@ def test_logins_and_rights(cli: Cli, database: Postgres, tmp_path: pathlib.Path)
     del cli.environment["PGPASSWORD"]
     (tmp_path / ".pgpass").write_text(f"localhost:*:*:app:{PASSWORD}\n")
     (tmp_path / ".pgpass").chmod(0o600)
-    ran = cli.run("group", "reset", app, "latest", "--yes")
+    ran = cli.run("group", "reset", app, "latest", "--yes", "--accept=keeper")
     assert ran.code != 0 and "REPLICATION" in ran.err and database.slot("billing", "confirmed_flush_lsn") == rig.target(1), ran
     database.sql("alter role app replication", "revoke execute on function pg_control_system from public", database="billing")
-    ran = cli.run("group", "reset", app, "latest", "--yes")
+    ran = cli.run("group", "reset", app, "latest", "--yes", "--accept=keeper")
     said += [ran.ok(), ran.err, *(file.read_text(errors="replace") for file in pathlib.Path(cli.folder.name).rglob("*") if file.is_file())]
     assert len(said) > 3 and not [text for text in said if "secret" in text]
 
     if database.version() >= 17:
         database.sql('ALTER_REPLICATION_SLOT "billing" (failover true)', database="dbname=billing replication=database")
         rig.produce(1)
-        moved = cli.run("group", "reset", f"{app}&channel_binding=require", "latest", "--yes", "--format", "json").json()
+        moved = cli.run("group", "reset", f"{app}&channel_binding=require", "latest", "--yes", "--accept=keeper", "--format", "json").json()
         cli.run(*shlex.split(moved["undo"])[1:]).ok()
         assert database.slot("billing", "failover") == "t" and rig.consume(1) == [3]
 
@@ -217,7 +217,7 @@ def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postg
     flags = "false, true, true" if has_more else "false, true"
     database.sql(f"select pg_create_logical_replication_slot('both', 'test_decoding', {flags})", database="billing")
     rig.produce(1)
-    moved = cli.run("group", "reset", f"{rig.parent}/both", "latest", "--yes", "--format", "json").json()
+    moved = cli.run("group", "reset", f"{rig.parent}/both", "latest", "--yes", "--accept=keeper", "--format", "json").json()
     assert ("without two_phase" in moved["readers"][0]["undo_detail"]) != has_more, moved
     undo = shlex.split(moved["undo"])[1:]
     cli.run(*undo).ok()
@@ -256,6 +256,6 @@ def test_an_undo_passes_over_a_move_that_has_failed(cli: Cli, database: Postgres
     skip_all(cli, rig)
     rig.produce(1)
     database.sql("create role reader login")
-    assert cli.run("group", "reset", rig.address.replace("milepost@", "reader@"), "latest", "--yes").code == 1
+    assert cli.run("group", "reset", rig.address.replace("milepost@", "reader@"), "latest", "--yes", "--accept=keeper").code == 1
     cli.run("group", "undo", rig.address.replace("postgres://", "postgresql://"), "--yes").ok()
     assert rig.consume(3) == [1, 2, 3]

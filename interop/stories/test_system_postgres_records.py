@@ -37,16 +37,16 @@ def test_the_keeper_has_the_rows_that_a_subscription_skips_again_after_the_undo(
     copy = Subscription(database)
     assert copy.catch_up() == [1]
     copy.insert(2)
-    moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
+    moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--accept=keeper", "--format", "json").json()
     assert copy.catch_up() == [4]
-    cli.run(*printed(moved["undo"])).ok()
+    assert cli.run(*printed(moved["undo"])).code == 1
     # The user has not followed the advice, and gets another chance.
     assert copy.catch_up() == [5]
+    copy.go_back(cli.run(*printed(moved["undo"])).err)
     [undone] = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"]
-    copy.go_back(undone["notes"])
     copy.check.judge(copy.catch_up, replays=frozenset({4, 5}))
     assert "subscription" in moved["readers"][0]["undo_detail"]
-    cli.run(*printed(undone["staying_keeper"]["release"])).ok()
+    cli.run(*printed(undone["staying_keeper"]["release"]), "--accept=last-copy").ok()
 
 
 def test_doctor_names_a_subscription_that_fails_on_a_duplicate_key(cli, database):
@@ -67,7 +67,7 @@ def test_a_killed_undo_can_run_again_and_a_finished_one_cannot(cli, database):
     rig, check = SlotRig(database, "billing"), RecordCheck([1, 2])
     rig.produce(2)
     with contextlib.closing(Proxy(lambda: ("127.0.0.1", database.port))) as proxy:
-        cli.run("group", "reset", rig.unreachable(proxy.port), "latest", "--yes").ok()
+        cli.run("group", "reset", rig.unreachable(proxy.port), "latest", "--yes", "--accept=keeper").ok()
         undo = ("group", "undo", rig.unreachable(proxy.port), "--yes")
         for statement in (b"pg_drop_replication_slot", b"pg_copy_logical_replication_slot"):
             proxy.sent.clear()
@@ -99,7 +99,7 @@ def test_an_advance_that_times_out_leaves_no_keeper_in_silence(cli, database, li
     if limit == "statement_timeout":
         database.sql("alter role slow set statement_timeout = '5s'")
     flags = ("--timeout", "5" if limit == "--timeout" else "60")
-    ran = cli.run("group", "reset", rig.address.replace("milepost@", "slow@"), "latest", "--yes", *flags)
+    ran = cli.run("group", "reset", rig.address.replace("milepost@", "slow@"), "latest", "--yes", "--accept=keeper", *flags)
     assert ran.code != 0 and "nothing was moved" in ran.err, ran
     if limit == "--timeout":
         # Without an answer, milepost cannot know that the move has failed.
@@ -120,13 +120,13 @@ def test_keepers_are_counted_for_the_whole_command_and_a_new_plugin_stays(cli, d
     database.sql("select pg_create_logical_replication_slot('other', 'pgoutput')", database="billing")
     rig.produce(2)
     other = f"{rig.parent}/other"
-    with rig.without_room(free=1):
-        ran = cli.run("group", "reset", rig.address, other, "latest", "--yes")
+    with rig.without_room(free=2):
+        ran = cli.run("group", "reset", rig.address, other, "latest", "--yes", "--accept=keeper")
         assert ran.code == 1 and "need 2 keepers" in ran.err and database.slot("billing", "confirmed_flush_lsn") == rig.target(1), ran
-    undo = cli.run("group", "reset", other, "latest", "--yes", "--format", "json").json()["undo"]
+    undo = cli.run("group", "reset", other, "latest", "--yes", "--accept=keeper", "--format", "json").json()["undo"]
     again = "select pg_create_logical_replication_slot('other', 'test_decoding')"
     database.sql("select pg_drop_replication_slot('other')", again, database="billing")
-    said = cli.run(*printed(undo)).ok()
+    said = cli.run(*printed(undo), "--accept=unchecked-rewind").ok()
     assert "keeps its plugin test_decoding" in said and "the undo of this restore is exact" in said, said
     assert database.slot("other", "plugin") == "test_decoding"
     check.wrote([1, 2])
@@ -150,7 +150,7 @@ def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, databa
             database.open_hole(copy.check.written[-1])
             copy.catch_up()
         copy.insert(dice.randint(1, 4))
-        moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--format", "json").json()
+        moved = cli.run("group", "reset", copy.address, "latest", "--yes", "--accept=keeper", "--format", "json").json()
         if filled == "after the move":
             database.fill_hole()
         read_meanwhile = copy.catch_up() if dice.random() < 0.6 else []
@@ -158,14 +158,14 @@ def test_random_moves_of_a_subscription_that_are_undone_skip_nothing(cli, databa
             database.sql("checkpoint")
             database.end()
             database.start()
-        [undone] = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"]
         if read_meanwhile:
-            copy.go_back(undone["notes"])
+            copy.go_back(cli.run(*printed(moved["undo"])).err)
+        [undone] = cli.run(*printed(moved["undo"]), "--format", "json").json()["readers"]
         replays += len(read_meanwhile)
         if filled == "after the undo":
             database.fill_hole()
         copy.catch_up()
-        cli.run(*printed(undone["staying_keeper"]["release"])).ok()
+        cli.run(*printed(undone["staying_keeper"]["release"]), "--accept=last-copy").ok()
     copy.check.judge(copy.catch_up, replays=replays)
 
 
@@ -192,7 +192,7 @@ def test_random_moves_of_pg_recvlogical_that_are_undone_skip_nothing(cli, databa
         write(count)
         position += read(dice.randrange(len(check.written) - position))
         to = dice.randint(position + 1, len(check.written))
-        undo = cli.run("group", "reset", rig.address, rig.target(to + 1), "--yes", "--format", "json").json()["undo"]
+        undo = cli.run("group", "reset", rig.address, rig.target(to + 1), "--yes", "--accept=keeper", "--format", "json").json()["undo"]
         if filled == "after the move":
             fill_hole()
         replays += read(dice.randint(0, len(check.written) - to))
@@ -234,7 +234,7 @@ def test_a_peek_moves_nothing_and_finds_the_end_of_a_transaction(cli, database):
     with rig.reading():
         assert peek(rig.address) == records
     assert "only whole transactions" in cli.run("group", "skip", rig.address, "--dry-run").err
-    cli.run("group", "reset", rig.address, commit["offset"], "--yes").ok()
+    cli.run("group", "reset", rig.address, commit["offset"], "--yes", "--accept=keeper").ok()
 
     def read_on():
         rig.produce(1)

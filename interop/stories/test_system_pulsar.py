@@ -6,6 +6,7 @@ import random
 import re
 import shlex
 import signal
+import subprocess
 import time
 import urllib.parse
 from collections.abc import Iterator
@@ -58,7 +59,7 @@ def after_an_undo_the_cursor_holds_its_entries(cli: Cli, server: Pulsar, client:
     rig.consume(6)
     rig.produce(12)
     rig.produce(9, lane=1)
-    moved = run_json(cli, "group", "reset", rig.address, "latest", "--yes")
+    moved = run_json(cli, "group", "reset", rig.address, "latest", "--yes", "--accept=keeper")
     rig.clean_up()
     run_printed(cli, moved["undo"])
     assert moved["readers"][0]["undo"] == "exact" and not Suite(cli, rig).keepers(), moved
@@ -74,22 +75,22 @@ def an_undo_that_goes_forward_gets_a_keeper(cli: Cli, server: Pulsar, client: Cl
     rig = Subscription(server, client, "back")
     rig.produce(3)
     rig.consume(2)
-    moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes")
+    moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes", "--accept=keeper")
     assert effects(moved) == [("replays", 2)] and "older than that time" in moved["readers"][0]["notes"][0], moved
-    [undone] = run_printed(cli, moved["undo"])["readers"]
+    [undone] = run_printed(cli, moved["undo"] + " --accept keeper")["readers"]
     run_printed(cli, undone["keeper"]["release"])
     # The subscription has passed these entries before, but has never read them.
     rig.produce(9)
-    skipped = run_json(cli, "group", "reset", rig.address, "latest", "--yes")
-    back = run_json(cli, "group", "reset", rig.address, "-10", "--yes")
+    skipped = run_json(cli, "group", "reset", rig.address, "latest", "--yes", "--accept=keeper")
+    back = run_json(cli, "group", "reset", rig.address, "-10", "--yes", "--accept=keeper")
     run_printed(cli, skipped["readers"][0]["keeper"]["release"])
-    undone = run_printed(cli, back["undo"] + " --accept skips-records")
+    undone = run_printed(cli, back["undo"] + " --accept skips-records,keeper")
     rig.clean_up()
     run_printed(cli, undone["undo"])
     # The undo of an undo skips unread entries again, and their first keeper is gone.
     rig.produce(9)
-    undone = run_printed(cli, run_json(cli, "group", "reset", rig.address, "latest", "--yes")["undo"])
-    redone = run_printed(cli, undone["undo"] + " --accept skips-records")
+    undone = run_printed(cli, run_json(cli, "group", "reset", rig.address, "latest", "--yes", "--accept=keeper")["undo"])
+    redone = run_printed(cli, undone["undo"] + " --accept skips-records,keeper")
     rig.clean_up()
     run_printed(cli, redone["undo"])
     rig.judge()
@@ -102,7 +103,7 @@ def holes_come_again_and_a_keeper_holds_the_skipped_entries(cli: Cli, server: Pu
     [lane] = described(cli, rig.address)["lanes"]
     assert (lane["position"]["text"], len(lane["done"]), lane["lag"][0]["amount"]) == (rig.places[2], 5, 5), lane
     assert findings(cli, rig.parent) == {"too-many-holes": "warning"}
-    moved = run_json(cli, "group", "reset", rig.address, rig.places[10], "--yes")
+    moved = run_json(cli, "group", "reset", rig.address, rig.places[10], "--yes", "--accept=keeper")
     [plan] = moved["readers"]
     assert effects(moved) == [("skips", 2)] and plan["notes"][0].endswith("2 entries come again"), moved
     assert plan["undo"] == "partial" and plan["undo_detail"].endswith("7 entries come again"), moved
@@ -117,7 +118,7 @@ def holes_come_again_and_a_keeper_holds_the_skipped_entries(cli: Cli, server: Pu
 def without_its_keeper_a_move_forward_deletes(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "released")
     rig.produce(10)
-    moved = run_json(cli, "group", "reset", rig.address, "+8", "--yes")
+    moved = run_json(cli, "group", "reset", rig.address, "+8", "--yes", "--accept=keeper")
     run_printed(cli, moved["readers"][0]["keeper"]["release"])
     rig.trim_to(9)
     for arguments in (shlex.split(moved["undo"])[1:], ["group", "reset", rig.address, rig.places[2], "--yes"]):
@@ -155,7 +156,7 @@ def an_interrupted_move_is_finished_or_undone(cli: Cli, server: Pulsar, client: 
             running.pop().process.send_signal(signal.SIGINT)
 
     def interrupted(address: str) -> Any:
-        running.append(command := cli.start("group", "reset", address, "+5", "--yes", "--format", "json"))
+        running.append(command := cli.start("group", "reset", address, "+5", "--yes", "--accept=keeper", "--format", "json"))
         ran = command.rest()
         moved = json.loads(ran.out)
         assert [step["result"] for step in moved["readers"][0]["steps"]] == ["ok", "unmoved", "unmoved"], ran
@@ -213,7 +214,7 @@ def an_entry_can_be_many_messages_and_a_name_can_be_odd(cli: Cli, server: Pulsar
     client.call("produce", rig.topic, list(range(50)), 10)
     address = server.address(f"{rig.topic}/{name}")
     assert [(lag["amount"], lag["unit"]) for lag in described(cli, address)["lag"][:2]] == [(5, "entries"), (50, "messages")]
-    assert effects(run_json(cli, "group", "reset", address, "latest", "--yes")) == [("skips", 5)]
+    assert effects(run_json(cli, "group", "reset", address, "latest", "--yes", "--accept=keeper")) == [("skips", 5)]
     check = RecordCheck(list(range(50)))
 
     def read_on() -> None:
@@ -281,7 +282,7 @@ def logins_work_and_stay_secret(cli: Cli, server: Pulsar, client: Client) -> Non
     assert cli.run("group", "describe", encrypted, "--profile", "app").code == 4
     seen = run_json(cli, "group", "describe", trusting, "--profile", "app")
     assert "retention" in seen["unseen"][0]["error"] and not seen["errors"], seen
-    moved = run_json(cli, "group", "reset", trusting, "latest", "--profile", "app", "--yes")
+    moved = run_json(cli, "group", "reset", trusting, "latest", "--profile", "app", "--yes", "--accept=keeper")
     undone = run_printed(cli, moved["undo"])
     assert moved["readers"][0]["keeper"] and moved["readers"][0]["undo"] == "partial", moved
     rig.judge()
@@ -306,7 +307,7 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
 
     def move(*arguments: str) -> tuple[Any, int]:
         """Checks the plan's numbers against the backlog. Returns the document, and how many entries come again."""
-        backlog, ran = rig.backlog(), cli.run(*arguments, "--format", "json")
+        backlog, ran = rig.backlog(), cli.run(*arguments, "--accept=keeper", "--format", "json")
         document = json.loads(ran.out or "null")
         # Entries that the consumer has processed since a move without a keeper may be gone.
         assert ran.code == 0 or (not Suite(cli, rig).keepers() and re.search("cannot go back|use earliest", ran.err)), ran
@@ -370,6 +371,8 @@ def a_skip_is_undone(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "unskipped", partitions=2)
     rig.produce(10)
     rig.produce(3, lane=1)
+    # A skip makes no keeper, so Pulsar keeps the entry only for another subscription.
+    server.admin("PUT", f"persistent/{rig.topic}/subscription/audit", {"ledgerId": -1, "entryId": -1})
     rig.consume(13, leave=[3, 11])
     assert "7 entries come again" in cli.run("group", "skip", rig.address, "--offset", rig.places[3], "--yes").ok()
     assert rig.consume(1) == [11]
@@ -431,3 +434,109 @@ def test_an_undo_survives_a_crash_of_the_broker(cli: Cli, shared: tuple[Pulsar, 
 def test_random_moves_that_are_undone_skip_nothing(cli: Cli, shared: tuple[Pulsar, Client], partitions: int, seed: int) -> None:
     cli.environment["PULSAR_TOKEN"] = token("admin")
     random_moves_that_are_undone_skip_nothing(cli, *shared, partitions, seed)
+
+
+def a_skip_stops_no_producer_and_its_undo_prints_the_copy(cli: Cli, server: Pulsar, client: Client, folder: pathlib.Path) -> None:
+    rig = Subscription(server, client, "quota")
+    server.admin("POST", f"namespaces/{rig.namespace}/backlogQuota", {"limitSize": 1000, "policy": "producer_exception"})
+    client.call("produce_labelled", rig.topic, [101, 102])
+    rig.check.wrote([101, 102])
+    [first, _] = run_json(cli, "group", "peek", rig.address)["records"]
+    cli.run("group", "skip", rig.address, "--offset", first["offset"], "--yes").ok()
+    for _ in range(6):
+        rig.produce(10)
+        rig.consume(10)
+    rig.clean_up()
+    ran = cli.run("group", "undo", rig.address, "--yes")
+    assert ran.code == 1 and findings(cli, rig.parent) == {}, ran
+
+    # The broker's jars lack pulsar-client, so a script notes its arguments and its input.
+    program = folder / "pulsar-client"
+    program.write_text('#!/bin/sh\necho "$(cat) $*"\n')
+    program.chmod(0o755)
+    [command] = re.findall(r"its subject or topic: (.*)", ran.err)
+    sent = subprocess.run(shlex.split(command), env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True, check=True)
+    start = f"--url=http://127.0.0.1:{server.port} produce --files=/dev/stdin"
+    assert sent.stdout.splitlines() == [f"{n} {start} --key=ü{n} --properties=Trace=é{n} persistent://{rig.topic}" for n in (101, 102)]
+    rig.judge(skips=frozenset({101, 102}))
+
+
+def a_full_keeper_is_named(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "full")
+    rig.produce(6)
+    server.admin("POST", f"namespaces/{rig.namespace}/backlogQuota", {"limitSize": 50, "policy": "producer_exception"})
+    ran = cli.run("group", "reset", rig.address, "latest", "--yes")
+    assert ran.code == 1 and "producer_exception stops the producers" in ran.out and rig.backlog() == 6, ran
+    cli.run("group", "reset", rig.address, "latest", "--yes", "--accept=keeper").ok()
+    found = json.loads(cli.run("doctor", rig.parent, "--format", "json").out)["findings"]
+    [full] = [one for one in found if one["rule"] == "backlog-quota"]
+    assert "the keeper milepost_undo_" in full["says"], full
+    release = [*shlex.split(full["fix"])[1:], "--yes"]
+    assert "--accept last-copy" in cli.run(*release).err and Suite(cli, rig).keepers()
+    cli.run(*release, "--accept=last-copy").ok()
+    rig.judge(skips=6)
+
+
+def a_restore_covers_newer_partitions(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "grown", partitions=2)
+    server.admin("POST", f"namespaces/{rig.namespace}/retention", {"retentionTimeInMinutes": -1, "retentionSizeInMB": -1})
+    for lane in range(2):
+        rig.produce(2, lane)
+    cli.run("group", "snapshot", "create", rig.address, "--name", "two").ok()
+    server.admin("DELETE", f"persistent/{rig.topic}/subscription/billing")
+    server.admin("POST", f"persistent/{rig.topic}/partitions", 4)
+    rig.lanes += [f"{rig.topic}-partition-{index}" for index in (2, 3)]
+    for lane in range(4):
+        rig.produce(5, lane)
+    cli.run("group", "snapshot", "restore", "two", "--yes").ok()
+    # The cursors exist before any consumer, so its initial position does not count.
+    assert [lane["msgBacklog"] for lane in rig.stats()] == [7, 7, 5, 5]
+    rig.judge(has_retention=True)
+
+
+def a_rewind_beyond_the_ttl_is_refused(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "ttl")
+    server.admin("POST", f"namespaces/{rig.namespace}/retention", {"retentionTimeInMinutes": -1, "retentionSizeInMB": -1})
+    rig.produce(3)
+    cli.run("group", "snapshot", "create", rig.address, "--name", "unread").ok()
+    rig.consume(3)
+    too_old = time.time() + 1.1
+    server.admin("POST", f"namespaces/{rig.namespace}/messageTTL", 1)
+    wait_until(lambda: time.time() > too_old)
+    for command in (["reset", rig.address, "earliest", "--yes"], ["snapshot", "restore", "unread", "--dry-run"]):
+        ran = cli.run("group", *command)
+        assert ran.code == 1 and "3 entries older than messageTTL" in ran.err and rig.backlog() == 0, ran
+    server.admin("POST", f"namespaces/{rig.namespace}/messageTTL", 3600)
+    cli.run("group", "reset", rig.address, "earliest", "--yes").ok()
+    rig.judge(replays=frozenset({1, 2, 3}), has_retention=True)
+
+
+def a_rewind_keeps_scheduled_messages(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "scheduled")
+    client.call("schedule", rig.topic, [101, 102], 3600)
+    between = int(time.time()) + 1
+    wait_until(lambda: time.time() > between)
+    rig.produce(3)
+    assert rig.consume(3, leave=[3]) == [1, 2, 3]
+
+    records = run_json(cli, "group", "peek", rig.address, "--after", "5")["records"]
+    assert [one["place"] for one in records] == ["scheduled"] * 2 + ["acknowledged"] * 2 + ["next"]
+    assert records[0]["due_ms"] > time.time() * 1000 and "DUE" in cli.run("group", "peek", rig.address).ok()
+    for flags in (["--offset", rig.places[3], "--yes"], ["--dry-run"]):
+        ran = cli.run("group", "skip", rig.address, *flags)
+        assert ran.code == 1 and "is scheduled for" in ran.err and "skip that" not in ran.err, ran
+
+    for flags in ([], ["--only-back"]):
+        cli.run("group", "reset", rig.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--yes", *flags).ok()
+        assert rig.consume(3, leave=[3]) == [1, 2, 3]
+    # Only a shared subscription holds messages back, so an exclusive consumer gets the scheduled ones at once.
+    assert client.call("drain", rig.topic, "billing", 3) == [101, 102, 3]
+
+
+def test_a_change_harms_nobody_and_brings_its_records_back(cli: Cli, shared: tuple[Pulsar, Client], tmp_path: pathlib.Path) -> None:
+    cli.environment["PULSAR_TOKEN"] = token("admin")
+    a_skip_stops_no_producer_and_its_undo_prints_the_copy(cli, *shared, tmp_path)
+    a_full_keeper_is_named(cli, *shared)
+    a_restore_covers_newer_partitions(cli, *shared)
+    a_rewind_beyond_the_ttl_is_refused(cli, *shared)
+    a_rewind_keeps_scheduled_messages(cli, *shared)

@@ -182,10 +182,14 @@ class Suite:
             ran = self.cli.run(*reset, "--yes")
             assert ran.code == 1 and "--irreversible" in ran.err, ran
             reset.append("--irreversible")
+        if rig.has_keeper:
+            ran = self.cli.run(*reset, "--yes")
+            assert ran.code == 1 and "--accept keeper" in ran.err and not self.keepers(), ran
+            reset.append("--accept=keeper")
         [plan] = self.cli.run(*reset, "--dry-run").json()["readers"]
         assert (plan["undo"], plan["keeper"] is not None) == (rig.undo, rig.has_keeper), plan
         assert plan["steps"][0]["effect"] in ("skips", "changes") and self.position() == before, plan
-        assert plan["steps"][0]["deletes"] or not rig.has_keeper, f"the plan must name what goes: {plan}"
+        assert plan["steps"][0]["held"] or not rig.has_keeper, f"the plan must name what goes: {plan}"
         moved = self.cli.run(*reset, "--yes").json()
         [step] = moved["readers"][0]["steps"]
         assert (step["result"], step["to"]) == ("ok", self.position()), moved

@@ -191,7 +191,7 @@ class Subscription:
         wait_until(lambda: server.sql(workers) == "0", "the subscription did not stop")
         return self.check.processed(map(int, server.sql("delete from records returning number", database="copy").split()))
 
-    def go_back(self, notes: list[str]) -> None:
-        """Runs the statement that the undo has printed."""
-        [statement] = re.findall(r"on the subscriber: (.*)", "\n".join(notes))
-        self.server.sql(statement.replace("NAME", "copy"), database="copy")
+    def go_back(self, refusal: str) -> None:
+        """Runs the statement that the refused undo has printed."""
+        [statement] = re.findall(r"`(select pg_replication_origin_advance.*?)`", refusal)
+        self.server.sql(statement, database="copy")

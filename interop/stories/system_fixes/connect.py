@@ -78,8 +78,8 @@ def advanced_slot(request: Request) -> None:
 def slot_moved_by_milepost(request: Request) -> None:
     stopped = Stopped(request)
     doctor = stopped.doctor
-    doctor.cli.run("group", "reset", stopped.debezium.slot, "latest", "--yes").ok()
-    doctor.run(commands(doctor.fix("slot-ahead-of-reader"))[0]).ok()
+    doctor.cli.run("group", "reset", stopped.debezium.slot, "latest", "--yes", "--accept=keeper").ok()
+    doctor.run(commands(doctor.fix("slot-ahead-of-reader"))[0], "--accept=unchecked-rewind").ok()
     stopped.judge()
 
 

@@ -55,4 +55,4 @@ class Doctor:
         """A move that is not safe to repeat is printed only as a dry run. The user reads its plan, and then makes it."""
         assert preview.endswith(" --dry-run"), preview
         self.cli.run(*shlex.split(preview)[1:]).ok()
-        self.run(preview.removesuffix(" --dry-run")).ok()
+        self.run(preview.removesuffix(" --dry-run"), "--accept=keeper").ok()

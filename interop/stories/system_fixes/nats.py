@@ -150,7 +150,7 @@ def keeper_after_undo(request: Request) -> None:
     doctor = orders.doctor
     consumer = Consumer(orders.js, "ORDERS")
     orders.check.wrote(consumer.publish(5))
-    doctor.cli.run("group", "reset", consumer.address, "latest", "--yes").ok()
+    doctor.cli.run("group", "reset", consumer.address, "latest", "--yes", "--accept=keeper").ok()
     release = doctor.fix("forgotten-keeper")
     doctor.cli.run("group", "undo", consumer.address, "--yes").ok()
     # The fix comes late, when the consumer needs the keeper.

@@ -311,14 +311,14 @@ def origin_ahead_of_slot(request: Request) -> None:
     slot = f"{doctor.addresses[0]}/copy"
     pair.disable()
     pair.insert(2)
-    doctor.cli.run("group", "reset", slot, "latest", "--yes").ok()
+    doctor.cli.run("group", "reset", slot, "latest", "--yes", "--accept=keeper").ok()
     pair.insert(1)
     pair.at_source("update records set state = 'paid'")
     pair.enable()
     wait_until(lambda: pair.at_copy("select * from records order by 1").split() == ["1|paid", "4|paid"], pause_seconds=0.2)
     pair.disable()
     assert doctor.warnings() == {}
-    undone = doctor.cli.run("group", "undo", slot, "--yes").ok()
+    undone = doctor.cli.run("group", "undo", slot, "--yes", "--accept=unchecked-rewind").ok()
     assert "datname = current_database()) and subname = 'NAME'" in undone and "duplicate primary key" in undone
     assert "last copy" in doctor.fix("forgotten-keeper")
 
@@ -337,7 +337,7 @@ def keeper_after_undo(request: Request) -> None:
     rig.server.sql("alter table records add primary key (number)", database=rig.name)
     doctor = Doctor(request, rig.parent)
     rig.produce(3)
-    doctor.cli.run("group", "reset", rig.address, "latest", "--yes").ok()
+    doctor.cli.run("group", "reset", rig.address, "latest", "--yes", "--accept=keeper").ok()
     doctor.cli.run("group", "undo", rig.address, "--yes").ok()
     doctor.run(doctor.fix("forgotten-keeper")).ok()
     rig.clean_up()

@@ -56,8 +56,8 @@ def partition_without_cursor(request: Request) -> None:
 def keeper_after_skip(request: Request) -> None:
     rig, doctor = subscribe(request)
     rig.produce(10)
-    doctor.cli.run("group", "reset", rig.address, "+2", "--yes").ok()
-    doctor.run(doctor.fix("forgotten-keeper")).ok()
+    doctor.cli.run("group", "reset", rig.address, "+2", "--yes", "--accept=keeper").ok()
+    doctor.run(doctor.fix("forgotten-keeper"), "--accept=last-copy").ok()
     rig.judge(skips=frozenset({1, 2}))
     assert doctor.findings() == []
 

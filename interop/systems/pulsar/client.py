@@ -54,6 +54,12 @@ class Client:
         producer.send(b"0", deliver_after=datetime.timedelta(hours=hours))
         producer.close()
 
+    def schedule(self, topic: str, numbers: list[int], seconds: int) -> None:
+        producer = self.client.create_producer(topic)
+        for number in numbers:
+            producer.send(str(number).encode(), deliver_after=datetime.timedelta(seconds=seconds))
+        producer.close()
+
     def subscribe(self, topic: str, subscription: str) -> None:
         self.consumer = self.client.subscribe(
             topic, subscription, consumer_type=pulsar.ConsumerType.Shared, initial_position=pulsar.InitialPosition.Earliest
@@ -67,6 +73,13 @@ class Client:
             numbers.append(int(message.data()))
             if numbers[-1] not in leave:
                 self.consumer.acknowledge(message)
+        return numbers
+
+    def drain(self, topic: str, subscription: str, count: int) -> list[int]:
+        """Reads as the only consumer of the subscription."""
+        self.consumer = self.client.subscribe(topic, subscription, consumer_type=pulsar.ConsumerType.Exclusive)
+        numbers = self.receive(count, [])
+        self.close()
         return numbers
 
     def close(self) -> None:

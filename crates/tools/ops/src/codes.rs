@@ -1,8 +1,9 @@
 //! The one table of the codes of remarks, with the effect of each on a change.
 //!
 //! A code needs consent if the change itself causes a loss that its arguments do not name, will be
-//! overwritten, or has a selection that looks mistaken. A danger that the change does not create, what could
-//! not be checked, and whatever arises after the write are notes.
+//! overwritten, or has a selection that looks mistaken. So does a keeper, and a rewind that may bring nothing
+//! back. A danger that the change does not create, anything else that could not be checked, and whatever arises
+//! after the write are notes.
 
 use std::str::FromStr;
 
@@ -60,6 +61,7 @@ codes! {
     Irreversible, "irreversible", Refusal, "Nothing could take the change back.";
     SkipsAgain, "skips-again", Refusal, "An undo would skip records again.";
     OpenTransaction, "open-transaction", Refusal, "The group waits for an open transaction, which a skip does not end.";
+    NotBroughtBack, "not-brought-back", Refusal, "The reader would not get the records of an undo or a rewind.";
     NoTarget, "no-target", Refusal, "The target cannot be found in some partition.";
     NeedsBegin, "needs-begin", Refusal, "A partition with records would have no usable offset, and `--begin-at` is missing.";
     NotLive, "not-live", Refusal, "A live move cannot reach the consumer.";
@@ -103,13 +105,17 @@ codes! {
     MayBeOverwritten, "may-be-overwritten", Consent, "A consumer without membership is committing, and overwrites the change.";
     ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell, or matches a name only from within a word.";
     UnmatchedExclusion, "unmatched-exclusion", Consent, "An exclusion matches no group.";
-    UncertainCopy, "uncertain-copy", Consent, "An offset from another topic or cluster is not translated, and may mean another record.";
+    UncertainCopy, "uncertain-copy", Consent, "An offset from another topic, cluster or kind of connector, or for another slot, is not translated, and may mean another record.";
     InFlightData, "in-flight-data", Consent, "A Flink state has records that the job has read but not processed, and a copy skips them.";
     Retention, "retention", Consent, "The new retention or protection deletes unread records or offsets.";
     Uninitialised, "uninitialised", Consent, "A reader of the topic cannot be started at the beginning of the new partitions.";
     HiddenOffsets, "hidden-offsets", Consent, "A deletion also takes the offsets of topics that you may not describe, which no snapshot saves.";
     LaterChange, "later-change", Consent, "An undo also takes back a later change.";
     RepeatsChange, "repeats-change", Consent, "An undo takes back an undo, and so makes an earlier change again.";
+    Keeper, "keeper", Consent, "The move makes a keeper, so the system retains all new data until you release it.";
+    LastCopy, "last-copy", Consent, "The system may delete the last copy of records that a reader has not read.";
+    UncheckedRewind, "unchecked-rewind", Consent, "Only something that milepost could not read shows whether the records come again.";
+    OtherSource, "other-source", Consent, "The move overwrites a position that belongs to another stream than the address names.";
     SkipsRecords, "skips-records", Consent, "The move takes an offset forward over unread records, and its arguments do not name that loss.";
 }
 

@@ -86,16 +86,18 @@ impl From<Reason> for Error {
 impl From<Problem> for Error {
     fn from(problem: Problem) -> Self {
         use milepost_positions::Cause;
+        // The message may name a lane.
+        let message = milepost_positions::mask_passwords(&problem.message);
         match problem.cause {
-            Cause::Invalid => Self::Usage(problem.message),
-            Cause::Unreachable => Self::Unreachable(problem.message),
+            Cause::Invalid => Self::Usage(message),
+            Cause::Unreachable => Self::Unreachable(message),
             Cause::Denied
             | Cause::NotFound
             | Cause::ReadOnly
             | Cause::Incomplete
             | Cause::CutShort
             | Cause::Unfinished
-            | Cause::Other => Self::Failed(problem.message),
+            | Cause::Other => Self::Failed(message),
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A *keeper* is a reader that milepost creates so that a system keeps the data for an undo.
 
-use crate::{Excerpt, Listing, Plan, Problem, Reader, Target, Window};
+use crate::{Excerpt, LastCopy, Listing, Plan, Problem, Reader, Target, Window};
 
 /// How much a look, which is one read of an address, may cost. No look changes anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,7 +22,9 @@ pub enum Effort {
 /// another read, the snapshot, [`Adapter::keep`], [`Adapter::apply`], and a last read that decides whether
 /// the move worked. The address of a move names exactly one reader.
 ///
-/// Three rules hold for each move:
+/// Four rules hold for each move:
+/// - Say in the plan if the reader will not get its records, or may not ([`Plan::hazards`],
+///   [`Plan::unrestored`]).
 /// - Keep the last copy of a record until the reader is known to have it ([`Plan::keeper_stays`]).
 /// - Prove that a reader can be created before deleting it.
 /// - Name in the plan everything that the move deletes ([`crate::Step::deletes`]). If that is unknown, the
@@ -57,7 +59,7 @@ pub trait Adapter: Send {
     }
 
     /// Plans the skip of the record at `offset`, or else of the first unacknowledged record. The plan has one
-    /// step, and a [`Plan::skip`].
+    /// step, a [`Plan::skip`], and no keeper, because the caller saves the record.
     ///
     /// # Errors
     /// If the system cannot skip that record by itself.
@@ -65,6 +67,14 @@ pub trait Adapter: Send {
         Err(Problem::invalid(
             "milepost skips single records only in Kafka, NATS and Pulsar; use `milepost group reset`",
         ))
+    }
+
+    /// Whether the system still has the record that a skip has passed.
+    ///
+    /// # Errors
+    /// If that cannot be read.
+    fn has_record(&mut self, _lane: &str, _offset: &str) -> Result<bool, Problem> {
+        Err(Problem::invalid("milepost skips single records only in Kafka, NATS and Pulsar"))
     }
 
     /// Plans the deletion of the reader's positions, after which it begins like a new reader.
@@ -102,13 +112,21 @@ pub trait Adapter: Send {
         Err(read_only())
     }
 
+    /// Returns the records of which the keeper at the address may have the last copy.
+    ///
+    /// # Errors
+    /// If that cannot be read. [`crate::Cause::NotFound`] if there is no such keeper.
+    fn last_copy(&mut self) -> Result<Option<LastCopy>, Problem> {
+        Err(no_keepers())
+    }
+
     /// Deletes the keeper that the address names.
     ///
     /// # Errors
     /// If the keeper may still exist, or a reader is known to need it. [`crate::Cause::NotFound`] if there
     /// was no such keeper.
     fn release(&mut self) -> Result<(), Problem> {
-        Err(Problem::other("milepost makes no keepers in this system"))
+        Err(no_keepers())
     }
 }
 
@@ -116,4 +134,8 @@ pub trait Adapter: Send {
 fn read_only() -> Problem {
     let message = "milepost only reads these positions; `milepost group copy` copies them into a Kafka group";
     Problem { cause: crate::Cause::ReadOnly, message: message.to_owned() }
+}
+
+fn no_keepers() -> Problem {
+    Problem::other("milepost makes no keepers in this system")
 }

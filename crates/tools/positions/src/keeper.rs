@@ -16,9 +16,18 @@ pub fn name(now: Timestamp, index: usize) -> String {
 /// Returns when the keeper at this address was made, or `None` if the address does not name a keeper.
 #[must_use]
 pub fn creation_time(address: &Address) -> Option<Timestamp> {
-    let (time, index) = address.name().strip_prefix(PREFIX)?.split_once('_')?;
-    if index.parse::<usize>().is_err() {
-        return None;
-    }
-    time.parse().ok().map(Timestamp)
+    time_and_index(address.name()).map(|(time, _)| time)
+}
+
+/// Whether this is the name of a keeper.
+#[must_use]
+pub fn is_name(name: &str) -> bool {
+    time_and_index(name).is_some()
+}
+
+/// Returns the arguments from which [`name`] has made this name.
+#[must_use]
+pub fn time_and_index(name: &str) -> Option<(Timestamp, usize)> {
+    let (time, index) = name.strip_prefix(PREFIX)?.split_once('_')?;
+    Some((Timestamp(time.parse().ok()?), index.parse().ok()?))
 }

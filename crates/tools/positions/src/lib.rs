@@ -13,10 +13,12 @@
 
 mod adapter;
 mod address;
+mod hazard;
 pub mod history;
 pub mod keeper;
 mod measure;
 mod missed;
+mod passwords;
 mod place;
 mod plan;
 mod problem;
@@ -27,8 +29,10 @@ mod saved;
 
 pub use adapter::{Adapter, Effort};
 pub use address::Address;
+pub use hazard::{Hazard, HazardKind, LastCopy};
 pub use measure::{Measure, Quality, Unit};
 pub use missed::{Delivered, Missed};
+pub use passwords::mask_passwords;
 pub use place::{Place, Position, Side, Start};
 pub use plan::{Consent, Effect, Obstacle, ObstacleKind, Plan, Room, Step, Target, Undo};
 pub use problem::{Cause, Problem};

@@ -7,6 +7,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::passwords::mask_passwords;
+
 /// How a system's value relates to the boundary that it stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -99,7 +101,7 @@ fn texts(numbers: impl IntoIterator<Item: ToString>) -> Vec<String> {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let prefix = if self.side == Side::After { "after " } else { "" };
-        write!(f, "{prefix}{}", self.text)
+        write!(f, "{prefix}{}", mask_passwords(&self.text))
     }
 }
 

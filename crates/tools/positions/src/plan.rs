@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use milepost_model::Timestamp;
 
 use crate::{
-    Activity, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane, Skip,
-    SkipMethod,
+    Activity, Hazard, Holes, Lane, Measure, Position, PositionStatus, Problem, Reader, Saved, SavedLane,
+    Skip, SkipMethod,
 };
 
 /// Where a reader goes on.
@@ -148,6 +148,19 @@ pub struct Room {
     pub free: u64,
 }
 
+impl Room {
+    /// Returns the room below a limit with this many unused places, or `None` if no keeper fits.
+    ///
+    /// A keeper never takes the last place, which a backup or an application may need at any moment.
+    #[must_use]
+    pub fn for_keepers(scope: String, setting: &'static str, unused: u64) -> Option<Self> {
+        if unused <= 1 {
+            return None;
+        }
+        Some(Self { scope, setting, free: unused - 1 })
+    }
+}
+
 /// The move of one reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
@@ -158,6 +171,9 @@ pub struct Plan {
     /// Set if the move needs a keeper. The text says what the keeper costs while it exists: "it holds all WAL
     /// from 0/1BDE088 on".
     pub keeper: Option<String>,
+    /// Whether the reader itself needs the keeper, because the system could delete the records that the move
+    /// brings back.
+    pub reader_needs_keeper: bool,
     /// The limit that the keeper counts towards, if it is known.
     pub room: Option<Room>,
     /// Set if a restore must not release the keeper of the restored positions, because that keeper may have
@@ -171,6 +187,11 @@ pub struct Plan {
     /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the
     /// saved position.
     pub restores_all: bool,
+    /// The records that the move is meant to bring back, and does not, each in a sentence. The move brings
+    /// back the others, and then counts as failed.
+    pub unrestored: Vec<String>,
+    /// What speaks against the move.
+    pub hazards: Vec<Hazard>,
     /// The record, if the move is the skip of one.
     pub skip: Option<Skip>,
     /// What else the user should know.
@@ -194,11 +215,14 @@ impl Plan {
             steps,
             undo,
             keeper: None,
+            reader_needs_keeper: false,
             room: None,
             keeper_stays: None,
             recreates: None,
             undo_recreates: false,
             restores_all: false,
+            unrestored: Vec::new(),
+            hazards: Vec::new(),
             skip: None,
             notes: Vec::new(),
         }
@@ -232,7 +256,7 @@ impl Plan {
         for (count, Room { scope, setting, free }) in keepers_by_scope.into_values() {
             if count > *free {
                 return Err(Problem::other(format!(
-                    "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}"
+                    "these moves need {count} keepers, but {setting} of {scope} leaves room for {free}, because its last place stays free"
                 )));
             }
         }
@@ -257,25 +281,19 @@ impl Plan {
         Self { undo: Undo::Impossible("--no-snapshot saves nothing for it".to_owned()), keeper: None, ..self }
     }
 
-    /// The plan without its keeper, for a user who would rather lose the undo than let the system keep all
-    /// later records.
-    #[must_use]
-    pub fn without_keeper(self) -> Self {
-        // A move that needs no keeper keeps its undo.
-        if self.keeper.is_none() {
-            return self;
-        }
-        Self {
-            undo: Undo::Impossible("without a keeper, the system deletes the record".to_owned()),
-            keeper: None,
-            ..self
-        }
-    }
-
-    /// Returns a problem if a restore stops short of a saved position, because the system no longer has the
-    /// data that far back.
+    /// Returns a problem if the move does not bring all its records back: the system has deleted some of them,
+    /// or a restore stops short of a saved position.
     #[must_use]
     pub fn shortfall(&self, target: &Target) -> Option<Problem> {
+        if let [first, others @ ..] = &self.unrestored[..] {
+            let more = if others.is_empty() {
+                String::new()
+            } else {
+                format!(" (and {} more like this)", others.len())
+            };
+            return Some(Problem::other(format!("{first}{more}")));
+        }
+
         let Target::Saved(saved) = target else { return None };
         if self.restores_all {
             return None;

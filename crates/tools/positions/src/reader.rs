@@ -3,10 +3,13 @@
 //! A *look* is one read of an address. A *keeper* is a reader that milepost creates so that a system keeps
 //! the data for an undo.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::passwords::{MASK, mask_passwords, mask_with};
 use crate::{Address, Delivered, Measure, Place, Position, Problem, Unit};
 
 /// The readers below an address.
@@ -45,6 +48,42 @@ impl Listing {
     pub fn reader(&self, address: &Address) -> Option<&Reader> {
         self.readers.iter().find(|reader| reader.address.is_same(address))
     }
+
+    /// Returns a copy with masked lanes and positions, or `None` if none of them has a password.
+    #[must_use]
+    pub fn with_masked_passwords(&self) -> Option<Self> {
+        if !self.readers.iter().flat_map(|reader| &reader.lanes).any(has_password) {
+            return None;
+        }
+
+        let mut masked = self.clone();
+        for reader in &mut masked.readers {
+            let mut names = BTreeSet::new();
+            for lane in &mut reader.lanes {
+                // After a change of the password, two lanes differ only in that. Their names must stay unique,
+                // so the later lane gets a longer mask.
+                let mut mask = MASK.to_owned();
+                let mut name = mask_with(&lane.name, &mask);
+                while name != lane.name && names.contains(&name) {
+                    mask.push('*');
+                    name = mask_with(&lane.name, &mask);
+                }
+                names.insert(name.clone());
+                lane.name = name;
+
+                if let Position::At(place) = &mut lane.position {
+                    place.text = mask_passwords(&place.text);
+                }
+            }
+        }
+        Some(masked)
+    }
+}
+
+fn has_password(lane: &Lane) -> bool {
+    // Nearly all names and places are plain, and are spared the search.
+    let is_masked = |text: &str| text.contains(['@', '=', '"']) && mask_passwords(text) != text;
+    is_masked(&lane.name) || lane.position.place().is_some_and(|place| is_masked(&place.text))
 }
 
 /// Something that keeps positions under one name: a group, a slot, a consumer, a subscription, a table of
@@ -376,5 +415,20 @@ impl Native {
     #[must_use]
     pub fn json(&self) -> Value {
         self.get().unwrap_or(Value::Null)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rules::testing::{at, reader};
+
+    #[test]
+    fn lanes_that_differ_only_in_a_password_keep_different_names() {
+        let lanes = ["x://u:old@db", "x://u:new@db"].map(|name| Lane::new(name, at(1))).into();
+        let reader = Reader { lanes, ..reader() };
+        let listing = Listing::new("x", &reader.address.clone(), vec![reader]);
+        let lanes = listing.with_masked_passwords().unwrap().readers.remove(0).lanes;
+        assert_eq!([&lanes[0].name, &lanes[1].name], ["x://u:***@db", "x://u:****@db"]);
     }
 }

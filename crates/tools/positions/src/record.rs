@@ -13,6 +13,8 @@ pub struct Record {
     pub progress: Progress,
     /// When it was written.
     pub time: Option<Timestamp>,
+    /// When it is to be delivered, if its producer has scheduled it.
+    pub due: Option<Timestamp>,
     /// Its key or subject.
     pub key: Option<String>,
     /// Its content.
@@ -32,6 +34,8 @@ pub enum Progress {
     Acknowledged,
     /// The record was delivered, and the system does not tell whether it is acknowledged.
     Delivered,
+    /// The system holds the record back until it is due.
+    Scheduled,
     /// The record comes later.
     Ahead,
 }
@@ -45,6 +49,7 @@ impl Progress {
             Self::Next => "next",
             Self::Acknowledged => "acknowledged",
             Self::Delivered => "delivered",
+            Self::Scheduled => "scheduled",
             Self::Ahead => "ahead",
         }
     }

@@ -29,6 +29,10 @@ pub struct Saved {
     /// The name of the keeper that was made at these positions. It may have been released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<String>,
+    /// By lane, the position to which the move that made the keeper has skipped. It is not stored here, but
+    /// taken from the log of operations for a restore.
+    #[serde(skip)]
+    pub skipped_to: BTreeMap<String, Position>,
     /// The reader's own fields. A history has none.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub native: Value,
@@ -90,6 +94,7 @@ impl Saved {
             is_unmoved: false,
             is_before_skip: false,
             keeper: None,
+            skipped_to: BTreeMap::new(),
             native: Value::Null,
         }
     }

@@ -12,6 +12,8 @@ use milepost_model::Timestamp;
 use milepost_positions::{Adapter, Address, Problem};
 use milepost_properties::input;
 
+use crate::connections::Connections;
+
 /// An adapter, or why the settings allow none.
 pub type Opened = Result<Box<dyn Adapter>, Problem>;
 
@@ -31,6 +33,8 @@ pub struct Context {
     pub timeout: Duration,
     /// The flag that a signal sets.
     pub stop: Stop,
+    /// The connections that the command's adapters share.
+    pub connections: Connections,
     /// The way to a Kafka cluster; see [`Context::kafka`].
     pub connect_kafka: Arc<ConnectKafka>,
     /// The other addresses of the profile and the command line. Only plans read them, so that a look depends
@@ -48,6 +52,7 @@ impl Default for Context {
             variables: BTreeMap::new(),
             timeout: Duration::from_secs(30),
             stop: Stop::default(),
+            connections: Connections::default(),
             connect_kafka: Arc::new(|_| Ok(None)),
             related: Vec::new(),
             open: Arc::new(|_| Err(Problem::other("no other system can be opened here"))),

@@ -10,6 +10,7 @@
 
 #[cfg(feature = "connect")]
 mod connect;
+mod connections;
 mod context;
 #[cfg(feature = "flink")]
 pub mod flink;
@@ -42,6 +43,7 @@ mod system;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
+pub use connections::Connections;
 pub use context::{ConnectKafka, Context, Opened};
 pub use gaps::{Gap, SeenGaps, follow_gaps};
 pub use system::{Moves, System};

@@ -304,6 +304,9 @@ fn ask_for_confirmation(session: &Session, prepared: &Prepared, plan: &PlanDocum
             format!("Delete these committed offsets of {names} on {cluster}{skipping}?")
         }
         (Document::Offsets(_), _) => format!("Change the committed offsets of {names}{skipping}?"),
+        (Document::Moves(plan), _) if plan.readers.iter().any(|reader| reader.keeper.is_some()) => {
+            format!("Move {names} with a keeper{skipping}?")
+        }
         (Document::Moves(_), _) => format!("Move {names}{skipping}?"),
         (Document::Deletions(_), [only]) => {
             format!("Delete {} and its committed offsets on {cluster}?", shown_name(&only.name))

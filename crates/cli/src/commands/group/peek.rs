@@ -154,6 +154,7 @@ pub(super) const MESSAGES: &[Column<records::Record>] = &[
     Column::new("OFFSET", |row| row.offset.as_str().into()),
     Column::new("PLACE", |row| row.place.into()),
     Column::new("TIME", |row| words::time(row.timestamp)),
+    Column::if_any("DUE", |row| row.due_ms.0.is_some(), |row| words::time(row.due_ms.0)),
     Column::new("KEY", |row| short(row.key.as_ref().map(|key| Content::new(key.as_bytes())))),
     Column::new("VALUE", |row| short(Content::from_fields(&row.value, &row.value_base64))),
 ];

@@ -67,6 +67,11 @@ const STEPS: &[Column<Step>] = &[
         |row| Cell::or_dash(row.deletes.as_ref().map(|deletes| &deletes.message)),
     ),
     Column::if_any(
+        "KEEPER-HOLDS",
+        |row| row.held.is_some(),
+        |row| Cell::or_dash(row.held.as_ref().map(|held| &held.message)),
+    ),
+    Column::if_any(
         "RESULT",
         |row| row.result.is_some(),
         |row| match (row.result, &row.found) {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use milepost_kafka_admin::TopicFilter;
-use milepost_ops::change::{Options, Request};
+use milepost_ops::change::Request;
 
 use super::live::AlwaysLiveFlags;
 use super::readers::MoveFlags;
@@ -34,14 +34,6 @@ pub(crate) struct Skip {
     /// Record to skip; required with --yes [default: the next one]
     #[arg(long, value_name = "PLACE")]
     offset: Option<String>,
-    /// Make no keeper in NATS
-    ///
-    /// A NATS stream with interest retention deletes a skipped message once no consumer needs it. To allow an
-    /// undo, milepost adds an idle consumer, the keeper, which retains that message and all later ones until
-    /// you delete it. --no-keeper turns this off, so you can only republish the message from milepost's saved
-    /// copy.
-    #[arg(long, conflicts_with = "no_snapshot", hide_short_help = true)]
-    no_keeper: bool,
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
@@ -53,6 +45,6 @@ pub(crate) struct Skip {
 pub(super) fn run(flags: &Skip) -> Result<(), Failure> {
     let request = Request::Skip { name: flags.group.clone(), offset: flags.offset.clone() };
     let session = flags.registry.apply(flags.change.flags.session()?);
-    let options = Options { no_keeper: flags.no_keeper, ..flags.moves.options(flags.topic.as_slice()) };
+    let options = flags.moves.options(flags.topic.as_slice());
     flags.change.run_with(&session, request, options)
 }

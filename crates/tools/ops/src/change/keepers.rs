@@ -2,16 +2,16 @@
 //! data that an undo needs.
 
 use milepost_kafka_admin::snapshot::Header;
-use milepost_positions::{Address, Problem, keeper};
+use milepost_positions::{Address, Cause, Problem, keeper};
 
 use crate::addresses::check_one;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::VERSION;
 use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::{Release, Released, ReleasedKeeper};
-use crate::log::{State, Subject};
+use crate::log::{Kind, Log, Operation, State, Subject};
 use crate::pipeline::Pipeline;
-use crate::{Error, quote};
+use crate::{Code, Error, Remark, Session, quote};
 
 /// The command that releases a keeper.
 pub(super) fn command(address: &Address, pipeline: &Pipeline) -> String {
@@ -20,6 +20,65 @@ pub(super) fn command(address: &Address, pipeline: &Pipeline) -> String {
         [address.to_string().as_str()],
         &format!("{} --yes", pipeline.login_flags()),
     )
+}
+
+/// The command that releases the keeper of a move whose undo the user gives up, and with it the passed records.
+pub(super) fn command_to_give_up(address: &Address, pipeline: &Pipeline) -> String {
+    let flags = format!("{} --accept {} --yes", pipeline.login_flags(), Code::LastCopy.name());
+    quote::command("group delete", [address.to_string().as_str()], &flags)
+}
+
+/// Reads the log of operations from the oldest of these keepers on.
+pub(super) fn read_log<'a>(session: &Session, keepers: impl Iterator<Item = &'a str>) -> Log {
+    match keepers.filter_map(keeper::time_and_index).map(|(time, _)| time).min() {
+        Some(oldest) => Log::read_or_note(session, Some(oldest)),
+        None => Log::default(),
+    }
+}
+
+/// Finds the move that has made a keeper. Its name has the time of the operation, and the index of the reader.
+pub(super) fn find_move<'a>(log: &'a Log, keeper: &str) -> Option<(&'a Operation, &'a Subject)> {
+    let (time, index) = keeper::time_and_index(keeper)?;
+    let operation = log.operations.iter().find(|operation| operation.time_ms == time.0)?;
+    Some((operation, operation.subjects.get(index)?))
+}
+
+/// Whether the last change of the keeper's reader has taken the keeper's move back, in all its lanes.
+fn is_undone(log: &Log, keeper: &Address) -> bool {
+    let Some((operation, moved)) = find_move(log, keeper.name()) else { return false };
+    for later in log.operations.iter().rev().filter(|later| later.kind != Kind::Delete) {
+        let is_change = |subject: &&Subject| subject.name == moved.name && subject.state != State::Unchanged;
+        let Some(changed) = later.subjects.iter().find(is_change) else { continue };
+        let has_all_lanes =
+            moved.lanes.iter().all(|lane| changed.lanes.iter().any(|back| back.lane == lane.lane));
+        return later.undoes.as_ref() == Some(&operation.id) && changed.state == State::Done && has_all_lanes;
+    }
+    false
+}
+
+/// Warns of each keeper that may have the last copy of records which their reader has not read.
+fn warn_of_last_copies(pipeline: &Pipeline) -> Result<(), Error> {
+    let log = read_log(&pipeline.session, pipeline.addresses.iter().map(Address::name));
+    // The adapters stay open, so that they share their connections.
+    let mut adapters = Vec::new();
+    for address in &pipeline.addresses {
+        let mut adapter = pipeline.open(address).map_err(|problem| problem.about(address))?;
+        let last_copy = match adapter.last_copy() {
+            Ok(last_copy) => last_copy,
+            // The release reports a keeper that is gone.
+            Err(problem) if problem.cause == Cause::NotFound => None,
+            Err(problem) => return Err(problem.about(address).into()),
+        };
+        adapters.push(adapter);
+
+        let Some(last_copy) = last_copy else { continue };
+        if last_copy.outlasts_undo || !is_undone(&log, address) {
+            let message = format!("{address} may have the last copy of {}", last_copy.records);
+            let advice = "keep it, unless the reader has got them or does not need them";
+            pipeline.session.warn(Remark::manual(Code::LastCopy, message, advice));
+        }
+    }
+    Ok(())
 }
 
 /// Deletes a keeper. It refuses any other reader, because the address may come from a file that somebody has
@@ -52,6 +111,7 @@ impl KeeperRelease {
             check_is_keeper(address)?;
             check_one(address)?;
         }
+        warn_of_last_copies(&pipeline)?;
         Ok(Self { pipeline, results: Vec::new() })
     }
 }

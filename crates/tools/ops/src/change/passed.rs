@@ -1,7 +1,7 @@
 //! The records that a skip passes. The plan reads them, and the change saves them before it writes anything.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use milepost_doctor::size;
 use milepost_kafka_admin::counted;
@@ -16,7 +16,7 @@ use crate::session::Session;
 
 /// The most bytes of records that a skip may pass. A skip is meant for a few records, so it keeps them in
 /// memory.
-const BYTES_MAX: usize = 256 << 20;
+pub(super) const BYTES_MAX: usize = 256 << 20;
 /// A larger record may fit into a topic with the default `max.message.bytes` only because its producer
 /// compressed it.
 const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
@@ -35,26 +35,35 @@ pub(super) struct PassedRecords {
     pub(super) has_open_transaction: bool,
     /// The partition to which the good records may be sent; `None` if its topic is compacted.
     pub(super) resend_partition: Option<PartitionIndex>,
-    /// A message of NATS that no undo brings back.
-    pub(super) deleted: Option<DeletedMessage>,
+    /// The way to publish the messages of another system again.
+    pub(super) republication: Option<Republication>,
 }
 
-/// What it takes to publish a message again.
-pub(super) struct DeletedMessage {
-    pub(super) payload: Vec<u8>,
-    /// The command that reads the payload from its standard input.
+/// What it takes to publish skipped messages again.
+pub(super) struct Republication {
+    /// The content of the file that the command reads.
+    pub(super) content: Vec<u8>,
+    /// The command, up to the path of that file.
     pub(super) command: String,
+    /// Whether it is known already that no undo brings the messages back.
+    pub(super) is_only_way: bool,
 }
 
-/// The file with the payload of a [`DeletedMessage`], or with the good records that a Kafka group has passed.
-const RESEND_EXTENSION: &str = "resend";
-
-/// Whether a logged skip was known to delete its message. Only such a skip has saved the payload for a
-/// resend.
-pub(super) fn was_deleted(session: &Session, skip: &Operation) -> bool {
-    let path = session.store().and_then(|store| Ok(store.path(&skip.id)?));
-    path.is_ok_and(|path| path.with_extension(RESEND_EXTENSION).exists())
+impl Republication {
+    /// Tells how to publish the messages, whose [`Republication::content`] is in this file.
+    pub(super) fn advice(&self, file: &Path) -> String {
+        format!(
+            "to publish the saved copy, only once, with your usual credentials and for all consumers of its subject or topic: {} {}",
+            self.command,
+            quote::quoted(&file.to_string_lossy())
+        )
+    }
 }
+
+/// The file with the passed records, one line of JSON for each.
+pub(super) const RECORDS_EXTENSION: &str = "records";
+/// The file with the content of a [`Republication`], or with the good records that a Kafka group has passed.
+pub(super) const RESEND_EXTENSION: &str = "resend";
 
 impl PassedRecords {
     /// Adds a passed record. It fails once the records are too large to keep in memory.
@@ -105,7 +114,7 @@ impl PassedRecords {
         operation: &Operation,
         report: &mut Report,
     ) -> Result<(), Error> {
-        let path = write(session, operation, "records", |out| out.write_all(&self.lines))?;
+        let path = write(session, operation, RECORDS_EXTENSION, |out| out.write_all(&self.lines))?;
         report.notes.push(format!("saved {} in {}", counted(self.count, "record"), path.display()));
         report.records = Some(path);
 
@@ -114,12 +123,12 @@ impl PassedRecords {
             report.notes.push(format!("saved the corrupt batch in {}", path.display()));
         }
 
-        if let Some(DeletedMessage { payload, command }) = &self.deleted {
-            let path = write(session, operation, RESEND_EXTENSION, |out| out.write_all(payload))?;
-            let file = quote::quoted(&path.to_string_lossy());
-            report.notes.push(format!(
-                "to publish the message again, only once, with your usual credentials and for all consumers of its subject: {command} < {file}"
-            ));
+        if let Some(republication) = &self.republication {
+            let path =
+                write(session, operation, RESEND_EXTENSION, |out| out.write_all(&republication.content))?;
+            if republication.is_only_way {
+                report.notes.push(republication.advice(&path));
+            }
         }
 
         self.save_good(session, operation, report)

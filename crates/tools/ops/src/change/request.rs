@@ -219,8 +219,6 @@ pub struct Options {
     pub consent: Consent,
     /// Whether the change saves nothing for an undo.
     pub no_snapshot: bool,
-    /// Whether the skip of a message makes no keeper. The message is still saved.
-    pub no_keeper: bool,
     /// Whether the plan is applied at once, without a person who reads it.
     pub is_unattended: bool,
     /// The codes for which an unattended change has consent.

@@ -179,7 +179,7 @@ impl Bench {
     fn new() -> Self {
         let world =
             World { positions: [("a".to_owned(), 10), ("b".to_owned(), 10)].into(), ..World::default() };
-        let options = Options { is_unattended: true, ..Options::default() };
+        let options = Options { is_unattended: true, accepted: vec![Code::Keeper], ..Options::default() };
         Self {
             folder: tempfile::tempdir().unwrap(),
             world: Arc::new(Mutex::new(world)),
@@ -299,9 +299,12 @@ fn an_undo_that_is_repeated_after_a_fault_never_skips_again() {
 fn a_position_that_moves_after_the_plan_refuses_it() {
     for is_unattended in [false, true] {
         let bench = Bench::new();
-        let prepared =
-            plan(&bench.session(), reset(&["a", "b"], 50), &Options { is_unattended, ..Options::default() })
-                .unwrap();
+        let prepared = plan(
+            &bench.session(),
+            reset(&["a", "b"], 50),
+            &Options { is_unattended, ..bench.options.clone() },
+        )
+        .unwrap();
         lock(&bench.world).positions.insert("b".to_owned(), 11);
         assert!(apply(prepared).unwrap_err().to_string().contains("has moved since the plan"));
         assert_eq!((bench.positions(), bench.operations()), (vec![10, 11], Vec::new()));
@@ -347,7 +350,7 @@ fn a_reader_that_would_skip_is_refused_or_left_alone_on_request() {
 #[test]
 fn the_undos_of_a_replay_take_each_other_back_and_say_so() {
     let mut bench = Bench::new();
-    bench.options.accepted = vec![crate::Code::RepeatsChange];
+    bench.options.accepted.push(Code::RepeatsChange);
     bench.succeed(reset(&["a"], 3));
     for (position, is_repeated) in [(10, false), (3, true), (10, true)] {
         let prepared = plan(&bench.session(), undo("a"), &bench.options).unwrap();
@@ -423,7 +426,7 @@ fn filters_move_readers_only_below_an_address_of_the_request() {
 #[test]
 fn an_undo_does_not_skip_what_a_reset_or_an_undo_of_a_restore_has_brought_back() {
     let mut bench = Bench::new();
-    bench.options.accepted = vec![crate::Code::SkipsRecords];
+    bench.options.accepted.push(Code::SkipsRecords);
     let is_refused =
         || bench.run(undo("a")).is_err_and(|error| error.to_string().contains("skip records again"));
     bench.succeed(reset(&["a"], 50));

@@ -254,7 +254,7 @@ impl LaneChange {
             position => Some(position.to_string()),
         };
         Self {
-            lane: lane.to_owned(),
+            lane: milepost_positions::mask_passwords(lane),
             from: text(from),
             to: text(to),
             skips_to: is_forward.then(|| to.clone()),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use milepost_client::Options;
 use milepost_positions::{Adapter, Address, Problem};
-use milepost_systems::{Context, SYSTEMS, System, kafka};
+use milepost_systems::{Connections, Context, SYSTEMS, System, kafka};
 
 use crate::addresses::{from_brokers, is_address, is_kafka, is_other_system, parse};
 use crate::settings::{self, ADDRESSES, Properties};
@@ -33,6 +33,8 @@ pub struct Pipeline {
     pub(crate) timeout: Duration,
     /// The session for these addresses.
     pub session: Session,
+    /// The connections that the adapters share.
+    pub(crate) connections: Connections,
     /// The profile's settings for other systems than Kafka.
     settings: Properties,
     /// The addresses that the profile lists.
@@ -124,6 +126,7 @@ impl Pipeline {
             profile_addresses: addresses_in(&profile)?,
             settings: settings_of_systems(profile)?,
             session: session.clone(),
+            connections: Connections::default(),
             remembered_kafka: None,
         })
     }
@@ -232,6 +235,7 @@ impl Pipeline {
             variables: self.session.environment.texts(),
             timeout: self.timeout,
             stop: self.session.stop.clone(),
+            connections: self.connections.clone(),
             related,
             open: Arc::new(move |address| for_opening.open(address)),
             connect_kafka: Arc::new(move |bootstrap| {

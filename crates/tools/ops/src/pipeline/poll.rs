@@ -30,8 +30,10 @@ const SIGNAL_CHECK: Duration = Duration::from_millis(50);
 pub struct Poll {
     /// When the poll began.
     pub time: Timestamp,
-    /// The addresses that answered.
+    /// The addresses that answered. Passwords in lanes and positions are masked.
     pub listings: Vec<Listing>,
+    /// The listings that have such passwords, as they were read.
+    unmasked: Vec<Listing>,
     /// The addresses that could not be read.
     pub failed: Vec<(Address, Problem)>,
 }
@@ -47,6 +49,27 @@ impl Poll {
             .iter()
             .flat_map(|listing| listing.readers.iter().map(|reader| (listing.system, reader)));
         all.filter(move |(_, reader)| !may_overlap || seen.insert(&reader.address))
+    }
+
+    /// Returns one of the listings with its passwords, for a history.
+    pub(crate) fn unmasked_listing<'a>(&'a self, listing: &'a Listing) -> &'a Listing {
+        self.unmasked.iter().find(|unmasked| unmasked.address == listing.address).unwrap_or(listing)
+    }
+
+    /// Returns one of the readers with its passwords, for a snapshot or a copy.
+    pub(crate) fn unmasked_reader<'a>(&'a self, reader: &'a Reader) -> &'a Reader {
+        let mut readers = self.unmasked.iter().flat_map(|listing| &listing.readers);
+        readers.find(|unmasked| unmasked.address == reader.address).unwrap_or(reader)
+    }
+
+    fn add_listing(&mut self, listing: Listing) {
+        match listing.with_masked_passwords() {
+            Some(masked) => {
+                self.listings.push(masked);
+                self.unmasked.push(listing);
+            }
+            None => self.listings.push(listing),
+        }
     }
 
     /// Whether no address could be read.
@@ -139,7 +162,7 @@ impl Poller {
                 self.keep_if_usable(&address, adapter, result.as_ref().err());
             }
             match result {
-                Ok(listing) => poll.listings.push(listing),
+                Ok(listing) => poll.add_listing(listing),
                 Err(problem) => poll.failed.push((address, problem)),
             }
         }
@@ -164,7 +187,7 @@ impl Poller {
         self.poll(effort).unwrap_or_else(|error| {
             let problem = error.into_problem();
             let failed = self.pipeline.addresses.iter().map(|address| (address.clone(), problem.clone()));
-            Poll { time: self.pipeline.session.clock.now(), listings: Vec::new(), failed: failed.collect() }
+            Poll { time: self.pipeline.session.clock.now(), failed: failed.collect(), ..Poll::default() }
         })
     }
 

@@ -81,7 +81,7 @@ impl Recorder {
         for listing in poll.listings.iter().chain(&absent) {
             let Some(recording) = self.recordings.get_mut(&listing.address.server()) else { continue };
             let own_losses = losses.remove(&listing.address).unwrap_or_default();
-            events.extend(recording.observe(listing, own_losses, now)?);
+            events.extend(recording.observe(poll.unmasked_listing(listing), own_losses, now)?);
         }
         Ok(events)
     }

@@ -18,7 +18,9 @@ use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 use milepost_positions::history::{Change, Note, What, event_id};
 use milepost_positions::rules::shared::{READER_REPLACED, RECORDED_LOSS};
-use milepost_positions::{Address, Effect, Position, Reader, Saved, SavedLane, Step, differences};
+use milepost_positions::{
+    Address, Effect, Position, Reader, Saved, SavedLane, Step, differences, mask_passwords,
+};
 use milepost_systems::System;
 
 use crate::addresses::is_kafka;
@@ -139,8 +141,11 @@ impl OwnMove {
     fn event(&self) -> Event {
         let origin = match &self.before {
             Some(before) => {
-                let positions: Vec<String> =
-                    before.lanes.iter().map(|lane| format!("{} {}", lane.name, lane.position)).collect();
+                let positions: Vec<String> = before
+                    .lanes
+                    .iter()
+                    .map(|lane| format!("{} {}", mask_passwords(&lane.name), lane.position))
+                    .collect();
                 format!("from {} (snapshot {})", few(positions.iter().map(String::as_str)), self.operation.id)
             }
             None => "without a snapshot".to_owned(),
@@ -286,7 +291,7 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
             "the recorder found {} at {time}: {}; after a repair by hand, this finding stays until {end}",
             loss.rule, loss.message
         );
-        let finding = finding(&RuleInfo { severity, ..RECORDED_LOSS }, note, loss.lane.clone(), message);
+        let finding = finding(&RuleInfo { severity, ..RECORDED_LOSS }, note, loss.lane.as_deref(), &message);
         found.push(RecordedLoss { recorded_rule: loss.rule.clone(), recreation, finding });
     }
 
@@ -322,6 +327,8 @@ fn earliest_cause_ms(note: &Note) -> i64 {
     match note.what {
         What::Change { previous_ms, .. } if note.is_recreation() => previous_ms - MOVE_MS,
         What::Change { previous_ms, .. } => previous_ms,
+        // A loss that only the count of deliveries shows has the time of the poll before.
+        What::Loss(ref loss) if loss.rule == RECORDED_LOSS.id => note.time_ms - MOVE_MS,
         _ => note.time_ms,
     }
 }
@@ -341,7 +348,7 @@ fn replacement_notice(note: &Note) -> Option<Finding> {
         "the recorder found at {time} that {what}: the position in {} was {}, and then {}",
         difference.lane, difference.old, difference.new
     );
-    Some(finding(&READER_REPLACED, note, Some(difference.lane.clone()), message))
+    Some(finding(&READER_REPLACED, note, Some(&difference.lane), &message))
 }
 
 /// Returns a notice if `reader` is still behind the position that it had before this removal.
@@ -367,13 +374,14 @@ pub(crate) fn restart_notice(removal: &Note, reader: &Reader) -> Option<Finding>
         old.name, old.position, lane.position
     );
     let info = RuleInfo { why: MOVED_BACK.why, ..READER_REPLACED };
-    Some(finding(&info, removal, Some(old.name.clone()), message))
+    Some(finding(&info, removal, Some(&old.name), &message))
 }
 
 /// Makes a finding about the reader of a recorded event, which holds since that event.
-fn finding(info: &RuleInfo, note: &Note, lane: Option<String>, message: String) -> Finding {
-    let subject = Subject { group: Some(note.address.to_string()), topic: lane, partition: None };
-    let mut finding = info.finding(subject, message);
+fn finding(info: &RuleInfo, note: &Note, lane: Option<&str>, message: &str) -> Finding {
+    let subject =
+        Subject { group: Some(note.address.to_string()), topic: lane.map(mask_passwords), partition: None };
+    let mut finding = info.finding(subject, mask_passwords(message));
     finding.extent.since = Some(Timestamp(note.time_ms));
     finding
 }

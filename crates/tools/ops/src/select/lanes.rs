@@ -1,6 +1,9 @@
 //! Which lanes of a reader an operation is about.
 
+use std::collections::BTreeSet;
+
 use milepost_kafka_admin::TopicFilter;
+use milepost_positions::mask_passwords;
 use milepost_systems::kafka::logs::partition_of;
 
 use crate::Error;
@@ -23,21 +26,29 @@ impl Lanes<'_> {
     /// Whether the lane with this name is chosen.
     pub fn takes(self, lane: &str) -> bool {
         self.is_all()
-            || self.names.iter().any(|name| name == lane)
+            || self.names.iter().any(|name| is_named(lane, name))
             || self.topics.iter().any(|filter| is_in_topic(lane, filter))
     }
 
     /// Refuses a name or a topic that selects none of these lanes, because it is probably mistyped.
     pub(crate) fn check_used(self, lanes: &[&str]) -> Result<(), Error> {
+        let shown: Vec<String> = lanes.iter().map(|lane| mask_passwords(lane)).collect();
         let unused = |flag: String| {
             Error::Usage(format!(
                 "{flag} selects no lane; the lanes are {}",
-                milepost_kafka_admin::few(lanes.iter().copied())
+                milepost_kafka_admin::few(shown.iter().map(String::as_str))
             ))
         };
         for name in self.names {
-            if !lanes.contains(&name.as_str()) {
-                return Err(unused(format!("--lane {name}")));
+            let flag = format!("--lane {}", mask_passwords(name));
+            let named: BTreeSet<&&str> = lanes.iter().filter(|lane| is_named(lane, name)).collect();
+            if named.is_empty() {
+                return Err(unused(flag));
+            }
+            if named.len() > 1 {
+                return Err(Error::Usage(format!(
+                    "{flag} selects lanes that differ only in a password; write the name with its password"
+                )));
             }
         }
         for filter in self.topics {
@@ -47,6 +58,11 @@ impl Lanes<'_> {
         }
         Ok(())
     }
+}
+
+/// Whether a `--lane` names a lane, wholly or as the output shows it.
+fn is_named(lane: &str, name: &str) -> bool {
+    lane == name || mask_passwords(lane) == name
 }
 
 /// Whether a `--topic` chooses a lane. The lane may be a whole topic or stream, or one of its partitions.

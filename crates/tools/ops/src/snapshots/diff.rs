@@ -117,7 +117,7 @@ fn read_present(session: &Session, old: &[Saved]) -> Result<(Vec<Saved>, Vec<Pro
     let mut present = Vec::new();
     for saved in old {
         if let Some(reader) = found.get(&saved.address.key()) {
-            let mut now = Saved::positions_of(reader);
+            let mut now = Saved::positions_of(poll.unmasked_reader(reader));
             if saved.is_partial {
                 now.lanes.retain(|lane| saved.lane(&lane.name).is_some());
             }

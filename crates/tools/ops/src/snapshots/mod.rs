@@ -87,7 +87,7 @@ pub fn capture_readers(pipeline: &Pipeline, filter: &Filter, header: Header) -> 
             ));
             continue;
         }
-        readers.push(Saved::from_reader(reader));
+        readers.push(Saved::from_reader(poll.unmasked_reader(reader)));
     }
 
     // A reader with an unknown position makes the snapshot incomplete too. Its first such lane gives the

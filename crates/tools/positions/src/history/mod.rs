@@ -9,6 +9,7 @@ mod recreation;
 #[cfg(test)]
 mod tests;
 mod tracker;
+mod undelivered;
 
 use milepost_history::{Chunk, FormatError, NOTE_BYTES_MAX, Tier, for_each_note, seal_notes};
 use milepost_model::Timestamp;

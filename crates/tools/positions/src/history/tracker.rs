@@ -14,7 +14,9 @@ use milepost_history::Tier;
 use milepost_model::Timestamp;
 
 use super::recreation::{Backlog, DeletedReader};
+use super::undelivered::Undelivered;
 use super::{Change, Loss, Note, What};
+use crate::rules::shared::RECORDED_LOSS;
 use crate::rules::without_keepers;
 use crate::{
     Address, Difference, Listing, Measure, Missed, Place, Position, PositionStatus, Reader, Saved, SavedLane,
@@ -77,6 +79,7 @@ struct TrackedReader {
     missed: Missed,
     /// The time of the last look that showed a loss of that series.
     lost_ms: Option<i64>,
+    undelivered: Undelivered,
     coarse_sample: LastSample,
     fine_sample: LastSample,
 }
@@ -179,7 +182,7 @@ impl Tracker {
     pub fn observe(
         &mut self,
         listing: &Listing,
-        losses: Vec<(Address, Loss)>,
+        mut losses: Vec<(Address, Loss)>,
         now: Timestamp,
     ) -> Vec<(Tier, Note)> {
         let mut notes = Vec::new();
@@ -195,6 +198,12 @@ impl Tracker {
                 .remove(&key)
                 .unwrap_or_else(|| TrackedReader::new(reader.address.clone(), Vec::new(), now.0));
             tracked.count_missed(reader, now.0);
+            // The loss that a rule has found in this look has the total of the undelivered records too.
+            if let Some(loss) = tracked.undelivered.observe(reader, now.0)
+                && !losses.iter().any(|(address, _)| address.is_same(&reader.address))
+            {
+                losses.push((reader.address.clone(), loss));
+            }
             let recreation = self.detect_recreation(&mut tracked, reader, now.0);
             tracked.update(Saved::positions_of(reader).lanes, recreation, now.0, self.intervals, &mut notes);
             self.readers.insert(key, tracked);
@@ -340,10 +349,16 @@ impl Tracker {
         let mut vanished = std::mem::take(&mut self.losses);
         for (address, mut loss) in found {
             let key = LossKey::new(&address, &loss);
+            let mut time_ms = now_ms;
             if let Some(tracked) = self.readers.get_mut(&address.key())
                 && let Some(reader) = listing.reader(&address)
             {
-                tracked.add_total(&mut loss, reader, now_ms);
+                if loss.rule == RECORDED_LOSS.id {
+                    // A move between the two looks may be the cause, and must count as later than the loss.
+                    time_ms = tracked.undelivered.since_ms;
+                } else {
+                    tracked.add_total(&mut loss, reader, now_ms);
+                }
             }
 
             let what = What::Loss(loss);
@@ -351,7 +366,7 @@ impl Tracker {
                 let is_stored = known.is_stored && known.note.what == what;
                 OngoingLoss { note: Note { what, ..known.note }, is_stored }
             } else {
-                let note = Note { time_ms: now_ms, address, what };
+                let note = Note { time_ms, address, what };
                 notes.push((Tier::Events, note.clone()));
                 OngoingLoss { note, is_stored: true }
             };
@@ -385,6 +400,7 @@ impl TrackedReader {
             backlog: None,
             missed: Missed::default(),
             lost_ms: None,
+            undelivered: Undelivered::default(),
             coarse_sample: LastSample::NEVER,
             fine_sample: LastSample::NEVER,
         }

@@ -7,7 +7,8 @@
 //! that are not written yet.
 
 use milepost_positions::{
-    Address, Effect, Effort, Measure, Plan, Position, PositionStatus, Problem, Reader, Step, Undo, Unit,
+    Address, Effect, Effort, Hazard, HazardKind, Measure, Plan, Position, PositionStatus, Problem, Reader,
+    Step, Undo, Unit,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -277,7 +278,7 @@ pub(super) fn slot_range(slot: &Address, reader: Option<&Reader>) -> Result<Slot
 pub(super) fn limit(plan: &mut Plan, slot: Option<&SlotRange>, is_saved: bool) -> Result<(), Problem> {
     let mut notes = Vec::new();
     for step in plan.steps.iter_mut().filter(|step| step.effect != Effect::Nothing) {
-        notes.extend(limit_step(step, slot, is_saved).map_err(Problem::other)?);
+        notes.extend(limit_step(step, slot, is_saved, &mut plan.hazards).map_err(Problem::other)?);
     }
     plan.notes.extend(notes);
 
@@ -289,9 +290,14 @@ pub(super) fn limit(plan: &mut Plan, slot: Option<&SlotRange>, is_saved: bool) -
     Ok(())
 }
 
-/// Checks one step against the slot, and sets its effect if that is known. Returns a note for the plan, or
-/// why the step is refused.
-fn limit_step(step: &mut Step, slot: Option<&SlotRange>, is_saved: bool) -> Result<Option<String>, String> {
+/// Checks one step against the slot, sets its effect if that is known, and adds to the `hazards`. Returns a note
+/// for the plan, or why the step is refused.
+fn limit_step(
+    step: &mut Step,
+    slot: Option<&SlotRange>,
+    is_saved: bool,
+    hazards: &mut Vec<Hazard>,
+) -> Result<Option<String>, String> {
     let Some(to) = Lsns::from_position(&step.to) else { return Ok(None) };
     if let Some(end) = slot.and_then(|slot| slot.end)
         && to.highest > end
@@ -311,11 +317,10 @@ fn limit_step(step: &mut Step, slot: Option<&SlotRange>, is_saved: bool) -> Resu
             if !is_saved {
                 return Err(format!("Debezium cannot go back behind its slot; {how_to_check}"));
             }
-            // The undo of a move is allowed without a look at the slot, because it is safe until the
-            // connector has run.
-            return Ok(Some(format!(
-                "if the connector has run since, its slot has moved on: no change comes again, and the task may fail; {how_to_check}"
-            )));
+            // The undo of a move is safe until the connector has run, which the user may know.
+            let message = "if the connector has run since, its slot has moved on: no change comes again, and the task may fail";
+            hazards.push(Hazard::new(HazardKind::UncheckedRewind, message, how_to_check));
+            return Ok(None);
         };
         if to.highest < slot.confirmed {
             return Err(format!(
@@ -324,6 +329,22 @@ fn limit_step(step: &mut Step, slot: Option<&SlotRange>, is_saved: bool) -> Resu
                 to.highest, slot.confirmed
             ));
         }
+    }
+
+    // A connector without an offset gets one from a copy or a restore.
+    if from.is_none()
+        && let Some(slot) = slot
+        && to.highest < slot.confirmed
+    {
+        let message = format!(
+            "the connector's slot is at {}, and never sends the changes between the LSN {} and that",
+            slot.confirmed, to.highest
+        );
+        hazards.push(Hazard::new(
+            HazardKind::SkipsRecords,
+            message,
+            "take a new snapshot of the tables instead",
+        ));
     }
 
     step.effect = match from {

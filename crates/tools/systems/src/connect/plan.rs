@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use milepost_positions::{Cause, Lane, Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo};
+use milepost_positions::{
+    Cause, Hazard, HazardKind, Lane, Place, Plan, Position, Problem, Reader, Saved, Step, Target, Undo,
+};
 use serde_json::{Map, Value, json};
 
 use super::connectors::Facts;
@@ -110,30 +112,33 @@ pub(super) fn copy(reader: &Reader, facts: &Facts, source: &Reader) -> Result<Pl
         let from = reader.lane(&lane.name).map_or(&Position::Never, |lane| &lane.position);
         plan.steps.push(Step::new(&lane.name, from, lane.position.clone(), None));
     }
-    plan.notes = copy_notes(facts, &source.native.get().unwrap_or_default());
+    compare_connectors(&mut plan, facts, &source.native.get().unwrap_or_default());
     Ok(plan)
 }
 
-/// Returns the reasons why the connector may not go on where the source has stopped.
-fn copy_notes(facts: &Facts, source: &Facts) -> Vec<String> {
-    let mut notes = Vec::new();
+/// Adds to the plan of a copy the reasons why the connector may not go on where the source has stopped.
+fn compare_connectors(plan: &mut Plan, facts: &Facts, source: &Facts) {
     if let (Some(class), Some(source_class)) = (&facts.class, &source.class)
         && short_class(class) != short_class(source_class)
     {
-        notes.push(format!("the offsets are those of {source_class}, and {class} may ignore them or fail"));
+        let message = format!("the offsets are those of {source_class}, and {class} may ignore them or fail");
+        plan.hazards.push(Hazard::new(HazardKind::UncertainCopy, message, "check its connector.class"));
     }
 
-    let note = match (facts.postgres_source(), source.postgres_source()) {
-        (None, _) => "the connector uses an offset only if its settings lead to exactly that partition",
+    match (facts.postgres_source(), source.postgres_source()) {
+        (None, _) => {
+            let note = "the connector uses an offset only if its settings lead to exactly that partition";
+            plan.notes.push(note.to_owned());
+        }
         (Some(slot), Some(source_slot)) if is_same_slot(slot, source_slot) => {
-            "both connectors name the same slot, so only one of them can run"
+            plan.notes.push("both connectors name the same slot, so only one of them can run".to_owned());
         }
-        (Some(_), _) => {
-            "changes are LOST unless the connector's slot is that of the old connector, or a copy of that slot; check its slot.name"
-        }
-    };
-    notes.push(note.to_owned());
-    notes
+        (Some(_), _) => plan.hazards.push(Hazard::new(
+            HazardKind::UncertainCopy,
+            "changes are LOST unless the connector's slot is that of the old connector, or a copy of that slot",
+            "check its slot.name",
+        )),
+    }
 }
 
 /// Returns the shortest name of a class. Connect also accepts a class without its package, and without the

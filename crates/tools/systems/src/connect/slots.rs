@@ -387,7 +387,7 @@ pub(crate) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosi
             slot: candidate.slot,
             reader: format!("the connector {}", connector.address.name()),
             lsn: Lsn(lsns.highest),
-            fix: Box::new(|_| fix.to_owned()),
+            fix: Box::new(|_, _| fix.to_owned()),
         });
     }
     positions

@@ -247,12 +247,16 @@ fn a_restore_deletes_younger_partitions_unless_they_were_left_out() {
     assert!(plan.unwrap().steps.is_empty());
 }
 
+/// The messages of a plan's hazards, and then its notes.
+fn remarks(plan: &Plan) -> String {
+    plan.hazards.iter().map(|hazard| &hazard.message).chain(&plan.notes).cloned().collect()
+}
+
 #[test]
 fn debezium_goes_back_only_as_far_as_its_slot() {
     let limited = |lsn, slot: Option<SlotRange>, is_saved| {
         let mut plan = planned(&json!({}), &at(&offset(500)), &file(SHOP, &offset(lsn).to_string())).unwrap();
-        debezium::limit(&mut plan, slot.as_ref(), is_saved)
-            .map(|()| (plan.steps[0].effect, plan.notes.concat()))
+        debezium::limit(&mut plan, slot.as_ref(), is_saved).map(|()| (plan.steps[0].effect, remarks(&plan)))
     };
     let (slot, bytes) =
         (Some(SlotRange { confirmed: 400, end: Some(600) }), Some(Measure::exact(100, Unit::Bytes)));
@@ -415,7 +419,8 @@ fn a_copy_names_what_keeps_the_new_connector_from_going_on() {
     ] {
         let plan = copied(config, &Offsets::new()).unwrap();
         assert_eq!(plan::request(&plan).unwrap()["offsets"][0]["offset"], offset(SLOT));
-        assert!(plan.notes[0].starts_with(words), "{:?}", plan.notes);
+        assert!(remarks(&plan).starts_with(words), "{plan:?}");
+        assert_eq!(plan.hazards.is_empty(), words.starts_with("both"));
     }
     let renamed = copied(json!({"topic.prefix": "store"}), &Offsets::new()).unwrap_err();
     assert!(renamed.message.contains("set that to shop"), "{renamed}");

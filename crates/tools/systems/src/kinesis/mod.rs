@@ -359,17 +359,21 @@ impl Adapter for Kcl {
         // The next look must see the new checkpoints.
         self.last_look = None;
 
-        let leases = self.last_lanes(reader).iter().filter_map(|lane| lane.lease.as_ref());
-        let leases: BTreeMap<&str, &Lease> = leases.map(|lease| (lease.key.as_str(), lease)).collect();
+        let table = reader.address.name();
+        let lanes: BTreeMap<&str, &LaneState> =
+            self.last_lanes(reader).iter().map(|lane| (lane.name.as_str(), lane)).collect();
         for step in plan.changes() {
             if self.context.stop.is_set() {
                 return Err(Problem::other(format!("interrupted before {}", step.lane)));
             }
-            let Some(lease) = leases.get(step.lane.as_str()) else {
-                return Err(Problem::other("its lease is gone").about(&step.lane));
+            let written = match lanes.get(step.lane.as_str()).map(|lane| (&lane.lease, lane.shard())) {
+                Some((Some(lease), _)) => table::write_checkpoint(&*self.service, table, lease, &step.to),
+                Some((None, Some(shard))) => {
+                    table::create_lease(&*self.service, table, &step.lane, shard, &step.to)
+                }
+                Some((None, None)) | None => Err(Problem::other("its lease is gone")),
             };
-            table::write_checkpoint(&*self.service, reader.address.name(), lease, &step.to)
-                .map_err(|problem| problem.about(&step.lane))?;
+            written.map_err(|problem| problem.about(&step.lane))?;
         }
         Ok(())
     }

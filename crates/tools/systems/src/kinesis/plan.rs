@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Activity, Effect, Measure, Plan, Position, PositionStatus, Problem, Reader, Saved, Start, Step, Target,
-    Undo, Unit,
+    Activity, Effect, Hazard, HazardKind, Measure, Plan, Position, PositionStatus, Problem, Reader, Saved,
+    SavedLane, Start, Step, Target, Undo, Unit,
 };
+use serde::Deserialize as _;
 
 use super::api::{Service, in_parallel};
 use super::checkpoint::{self, Boundary};
-use super::lanes::LaneState;
+use super::lanes::{LaneFacts, LaneState};
 use super::probe::{Next, probe};
 use super::search::{Search, Shift};
 use super::stream::Cursor;
@@ -32,11 +33,21 @@ struct Destination {
     /// How far the position is from the present checkpoint, if that is known.
     distance: Option<Measure>,
     note: Option<String>,
+    gap: Option<Gap>,
+}
+
+/// What Kinesis has deleted after a saved position.
+#[derive(Clone, Copy)]
+enum Gap {
+    /// The first record that was unread at the snapshot.
+    Certain,
+    /// The record of the checkpoint, and perhaps later ones.
+    Possible,
 }
 
 impl Destination {
     const fn new(position: Position) -> Self {
-        Self { position, distance: None, note: None }
+        Self { position, distance: None, note: None, gap: None }
     }
 }
 
@@ -73,7 +84,7 @@ impl<'a> Planner<'a> {
             if !chosen.contains(lane.name.as_str()) || *lane.position() == Position::Finished {
                 continue;
             }
-            match self.reason_to_stay(lane, target)? {
+            match self.reason_to_stay(lane)? {
                 Some(why) => plan.notes.push(format!("{} stays as it is: {why}", lane.name)),
                 None => moving.push(lane),
             }
@@ -99,20 +110,15 @@ impl<'a> Planner<'a> {
 
     /// Returns why a lane is left out of the move, or `None` if it moves. It fails if the lane's stream is
     /// unknown.
-    fn reason_to_stay(&self, lane: &LaneState, target: &Target) -> Result<Option<&'static str>, Problem> {
-        if lane.lease.is_none() {
-            return Ok(Some(
-                "it has no lease yet; KCL creates one when it runs and has finished the shard's parents",
-            ));
+    fn reason_to_stay(&self, lane: &LaneState) -> Result<Option<&'static str>, Problem> {
+        // KCL starts a child at its oldest record when it finishes the parent. Any other shard without a lease
+        // would begin at the application's initial position, so the move creates its lease.
+        if lane.lease.is_none() && self.has_unfinished_parent(lane) {
+            return Ok(Some("it has no lease yet; KCL creates one when it has finished the shard's parents"));
         }
         let Some(stream_name) = &lane.stream_name else {
             return Err(Problem::invalid("a move needs the stream; add ?stream=NAME to the address"));
         };
-        if let Target::Saved(saved) = target
-            && saved.lane(&lane.name).is_none_or(|saved_lane| saved_lane.position == Position::Never)
-        {
-            return Ok(Some("it had no lease when the positions were saved"));
-        }
 
         // A lease of a stream that is known not to exist only stays. Any other failure to read the stream
         // ends the plan.
@@ -125,6 +131,15 @@ impl<'a> Planner<'a> {
             return Ok(Some("its shard does not exist"));
         }
         Ok(None)
+    }
+
+    fn has_unfinished_parent(&self, lane: &LaneState) -> bool {
+        let Some(shard) = lane.shard() else { return false };
+        self.lanes.iter().any(|other| {
+            let is_parent =
+                other.key_prefix() == lane.key_prefix() && shard.parents.contains(&other.shard_id);
+            is_parent && other.shard().is_some() && *other.position() != Position::Finished
+        })
     }
 
     /// Refuses a target that is invalid, or that the moving lanes cannot reach.
@@ -140,7 +155,7 @@ impl<'a> Planner<'a> {
 
         if moving.is_empty() {
             return Err(Problem::other(
-                "there is no lease to move: a lane must have one, its shard must exist, and it must not be finished",
+                "there is no lease to move: a lane's shard must exist, must not be finished, and must not wait for its parents",
             ));
         }
         if matches!(target, Target::Place(_)) && moving.len() > 1 {
@@ -156,12 +171,23 @@ impl<'a> Planner<'a> {
     fn add_step(&self, plan: &mut Plan, lane: &LaneState, destination: Destination) {
         let mut step = Step::new(&lane.name, lane.position(), destination.position, destination.distance);
         if step.effect != Effect::Nothing {
+            // `LATEST` skips all that has arrived when the application starts, so every other start is earlier.
+            if matches!(step.from, Position::Policy(Start::Latest, _)) {
+                step.effect = Effect::Replays(None);
+            } else if matches!(step.to, Position::Policy(Start::Latest, _)) {
+                step.effect = Effect::Skips(None);
+            }
+
             // The sequence numbers of two streams have no order, so the move has no direction.
             if self.has_foreign_checkpoint(lane) {
                 step.effect = Effect::Changes;
-                plan.notes.push(format!(
-                    "the checkpoint of {} is from another stream; check that the address names the right one",
-                    lane.name
+                plan.hazards.push(Hazard::new(
+                    HazardKind::OtherSource,
+                    format!(
+                        "the checkpoint of {} is from another stream, and the move overwrites it",
+                        lane.name
+                    ),
+                    "check that ?stream= names the application's stream",
                 ));
             }
 
@@ -170,6 +196,11 @@ impl<'a> Planner<'a> {
             if lane.lease.as_ref().is_some_and(|lease| lease.pending.is_some()) {
                 plan.undo =
                     Undo::Partial(format!("the pending checkpoint of {} does not come back", lane.name));
+            } else if lane.lease.is_none() {
+                plan.undo = Undo::Partial(format!(
+                    "the new lease of {} stays, and goes to the oldest record",
+                    lane.name
+                ));
             } else if lane.shard().is_some_and(|shard| shard.is_closed) {
                 plan.undo = Undo::Partial(format!(
                     "a reshard has closed {}, so it cannot go back once KCL finishes it",
@@ -181,10 +212,22 @@ impl<'a> Planner<'a> {
         if let Some(note) = destination.note {
             plan.notes.push(format!("{}: {note}", lane.name));
         }
+        match destination.gap {
+            Some(Gap::Certain) => plan.unrestored.push(format!(
+                "{} cannot go back to its first unread record, which has expired; KCL goes on at the oldest one",
+                lane.name
+            )),
+            Some(Gap::Possible) => plan.hazards.push(Hazard::new(
+                HazardKind::UncheckedRewind,
+                format!("the saved record of {} is gone, and Kinesis does not tell whether later ones are", lane.name),
+                "KCL goes on at the oldest record; get any earlier ones from their origin",
+            )),
+            None => {}
+        }
         plan.steps.push(step);
     }
 
-    /// Refuses saved positions of leases that are finished or missing now.
+    /// Refuses saved positions of shards that are finished or unknown now.
     fn check_saved(&self, saved: &Saved) -> Result<(), Problem> {
         let positions: BTreeMap<&str, &Position> =
             self.lanes.iter().map(|lane| (lane.name.as_str(), lane.position())).collect();
@@ -196,13 +239,13 @@ impl<'a> Planner<'a> {
             }
 
             let name = &saved_lane.name;
-            let position = positions.get(name.as_str()).copied().unwrap_or(&Position::Never);
-            if *position == Position::Finished || finished_ancestors.contains_key(name) {
+            let position = positions.get(name.as_str()).copied();
+            if position == Some(&Position::Finished) || finished_ancestors.contains_key(name) {
                 return Err(Problem::other(format!(
                     "KCL has finished {name} since, and a move cannot go back across a reshard; use earliest for the start of its children"
                 )));
             }
-            if *position == Position::Never {
+            if position.is_none() {
                 return Err(Problem::other(format!("{name} has no lease; {CREATE_LEASES}")));
             }
         }
@@ -281,15 +324,17 @@ impl<'a> Planner<'a> {
                 Ok(self.destination_before(lane, &boundary, arrival))
             }
             Target::Shift(count) => self.shifted_destination(lane, *count, &mut search),
-            Target::Saved(saved) => {
-                let position =
-                    saved.lane(&lane.name).map_or(lane.position(), |saved_lane| &saved_lane.position);
+            Target::Saved(saved) => match saved.lane(&lane.name) {
                 // KCL must finish a shard itself, because it then creates the leases of the children.
-                if *position == Position::Finished {
-                    return self.destination_at_end(lane, &mut search);
+                Some(saved) if saved.position == Position::Finished => {
+                    self.destination_at_end(lane, &mut search)
                 }
-                self.saved_destination(lane, position, &mut search)
-            }
+                Some(saved) if saved.position != Position::Never => {
+                    self.saved_destination(lane, saved, &mut search)
+                }
+                // The shard had no lease at the snapshot, so all its records were unread.
+                _ => Ok(Destination::new(checkpoint::trim_horizon())),
+            },
             Target::File(_) => unreachable!("the plan has refused it"),
         }
     }
@@ -398,14 +443,14 @@ impl<'a> Planner<'a> {
         Ok(destination)
     }
 
-    /// Returns the destination at a saved position, with a note if KCL may not go on exactly where it would
-    /// have.
+    /// Returns the destination at a saved position, and says if KCL may not go on exactly where it would have.
     fn saved_destination(
         &self,
         lane: &LaneState,
-        saved: &Position,
+        saved_lane: &SavedLane,
         search: &mut Search<'_>,
     ) -> Result<Destination, Problem> {
+        let saved = &saved_lane.position;
         let mut destination = Destination::new(saved.clone());
         if saved.is_same(lane.position()) {
             return Ok(destination);
@@ -413,24 +458,43 @@ impl<'a> Planner<'a> {
         if checkpoint::to_fields(saved).is_none() {
             return Err(Problem::invalid(format!("{saved} is not a checkpoint of KCL")));
         }
-        let Some(boundary) = Boundary::from_position(saved) else {
+        let boundary = Boundary::from_position(saved);
+        if boundary.is_none() {
             destination.note = Some(format!("{saved} is a policy, which KCL applies anew when it starts"));
-            return Ok(destination);
-        };
+            if !matches!(saved, Position::Policy(Start::Earliest, _)) {
+                return Ok(destination);
+            }
+        }
 
-        let after_saved = probe(&mut search.cursor, Some(&boundary), None)?;
-        match after_saved.next {
+        let after_saved = probe(&mut search.cursor, boundary.as_ref(), None)?;
+        let next_now = match after_saved.next {
             Next::Refused(reason) => {
                 return Err(Problem::other(format!("Kinesis refuses the saved position: {reason}")));
             }
-            Next::Message(_, arrival) => destination.distance = self.distance_in_time(lane, arrival),
-            Next::Nothing | Next::NotReached(_) => {}
+            Next::Message(next, arrival) => {
+                destination.distance = self.distance_in_time(lane, arrival);
+                Some(next.sequence)
+            }
+            Next::Nothing => None,
+            // The reads ran out before they could show whether the next record is still there.
+            Next::NotReached(_) => {
+                if boundary.is_some() && after_saved.had_checkpoint != Some(true) {
+                    destination.gap = Some(Gap::Possible);
+                }
+                return Ok(destination);
+            }
+        };
+
+        // Records expire in order, so all records after an existing record exist too.
+        if after_saved.had_checkpoint == Some(true) {
+            return Ok(destination);
         }
-        if after_saved.had_checkpoint != Some(true) {
-            destination.note = Some(
-                "the saved record is gone; KCL goes on at the oldest one, and any between them are lost"
-                    .to_owned(),
-            );
+        let next_then =
+            LaneFacts::deserialize(&saved_lane.native).ok().and_then(|facts| facts.next_sequence_number);
+        if next_then.is_some() && next_then != next_now {
+            destination.gap = Some(Gap::Certain);
+        } else if next_then.is_none() && boundary.is_some() {
+            destination.gap = Some(Gap::Possible);
         }
         Ok(destination)
     }

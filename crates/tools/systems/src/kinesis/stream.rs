@@ -57,6 +57,16 @@ pub(super) struct Shard {
     /// The shards that a reshard closed to make this shard. They may have expired.
     pub(super) parents: Vec<String>,
     pub(super) is_closed: bool,
+    pub(super) hash_keys: Option<HashKeys>,
+}
+
+/// The range of the keys whose records go to a shard.
+#[derive(Clone, Debug, Deserialize)]
+pub(super) struct HashKeys {
+    #[serde(rename = "StartingHashKey")]
+    pub(super) first: String,
+    #[serde(rename = "EndingHashKey")]
+    pub(super) last: String,
 }
 
 impl Stream {
@@ -114,6 +124,7 @@ fn list_shards(service: &dyn Service, stream: &str) -> Result<BTreeMap<String, S
         parent_shard_id: Option<String>,
         adjacent_parent_shard_id: Option<String>,
         sequence_number_range: Value,
+        hash_key_range: Option<HashKeys>,
     }
 
     let mut request = stream_request(stream);
@@ -124,7 +135,7 @@ fn list_shards(service: &dyn Service, stream: &str) -> Result<BTreeMap<String, S
             let parents =
                 [listed.parent_shard_id, listed.adjacent_parent_shard_id].into_iter().flatten().collect();
             let is_closed = listed.sequence_number_range["EndingSequenceNumber"].is_string();
-            shards.insert(listed.shard_id, Shard { parents, is_closed });
+            shards.insert(listed.shard_id, Shard { parents, is_closed, hash_keys: listed.hash_key_range });
         }
 
         let Some(token) = page.next_token else { return Ok(shards) };

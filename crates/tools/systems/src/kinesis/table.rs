@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::api::{Call, Service, ask};
 use super::checkpoint;
+use super::stream::Shard;
 
 /// The most pages of one answer. A page has 100 names, or a megabyte of rows.
 const PAGES_MAX: usize = 100;
@@ -149,8 +150,7 @@ pub(super) fn write_checkpoint(
     lease: &Lease,
     to: &Position,
 ) -> Result<(), Problem> {
-    let (checkpoint, sub_sequence) = checkpoint::to_fields(to)
-        .ok_or_else(|| Problem::invalid(format!("{to} is not a checkpoint of KCL")))?;
+    let (checkpoint, sub_sequence) = checkpoint_fields(to)?;
     let request = json!({
         "TableName": table,
         "Key": {"leaseKey": {"S": lease.key}},
@@ -167,13 +167,6 @@ pub(super) fn write_checkpoint(
             ":zero": {"N": "0"},
         },
     });
-    let Err(failure) = service.send(Call::DynamoDb("UpdateItem"), &request) else { return Ok(()) };
-    if failure.kind != "ConditionalCheckFailedException" {
-        return Err(failure.problem);
-    }
-
-    // The counter has moved. That may be the work of an earlier attempt of this request, whose answer was
-    // lost.
     let written = Lease {
         key: lease.key.clone(),
         position: checkpoint::to_position(&checkpoint, sub_sequence),
@@ -181,7 +174,73 @@ pub(super) fn write_checkpoint(
         owner: None,
         pending: None,
     };
-    if read_leases(service, table)?.contains(&written) {
+    update(service, table, &request, &written)
+}
+
+/// Creates the lease of a shard as KCL would, unless a worker has done so meanwhile. In an application with
+/// several streams, the key has the stream before the id of the shard.
+pub(super) fn create_lease(
+    service: &dyn Service,
+    table: &str,
+    key: &str,
+    shard: &Shard,
+    to: &Position,
+) -> Result<(), Problem> {
+    let (checkpoint, sub_sequence) = checkpoint_fields(to)?;
+    let mut fields = vec![
+        ("checkpoint", json!({"S": checkpoint})),
+        ("checkpointSubSequenceNumber", json!({"N": sub_sequence.to_string()})),
+        ("leaseCounter", json!({"N": "0"})),
+        ("ownerSwitchesSinceCheckpoint", json!({"N": "0"})),
+    ];
+    if !shard.parents.is_empty() {
+        fields.push(("parentShardId", json!({"SS": shard.parents})));
+    }
+    if let Some(keys) = &shard.hash_keys {
+        fields.push(("startingHashKey", json!({"S": keys.first})));
+        fields.push(("endingHashKey", json!({"S": keys.last})));
+    }
+    if let Some((stream, shard_id)) = key.rsplit_once(':') {
+        fields.push(("streamName", json!({"S": stream})));
+        fields.push(("shardId", json!({"S": shard_id})));
+    }
+
+    // An update creates a missing row, and needs no other permission than a move does.
+    let assignments: Vec<String> = fields.iter().map(|(name, _)| format!("#{name} = :{name}")).collect();
+    let mut request = json!({
+        "TableName": table,
+        "Key": {"leaseKey": {"S": key}},
+        "ConditionExpression": "attribute_not_exists(leaseKey)",
+        "UpdateExpression": format!("SET {}", assignments.join(", ")),
+    });
+    for (name, value) in fields {
+        request["ExpressionAttributeNames"][format!("#{name}")] = json!(name);
+        request["ExpressionAttributeValues"][format!(":{name}")] = value;
+    }
+
+    let position = checkpoint::to_position(&checkpoint, sub_sequence);
+    update(
+        service,
+        table,
+        &request,
+        &Lease { key: key.to_owned(), position, counter: 0, owner: None, pending: None },
+    )
+}
+
+fn checkpoint_fields(position: &Position) -> Result<(String, i64), Problem> {
+    checkpoint::to_fields(position)
+        .ok_or_else(|| Problem::invalid(format!("{position} is not a checkpoint of KCL")))
+}
+
+/// Sends an update with a condition, which leaves the lease as `written`.
+fn update(service: &dyn Service, table: &str, request: &Value, written: &Lease) -> Result<(), Problem> {
+    let Err(failure) = service.send(Call::DynamoDb("UpdateItem"), request) else { return Ok(()) };
+    if failure.kind != "ConditionalCheckFailedException" {
+        return Err(failure.problem);
+    }
+
+    // The lease has changed. That may be the work of an earlier attempt of this request, whose answer was lost.
+    if read_leases(service, table)?.contains(written) {
         return Ok(());
     }
     Err(Problem::other("its lease has changed since it was read; stop the application, and try again"))

@@ -10,13 +10,16 @@
 //! and milepost does not release that keeper before the consumer is at 20 again.
 
 use milepost_positions::rules::{Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
-use milepost_positions::{Address, Listing, Measure, Plan, Problem, Room, Saved, Undo, Unit};
+use milepost_positions::{
+    Address, LastCopy, Listing, Measure, Plan, Problem, Room, Saved, Undo, Unit, keeper,
+};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::answers::{Consumer, Delivery, Named as _, Retention, Stream, limit, limit_ms, starting_at};
 use super::api::{Api, if_found};
 use super::capacity::Capacity;
+use super::limits;
 use super::reader::{Facts, Log, lag, next_sequence, sequence_after};
 
 /// A keeper is a warning, and then critical, when a stream that refuses messages at its limit is this full.
@@ -164,6 +167,9 @@ pub(super) fn plan_saved(
         if holds_all {
             plan.keeper = None;
         }
+        if keeper_start <= to {
+            plan.reader_needs_keeper = false;
+        }
     }
 
     // The keeper stays until each of these conditions is met.
@@ -204,7 +210,7 @@ fn describe_expiry(stream: &Stream) -> Option<String> {
     Some(format!("the stream's consumer_limits delete the keeper after {span}, and the messages with it"))
 }
 
-/// Applies the stream's limits for consumers to a plan that creates one: a keeper, or the trial of a
+/// Applies the stream's limits to a plan that creates a consumer: a keeper, or the trial of a
 /// configuration.
 pub(super) fn apply_consumer_limits(
     plan: &mut Plan,
@@ -227,23 +233,30 @@ pub(super) fn apply_consumer_limits(
             free -= 1;
         }
 
-        if plan.keeper.is_some() && free == 0 {
+        plan.room = Room::for_keepers(address.with_path([stream.name()]).to_string(), "max_consumers", free);
+        if plan.keeper.is_some() && plan.room.is_none() {
             // Without its keeper, a move back could lose unread messages. A move forward loses only its undo.
             if let Some(from) = moves_back_from(plan) {
                 return Err(Problem::other(format!(
                     "{}, and {}; raise it",
                     describe_unheld(from),
-                    no_room_for("one")
+                    no_room_for("one beside a last free place")
                 )));
             }
             plan.keeper = None;
-            plan.undo = Undo::Impossible(no_room_for("a keeper"));
-        } else {
-            let scope = address.with_path([stream.name()]).to_string();
-            plan.room = Some(Room { scope, setting: "max_consumers", free });
+            plan.undo = Undo::Impossible(no_room_for("a keeper beside a last free place"));
         }
     }
 
+    let evicting = limits::evicting_settings(&stream.config);
+    if let Some(cost) = &mut plan.keeper
+        && !evicting.is_empty()
+    {
+        *cost += &format!(
+            "; they count against {}, where the stream deletes its oldest messages, also those that other consumers have not read",
+            evicting.join(" and ")
+        );
+    }
     if plan.keeper.is_some()
         && let Some(expiry) = describe_expiry(stream)
     {
@@ -262,6 +275,30 @@ pub(super) fn add_mark(api: &mut Api, stream: &str, keeper: &str, mut mark: Mark
     let mut config = json!(old_config);
     mark.write(&mut config);
     api.update(stream, keeper, &config)
+}
+
+/// Returns the messages that the stream holds only for a keeper.
+pub(super) fn last_copy(api: &mut Api, stream: &str, name: &str) -> Result<Option<LastCopy>, Problem> {
+    let keeper = api.consumer::<Consumer>(stream, name)?;
+    // The release itself checks whether a consumer that has moved back has read its messages.
+    if let Some(mark) = Mark::read(&keeper.config)
+        && if_found(api.consumer::<Consumer>(stream, &mark.consumer))?.is_some()
+    {
+        return Ok(None);
+    }
+    let filters = keeper.config.filters();
+    let Some(first) = api.message(stream, next_sequence(&keeper), &filters)? else { return Ok(None) };
+
+    // A consumer that cannot be listed does not count as holding the messages.
+    let (consumers, _) = api.consumers(stream)?;
+    let reads_same_subjects =
+        |consumer: &&Consumer| !keeper::is_name(consumer.name()) && consumer.config.filters() == filters;
+    let alike: Vec<&Consumer> = consumers.iter().filter(reads_same_subjects).collect();
+    if alike.iter().any(|consumer| next_sequence(consumer) <= first.seq) {
+        return Ok(None);
+    }
+    let records = format!("the messages that a move has passed, from {} on", first.seq);
+    Ok(Some(LastCopy { records, outlasts_undo: alike.is_empty() }))
 }
 
 /// Deletes a keeper, unless a consumer that has moved back still needs it.

@@ -12,6 +12,10 @@ const FULL_DIVISOR: u64 = 10;
 
 /// Whether a newer message is meant to replace older ones, as in a key-value bucket.
 pub(super) fn keeps_latest(config: &StreamConfig) -> bool {
+    // Each job of a work queue is meant to be done, so a job that a newer one removes is lost.
+    if config.retention == Retention::Workqueue {
+        return false;
+    }
     config.name.starts_with("KV_")
         || config.allow_rollup_hdrs
         || (config.max_msgs_per_subject == 1 && !config.discard_new_per_subject)
@@ -94,15 +98,23 @@ fn deleting_settings(config: &StreamConfig) -> Vec<String> {
     if let Some(ms) = limit_ms(config.max_age) {
         settings.push(format!("max_age ({})", Measure::exact(ms, Unit::Milliseconds)));
     }
+    settings.extend(evicting_settings(config));
+    settings.extend(gap_settings(config));
+    settings
+}
+
+/// Names the limits of size at which the stream deletes its oldest messages, each with its value.
+pub(super) fn evicting_settings(config: &StreamConfig) -> Vec<String> {
     // With `discard: new`, the limits of size refuse new messages, and delete none.
-    if config.discard != "new" {
-        for (setting, value) in [(MAX_MSGS, config.max_msgs), (MAX_BYTES, config.max_bytes)] {
-            if let Some(max) = limit(value) {
-                settings.push(format!("{setting} ({max})"));
-            }
+    if config.discard == "new" {
+        return Vec::new();
+    }
+    let mut settings = Vec::new();
+    for (setting, value) in [(MAX_MSGS, config.max_msgs), (MAX_BYTES, config.max_bytes)] {
+        if let Some(max) = limit(value) {
+            settings.push(format!("{setting} ({max})"));
         }
     }
-    settings.extend(gap_settings(config));
     settings
 }
 

@@ -28,9 +28,11 @@ mod storage;
 mod tests;
 mod unread;
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use milepost_positions::rules::shared;
 use milepost_positions::{
-    Adapter, Address, Effort, Excerpt, Listing, Plan, Problem, Reader, SkipMethod, Target, Window,
+    Adapter, Address, Effort, Excerpt, LastCopy, Listing, Plan, Problem, Reader, SkipMethod, Target, Window,
 };
 
 use self::api::Api;
@@ -108,26 +110,31 @@ fn open(address: &Address, context: &Context) -> Opened {
 
     // Invalid settings fail here, and not only at the first request.
     login::options(address, context)?;
-    Ok(Box::new(Nats { address: address.clone(), context: context.clone(), api: None }))
+
+    let server = Address { path: Vec::new(), ..address.clone() };
+    let api = context.connections.share(format!("{server} {:?} {:?}", context.settings, context.timeout));
+    Ok(Box::new(Nats { address: address.clone(), context: context.clone(), api }))
 }
 
 struct Nats {
     address: Address,
     context: Context,
-    api: Option<Api>,
+    /// The connection, which all adapters of the command for this server share.
+    api: Arc<Mutex<Option<Api>>>,
 }
 
 impl Nats {
     /// Does some work on the last connection, or on a new one. The connection is kept for later unless the
     /// work fails.
-    fn with_api<T>(&mut self, work: impl FnOnce(&mut Api) -> Result<T, Problem>) -> Result<T, Problem> {
-        let mut api = match self.api.take() {
+    fn with_api<T>(&self, work: impl FnOnce(&mut Api) -> Result<T, Problem>) -> Result<T, Problem> {
+        let mut shared = self.api.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut api = match shared.take() {
             Some(api) => api,
             None => Api::connect(&self.address, &self.context)?,
         };
         let result = work(&mut api)?;
         if !api.is_closed {
-            self.api = Some(api);
+            *shared = Some(api);
         }
         Ok(result)
     }
@@ -163,6 +170,10 @@ impl Adapter for Nats {
         self.with_api(|api| skip::plan(api, reader, offset))
     }
 
+    fn has_record(&mut self, lane: &str, offset: &str) -> Result<bool, Problem> {
+        self.with_api(|api| skip::has_message(api, lane, offset))
+    }
+
     fn keep(&mut self, reader: &Reader, plan: &Plan, name: &str) -> Result<(), Problem> {
         self.with_api(|api| moves::keep(api, reader, plan, name))
     }
@@ -175,6 +186,11 @@ impl Adapter for Nats {
         }
         let now = self.context.now();
         self.with_api(|api| moves::apply(api, reader, target, plan, now))
+    }
+
+    fn last_copy(&mut self) -> Result<Option<LastCopy>, Problem> {
+        let (stream, name) = moves::stream_and_consumer(&self.address);
+        self.with_api(|api| keepers::last_copy(api, stream, name))
     }
 
     fn release(&mut self) -> Result<(), Problem> {

@@ -1,7 +1,9 @@
 //! The requests that plan and make a move.
 
 use milepost_model::Timestamp;
-use milepost_positions::{Address, Measure, Plan, Position, Problem, Reader, Saved, Target, Unit, keeper};
+use milepost_positions::{
+    Address, Effect, Measure, Plan, Position, Problem, Reader, Saved, Target, Unit, keeper,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -55,7 +57,7 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
     if let Target::Saved(saved) = target {
         let facts = reader.native.get::<Facts>();
         let is_keeper_gone = keepers::plan_saved(api, &stream_info, facts.as_ref(), saved, &mut plan)?;
-        note_gaps(&mut plan, &stream_info, saved, is_keeper_gone);
+        check_gaps(&mut plan, &stream_info, saved, is_keeper_gone);
     }
     if plan.keeper.is_some() || plan.recreates.is_some() {
         keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;
@@ -94,7 +96,15 @@ fn plan_existing(
     let to = if is_restore && asked == *from { asked } else { raise_to_oldest(log, asked, notes) };
 
     let lowest = lowest_reset(api, stream, &facts.config, log)?;
-    Move { stream, log, facts, from: *from, to, lowest, is_restore }.plan()
+    let mut plan = Move { stream, log, facts, from: *from, to, lowest, is_restore }.plan()?;
+
+    // A restore has a check of its own, which knows the consumer's first unread message.
+    if matches!(target, Target::Place(_)) && asked < to && asked < *from {
+        plan.unrestored.push(format!(
+            "{stream} cannot go back to the message {asked}, only to {to}; the messages in between are gone"
+        ));
+    }
+    Ok(plan)
 }
 
 /// Plans to create a consumer that is gone. Only a snapshot has the configuration for that.
@@ -135,21 +145,28 @@ fn raise_to_oldest(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
     next.max(log.start())
 }
 
-/// Notes the messages that may be missing after a restored position. The stream counts its gaps, but does not
-/// tell where they are.
-fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
+/// Fails a restore after whose position messages may be missing. The stream counts its gaps, but does not tell
+/// where they are.
+fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
     let log = Log::new(stream, &Delivery::default());
     let mut causes = limits::gap_settings(&stream.config);
     // Without the snapshot's keeper, an interest stream deletes the messages that only the keeper has held.
     if is_keeper_gone {
         causes.push("the end of the keeper".to_owned());
     }
+    // Without any keeper, it deletes each message that the consumer has acknowledged since. The undo of a skip
+    // is meant to bring back only one message, which the caller looks up.
+    if log.retention == Retention::Interest && saved.keeper.is_none() && !saved.is_before_skip {
+        causes.push("the retention interest".to_owned());
+    }
     // An interest stream or a work queue has a harmless gap for each message that all consumers have
     // acknowledged.
     if log.retention != Retention::Limits && causes.is_empty() {
         return;
     }
-    let Some(to) = plan.changes().find_map(|step| sequence_after(&step.to)) else { return };
+    // A move forward is not meant to bring anything back.
+    let step_back = plan.changes().find(|step| !matches!(step.effect, Effect::Skips(_)));
+    let Some(to) = step_back.and_then(|step| sequence_after(&step.to)) else { return };
 
     // The gaps that the stream had at the snapshot are no new loss. But if the stream's start has advanced
     // since, each sequence that was cut off may have been an old gap. With 10 gaps at the snapshot and 4
@@ -166,8 +183,8 @@ fn note_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bo
     }
 
     let cause = if causes.is_empty() { "a deletion".to_owned() } else { causes.join(" or ") };
-    plan.notes.push(format!(
-        "{cause} has removed messages from the middle of the stream, so the consumer may miss {} from {to} on",
+    plan.unrestored.push(format!(
+        "{cause} has removed messages from the middle of the stream, so the consumer cannot go back to all, and may miss {} from {to} on",
         Measure::at_most(missed_max, Unit::Messages)
     ));
 }

@@ -104,6 +104,7 @@ pub(super) fn record(
         offset: seq.to_string(),
         progress,
         time: Some(message.time.0),
+        due: None,
         key: Some(message.subject),
         value: Some(decoded(&message.data)?),
         headers,

@@ -28,6 +28,14 @@ pub(super) struct Move<'a> {
 
 impl Move<'_> {
     pub(super) fn plan(&self) -> Result<Plan, Problem> {
+        let mut plan = self.plan_without_keeper()?;
+        if self.log.retention == Retention::Interest && !plan.is_noop() {
+            self.add_keeper(&mut plan);
+        }
+        Ok(plan)
+    }
+
+    pub(super) fn plan_without_keeper(&self) -> Result<Plan, Problem> {
         let mut plan = Plan::new(vec![self.step()], Undo::Exact);
         if plan.is_noop() {
             return Ok(plan);
@@ -108,22 +116,7 @@ impl Move<'_> {
         match self.log.retention {
             // Such a stream keeps its messages wherever the consumers are.
             Retention::Limits => return,
-            Retention::Interest => {
-                plan.steps[0].deletes = released;
-                let is_unheld = keepers::leaves_messages_unheld(self.log, plan);
-                if is_unheld {
-                    plan.notes.push(keepers::describe_unheld(self.from));
-                }
-                if released.is_some() || is_unheld {
-                    let keeper_start = keepers::start(self.facts, self.log, self.from, self.to);
-                    plan.keeper = Some(keepers::describe_cost(self.log, keeper_start));
-                }
-                if let Some(given_up) = given_up {
-                    plan.limit_undo(format!(
-                        "the consumer forgets {given_up} that it has given up, which then exist only as long as the keeper"
-                    ));
-                }
-            }
+            Retention::Interest => plan.steps[0].deletes = released,
             Retention::Workqueue => {
                 if self.log.is_clustered && released.is_some() {
                     // A cluster removes the messages below the floor from its work queues, every few minutes
@@ -145,6 +138,23 @@ impl Move<'_> {
             plan.notes.push(
                 "the stream has gaps where it has deleted messages; those do not come again".to_owned(),
             );
+        }
+    }
+
+    /// Adds a keeper to a move on an interest stream, if the stream could delete messages after it.
+    fn add_keeper(&self, plan: &mut Plan) {
+        plan.reader_needs_keeper = keepers::leaves_messages_unheld(self.log, plan);
+        if plan.reader_needs_keeper {
+            plan.notes.push(keepers::describe_unheld(self.from));
+        }
+        if plan.steps[0].deletes.is_some() || plan.reader_needs_keeper {
+            let keeper_start = keepers::start(self.facts, self.log, self.from, self.to);
+            plan.keeper = Some(keepers::describe_cost(self.log, keeper_start));
+        }
+        if let Some(given_up) = keepers::forgotten_given_up(self.facts, self.log, self.to) {
+            plan.limit_undo(format!(
+                "the consumer forgets {given_up} that it has given up, which then exist only as long as the keeper"
+            ));
         }
     }
 

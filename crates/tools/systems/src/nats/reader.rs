@@ -377,14 +377,6 @@ pub(super) fn reader(
     let has_unknown_age = stream.config.max_age > 0 && unread.is_none();
     let has_unknown_margin = lag > 0 && (has_unknown_age || may_fill_a_subject(stream, consumer));
 
-    // Deliveries can be compared with sequences only for a consumer that is meant to get each sequence, and
-    // not just the latest values.
-    let mut delivered = None;
-    if log.is_dense() && !limits::keeps_latest(&stream.config) && !consumer.config.leaves_out_superseded() {
-        delivered =
-            Some(Delivered { last: consumer.delivered.stream_seq, count: consumer.delivered.consumer_seq });
-    }
-
     // The server tells only the size of the whole stream, so the bytes are known only for a consumer that
     // holds all messages.
     let kept_bytes = if keeps_for_consumers && lag >= log.messages { Some(stream.state.bytes) } else { None };
@@ -397,7 +389,7 @@ pub(super) fn reader(
         end: Known::Is(place_before(log.end())),
         standing: position_status(stream, &log, consumer, &facts, &margins, now),
         tally: Some(tally(&stream.config, &log, consumer)),
-        delivered,
+        delivered: comparable_deliveries(&stream.config, &log, consumer),
         lag: vec![Measure::exact(lag, Unit::Messages)],
         due: if facts.pause_remaining_ms.is_some() { Due::Later } else { Due::Now },
         failure_count: Some(repeated_deliveries(consumer)),
@@ -410,6 +402,26 @@ pub(super) fn reader(
     };
     let address = address.with_path([stream.name(), consumer.name()]);
     Reader { address, activity, lanes: vec![lane], native: Native::from_facts(&facts) }
+}
+
+/// Returns how far the deliveries have come, if each sequence that they pass was a message for the consumer.
+fn comparable_deliveries(stream: &StreamConfig, log: &Log, consumer: &Consumer) -> Option<Delivered> {
+    if log.is_filtered || limits::keeps_latest(stream) || consumer.config.leaves_out_superseded() {
+        return None;
+    }
+    // A mirror has a gap for each message that its own filter leaves out.
+    if stream.subjects.is_empty() && log.gaps() > 0 {
+        return None;
+    }
+
+    // After a move back, the gaps ahead of the consumer are messages that it has acknowledged.
+    let Consumer { delivered, num_pending, .. } = consumer;
+    let ahead = log.end().saturating_sub(delivered.stream_seq.saturating_add(1).max(log.start()));
+    let are_gaps_done = log.retention != Retention::Limits && limits::gap_settings(stream).is_empty();
+    if are_gaps_done && log.gaps() > 0 && ahead > *num_pending {
+        return None;
+    }
+    Some(Delivered { last: delivered.stream_seq, count: delivered.consumer_seq })
 }
 
 /// Returns a counter that rises only when a message is delivered again. Its value means nothing, because it

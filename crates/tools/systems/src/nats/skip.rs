@@ -7,7 +7,8 @@
 //! the clients must be stopped, and no earlier message may be open.
 
 use milepost_positions::{
-    Effect, Measure, Plan, Position, Problem, Progress, Reader, Skip, SkipMethod, Step, Target, Undo, Unit,
+    Effect, Hazard, HazardKind, Measure, Plan, Position, Problem, Progress, Reader, Skip, SkipMethod, Step,
+    Undo, Unit,
 };
 
 use super::answers::{Consumer, Retention};
@@ -48,22 +49,23 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, offset: Option<&str>) -> Resu
     };
     let skip = Some(Skip { offset: seq.to_string(), records: vec![record], method });
 
-    if method == SkipMethod::Move {
-        let plan = moves::plan(api, reader, &Target::Place(seq.saturating_add(1).to_string()))?;
-        return Ok(Plan { skip, ..plan });
-    }
-
-    if let Some(domain) = reader.address.option("domain") {
+    if method != SkipMethod::Move
+        && let Some(domain) = reader.address.option("domain")
+    {
         return Err(Problem::other(format!(
             "an acknowledgement cannot name the domain {domain}, and could reach another consumer; use a server of that domain, without the option"
         )));
     }
     let lowest = moves::lowest_reset(api, stream, &facts.config, &log)?;
-    let undo = Move { stream, log: &log, facts: &facts, from: next, to: next, lowest, is_restore: true };
-    let mut plan = plan_termination(&undo, seq, method);
+    let in_place = Move { stream, log: &log, facts: &facts, from: next, to: next, lowest, is_restore: true };
+    let mut plan = if method == SkipMethod::Move {
+        plan_move(&Move { to: seq.saturating_add(1), is_restore: false, ..in_place })?
+    } else {
+        plan_termination(&in_place, seq, method)
+    };
 
     let stream_info = api.stream(stream)?;
-    if plan.keeper.is_some() {
+    if plan.recreates.is_some() {
         keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;
     }
     limits::limit_undo(&mut plan, &stream_info);
@@ -101,9 +103,32 @@ fn choose_method(facts: &Facts, first: u64, seq: u64) -> Result<SkipMethod, Prob
     Ok(SkipMethod::CloseLater { open })
 }
 
+/// Plans the move past the next undelivered message.
+fn plan_move(forward: &Move<'_>) -> Result<Plan, Problem> {
+    let mut plan = forward.plan_without_keeper()?;
+    if forward.log.retention == Retention::Interest
+        && let Some(given_up) = keepers::forgotten_given_up(forward.facts, forward.log, forward.to)
+    {
+        plan.hazards.push(Hazard::new(
+            HazardKind::LastCopy,
+            format!(
+                "the consumer also forgets {given_up} that it has given up, which the stream may then delete"
+            ),
+            "handle those first, or use `milepost group reset` with +1, which makes a keeper",
+        ));
+    }
+    Ok(plan)
+}
+
+/// Whether the stream still has the message with the sequence `offset`.
+pub(super) fn has_message(api: &mut Api, stream: &str, offset: &str) -> Result<bool, Problem> {
+    let seq = parse_sequence(offset)?;
+    Ok(api.message(stream, seq, &[">"])?.is_some_and(|message| message.seq == seq))
+}
+
 /// Plans to terminate the open message `seq`. `undo` is the move back to the present floor.
 fn plan_termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
-    let Move { stream, log, facts, from, .. } = *undo;
+    let Move { stream, log, from, .. } = *undo;
     let one_message = Measure::exact(1, Unit::Messages);
 
     // Only the end of the first open message moves the floor.
@@ -134,15 +159,8 @@ fn plan_termination(undo: &Move<'_>, seq: u64, method: SkipMethod) -> Plan {
         plan.undo_recreates = true;
     }
 
-    match log.retention {
-        Retention::Limits => {}
-        Retention::Interest => {
-            let keeper_start = keepers::start(facts, log, from, to);
-            plan.keeper = Some(keepers::describe_cost(log, keeper_start));
-        }
-        Retention::Workqueue => {
-            plan.undo = Undo::Impossible("a work queue deletes the message, and allows no keeper".to_owned());
-        }
+    if log.retention == Retention::Workqueue {
+        plan.undo = Undo::Impossible("a work queue deletes the message".to_owned());
     }
     plan
 }

@@ -17,9 +17,10 @@ mod tables;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transactions;
+mod undo;
 
 use milepost_positions::{
-    Adapter, Address, Cause, Effort, Excerpt, Listing, Plan, Problem, Reader, Target, Window,
+    Adapter, Address, Cause, Effort, Excerpt, LastCopy, Listing, Plan, Problem, Reader, Target, Window,
 };
 
 pub(crate) use lsn::Lsn;
@@ -28,6 +29,7 @@ use plan::Way;
 #[cfg(feature = "connect")]
 pub(crate) use plan::own_position_advice;
 use requests::Database;
+use slots::Look;
 #[cfg(feature = "connect")]
 pub(crate) use slots::Publication;
 pub(crate) use slots::{ServerFacts, Slot};
@@ -142,22 +144,36 @@ impl Adapter for Postgres {
         if let Way::Advance(to) = way {
             plan.notes.splice(0..0, counts::notes(&mut self.database, reader, target, to));
         }
-        #[cfg(feature = "connect")]
-        let plan = {
-            use crate::connect::related::{OffsetUndo, with_connectors};
+        self.has_promised_options = look.replication_refusal.is_none();
 
-            // The listing covers the whole database, because the slot itself may not exist before an undo.
-            let slots = slots::listing(&self.address.with_path(self.address.part(0)), &look)?;
-            self.offset_undo = OffsetUndo::plan(&mut plan, &self.context, &reader.address, &slots)?;
-            if self.offset_undo.is_some() {
-                plan
-            } else {
-                with_connectors(plan, &self.context, &reader.address, &slots)
-            }
+        // Only a restore with a usable keeper can bring changes back, and only its plan has a keeper that stays.
+        let restored = match target {
+            Target::Saved(saved) if plan.keeper_stays.is_some() => Some(saved),
+            _ => None,
         };
+        let slots = if restored.is_some() { self.list_with_subscriptions(look)? } else { self.list(&look)? };
+
+        #[cfg(feature = "connect")]
+        let has_connector = {
+            use crate::connect::related::{OffsetUndo, has_certain_connector, with_connectors};
+
+            self.offset_undo = OffsetUndo::plan(&mut plan, &self.context, &reader.address, &slots)?;
+            if self.offset_undo.is_none() {
+                plan = with_connectors(plan, &self.context, &reader.address, &slots);
+            }
+            restored.is_some() && has_certain_connector(&self.context, &reader.address, &slots)
+        };
+        #[cfg(not(feature = "connect"))]
+        let has_connector = false;
+
+        // The plan takes the offset of a known connector back itself.
+        if let Some(saved) = restored
+            && !has_connector
+        {
+            undo::check_reader(&mut plan, reader, saved, &slots, &self.context);
+        }
 
         self.way = Some(way);
-        self.has_promised_options = look.replication_refusal.is_none();
         Ok(plan)
     }
 
@@ -193,6 +209,14 @@ impl Adapter for Postgres {
         Ok(())
     }
 
+    fn last_copy(&mut self) -> Result<Option<LastCopy>, Problem> {
+        let look = self.database.look()?;
+        let slots = self.list_with_subscriptions(look)?;
+        let keeper =
+            slots.reader(&self.address).ok_or_else(|| Problem::not_found("the keeper does not exist"))?;
+        Ok(undo::last_copy(keeper, &slots, &self.context))
+    }
+
     fn release(&mut self) -> Result<(), Problem> {
         // PostgreSQL would also drop a slot of another database. Reading the address fails for such a slot.
         self.read(Effort::Routine)?;
@@ -201,6 +225,23 @@ impl Adapter for Postgres {
 }
 
 impl Postgres {
+    /// Lists the slots of the whole database, because the slot itself may not exist before an undo.
+    fn list(&self, look: &Look) -> Result<Listing, Problem> {
+        slots::listing(&self.address.with_path(self.address.part(0)), look)
+    }
+
+    /// As [`Self::list`], with the subscriptions that write into this server.
+    fn list_with_subscriptions(&mut self, mut look: Look) -> Result<Listing, Problem> {
+        let mut refusal = None;
+        match self.database.statistics(&look.server) {
+            Ok(statistics) => look.server.statistics = statistics,
+            Err(problem) => refusal = Some(problem),
+        }
+        let mut listing = self.list(&look)?;
+        listing.unseen.extend(refusal);
+        Ok(listing)
+    }
+
     fn move_slot(&mut self, reader: &Reader, target: &Target) -> Result<(), Problem> {
         let way = self.way.take().ok_or_else(|| Problem::other("there is no plan"))?;
         match way {

@@ -32,9 +32,11 @@ pub(crate) struct OwnPosition {
     /// Such as "the subscription copy".
     pub(crate) reader: String,
     pub(crate) lsn: Lsn,
-    /// Returns the advice on how to set the position to the given LSN.
-    pub(crate) fix: Box<dyn Fn(Lsn) -> String>,
+    pub(crate) fix: Box<Advice>,
 }
+
+/// Returns the advice on how to set an own position to an LSN. The text is the step that follows.
+type Advice = dyn Fn(Lsn, &str) -> String;
 
 /// The SQL that sets the own position of a subscription. All databases share `pg_subscription`, and two of
 /// them may use the same name.
@@ -46,7 +48,7 @@ pub(super) fn set_origin_statement(subscription: &str, to: Lsn) -> String {
 }
 
 /// Returns the own positions of the readers of these slots, as far as the listings of the command show them.
-fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
+pub(super) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
     // Two addresses may show the same server, whose subscriptions must count only once.
     let mut by_server = BTreeMap::new();
     for listing in survey.listings_in(SYSTEM.name) {
@@ -68,9 +70,9 @@ fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
         let Some(slot) = slots.readers.iter().find(has_slot_name) else { continue };
 
         let name = subscription.name.clone();
-        let fix = move |to| {
+        let fix = move |to, next_step: &str| {
             format!(
-                "disable the subscription, run in its database `{}`, and enable it. What it has got since the \
+                "disable the subscription, run in its database `{}`, and {next_step}. What it has got since the \
                  move comes again; {}",
                 set_origin_statement(&name, to),
                 after_duplicate_key()
@@ -125,7 +127,7 @@ fn ahead_of_restored_slot(slots: &Listing, own: &OwnPosition) -> Option<Hit> {
     // get them again.
     let fix = format!(
         "if it has not run since the move, leave it, because it has these changes already. Only if it has run: {}",
-        (own.fix)(restored)
+        (own.fix)(restored, "enable it")
     );
     let alarm = Alarm::by_hand(Severity::Warning, message, fix);
     Some(Hit { address: own.slot.clone(), lane: None, alarm })
@@ -156,7 +158,7 @@ fn forgotten_keepers(listing: &Listing, survey: &Survey<'_>) -> Vec<Hit> {
 
 /// Names a reader whose own position is, or may be, past the keeper's position `kept`. Such a reader may lack
 /// changes that only the keeper has.
-fn reader_past_keeper<'a>(
+pub(super) fn reader_past_keeper<'a>(
     slots: &Listing,
     keeper: &Reader,
     kept: Lsn,
@@ -185,7 +187,9 @@ fn reader_past_keeper<'a>(
     None
 }
 
-/// Whether the slot has the plugin that subscriptions and Debezium use.
+/// Whether the slot has a plugin that subscriptions or Debezium use.
 pub(super) fn may_have_own_position(slot: &Reader) -> bool {
-    slot.native.get::<Slot>().is_some_and(|slot| slot.plugin.as_deref() == Some("pgoutput"))
+    slot.native
+        .get::<Slot>()
+        .is_some_and(|slot| matches!(slot.plugin.as_deref(), Some("pgoutput" | "decoderbufs")))
 }

@@ -30,6 +30,7 @@ pub(super) fn peek(database: &mut Database, reader: &Reader, window: Window) -> 
             offset: change.lsn,
             progress,
             time: None,
+            due: None,
             key: Some(change.xid),
             value: Some(change.data.into_bytes()),
             headers: Vec::new(),

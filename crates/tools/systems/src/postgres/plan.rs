@@ -62,7 +62,7 @@ fn keeper_cost(slot: &Slot) -> String {
         Some(start) => format!(" from {start} on"),
         None => String::new(),
     };
-    format!("it takes a slot, and holds all WAL{start} and old rows of the catalogs")
+    format!("it takes a slot, and holds all WAL{start} and old rows of the catalogs on the server's disk")
 }
 
 /// Plans how the slot itself gets to `to`: it stays, it advances, or its keeper replaces it.
@@ -146,31 +146,31 @@ fn plan_advance(look: &Look, slot: &Slot, step: Step) -> Result<Plan, Problem> {
     let mut plan = Plan::new(vec![Step { deletes, ..step }], Undo::Exact);
     plan.notes.push("a crash before the server's next checkpoint can take the slot back".to_owned());
 
-    let free_slots = look.server.settings.max_replication_slots.saturating_sub(look.slots.len());
-    if let Some(why) = why_no_keeper(look, slot, free_slots) {
+    if let Some(why) = why_no_keeper(look, slot) {
         plan.undo = Undo::Impossible(why);
         return Ok(plan);
     }
 
-    plan.keeper = Some(keeper_cost(slot));
     let (host, port) = &look.host;
-    plan.room = Some(Room {
-        scope: format!("{host}:{port}"),
-        setting: "max_replication_slots",
-        free: free_slots as u64,
-    });
+    let slots_max = look.server.settings.max_replication_slots;
+    let unused = slots_max.saturating_sub(look.slots.len()) as u64;
+    plan.room = Room::for_keepers(format!("{host}:{port}"), "max_replication_slots", unused);
+    if plan.room.is_none() {
+        plan.undo = Undo::Impossible(format!(
+            "max_replication_slots ({slots_max}) leaves no slot for a keeper, because the last one stays free for backups"
+        ));
+        return Ok(plan);
+    }
+
+    plan.keeper = Some(keeper_cost(slot));
     add_undo_limits(&mut plan, look, slot);
     Ok(plan)
 }
 
 /// Returns why the server cannot make or hold a keeper for this slot, or `None` if it can.
-fn why_no_keeper(look: &Look, slot: &Slot, free_slots: usize) -> Option<String> {
+fn why_no_keeper(look: &Look, slot: &Slot) -> Option<String> {
     if look.server.version < COPIES_FROM_VERSION {
         return Some("PostgreSQL 11 cannot copy a slot".to_owned());
-    }
-    if free_slots == 0 {
-        let count = look.server.settings.max_replication_slots;
-        return Some(format!("max_replication_slots ({count}) leaves no slot for a keeper"));
     }
     if slot.safe_wal_size.is_some_and(|left| left <= 0) {
         let why =

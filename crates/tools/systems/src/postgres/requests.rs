@@ -1,6 +1,8 @@
 //! The SQL. Each statement is a single round trip and leaves no state in the session, so a pooler may be in
 //! between.
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use milepost_positions::{Address, Cause, Problem};
 use milepost_postgres::{OpenError, PostgresAccess, PostgresConnection, PostgresRefusal};
 use serde::Deserialize;
@@ -203,11 +205,41 @@ pub(super) struct Counts {
 /// must go to the slot's own.
 pub(super) struct Database {
     access: PostgresAccess,
-    runtime: Runtime,
-    connection: Option<PostgresConnection>,
+    /// The connection, which all adapters of the command for this database share.
+    link: Arc<Mutex<Option<Link>>>,
+    /// The name and the port by which the last statement has reached the server.
+    host: (String, u16),
     retries: Retries,
     /// Whether the last statement has lost its connection.
     has_lost_connection: bool,
+}
+
+/// A connection with the runtime that drives it.
+struct Link {
+    runtime: Runtime,
+    /// It is `None` only during the drop.
+    connection: Option<PostgresConnection>,
+}
+
+impl Link {
+    fn connect(access: &PostgresAccess) -> Result<Self, Problem> {
+        let runtime = new_runtime()?;
+        let connection = runtime.block_on(access.connect()).map_err(refusal_problem)?;
+        Ok(Self { runtime, connection: Some(connection) })
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        if let Some(connection) = self.connection.take() {
+            self.runtime.block_on(connection.close());
+        }
+    }
+}
+
+fn new_runtime() -> Result<Runtime, Problem> {
+    let runtime = Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))
 }
 
 impl Database {
@@ -231,12 +263,10 @@ impl Database {
             OpenError::Address(why) => Problem::invalid(format!("invalid address: {why}")),
             other => Problem::invalid(other.to_string()),
         })?;
-        let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))?;
         Ok(Self {
             access,
-            runtime,
-            connection: None,
+            link: context.connections.share(format!("{url} {:?}", context.timeout)),
+            host: (String::new(), 0),
             retries: Retries::new(context),
             has_lost_connection: false,
         })
@@ -254,9 +284,9 @@ impl Database {
     fn look_once(&mut self) -> Result<Look, Problem> {
         // Between two looks, the server may have ended the connection. The first statement is then repeated
         // on a new one.
-        let was_connected = self.connection.is_some();
+        let was_connected = self.link.lock().unwrap_or_else(PoisonError::into_inner).is_some();
         let mut version = self.query_json::<u32>(VERSION, &[]);
-        if version.is_err() && was_connected && self.connection.is_none() {
+        if was_connected && self.has_lost_connection {
             version = self.query_json(VERSION, &[]);
         }
         let version = version?;
@@ -279,7 +309,7 @@ impl Database {
             Err(refusal) => end_refusal = Some(refusal),
         }
 
-        let host = self.connection.as_ref().map(|connection| connection.host.clone()).unwrap_or_default();
+        let host = self.host.clone();
         let identifier = fail_if_unreachable(self.query_text(IDENTIFIER, &[]))?;
         Ok(Look { host, server, slots, identifier, end_refusal, replication_refusal: None })
     }
@@ -300,7 +330,8 @@ impl Database {
             let row = origins
                 .iter()
                 .find(|(database, name, _)| *database == subscription.database && *name == subscription.name);
-            subscription.origin = row.and_then(|(_, _, origin)| *origin);
+            // A subscription that has never run has no row, and asks for all changes.
+            subscription.origin = row.map_or(Some(Lsn(0)), |(_, _, origin)| *origin);
         }
         Ok(statistics)
     }
@@ -376,7 +407,7 @@ impl Database {
             connection.close().await;
             answer
         };
-        self.runtime.block_on(send).map_err(refusal_problem)
+        new_runtime()?.block_on(send).map_err(refusal_problem)
     }
 
     fn query_json<T: DeserializeOwned>(&mut self, sql: &str, values: &[&str]) -> Result<T, Problem> {
@@ -389,30 +420,23 @@ impl Database {
     /// connection that has failed.
     fn query_text(&mut self, sql: &str, values: &[&str]) -> Result<String, Problem> {
         self.has_lost_connection = false;
-        let connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => self.runtime.block_on(self.access.connect()).map_err(refusal_problem)?,
+        let mut shared = self.link.lock().unwrap_or_else(PoisonError::into_inner);
+        let link = match shared.take() {
+            Some(link) => link,
+            None => Link::connect(&self.access)?,
         };
+        let connection = link.connection.as_ref().expect("only the drop takes the connection");
+        self.host.clone_from(&connection.host);
 
         let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
         let request = async { connection.client.query_typed_one(sql, &values).await?.try_get(0) };
-        let answer = self.runtime.block_on(connection.answer(request)).map_err(refusal_problem);
+        let answer = link.runtime.block_on(connection.answer(request)).map_err(refusal_problem);
 
         self.has_lost_connection = answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
-        if self.has_lost_connection {
-            self.runtime.block_on(connection.close());
-        } else {
-            self.connection = Some(connection);
+        if !self.has_lost_connection {
+            *shared = Some(link);
         }
         answer
-    }
-}
-
-impl Drop for Database {
-    fn drop(&mut self) {
-        if let Some(connection) = self.connection.take() {
-            self.runtime.block_on(connection.close());
-        }
     }
 }
 

@@ -222,7 +222,7 @@ fn the_undo_of_a_move_depends_on_the_version_the_free_slots_and_the_slot() {
     let (plan, way) = to_end(json!({}), json!({})).unwrap();
     assert_eq!(
         (plan.keeper.is_some(), plan.room.unwrap().free, way),
-        (true, 9, Way::Advance(Lsn(0x192_1E88)))
+        (true, 8, Way::Advance(Lsn(0x192_1E88)))
     );
     let limited = json!({"settings": {"max_replication_slots": 10, "max_slot_wal_keep_size": 1}});
     for (slot, lost) in [
@@ -238,7 +238,7 @@ fn the_undo_of_a_move_depends_on_the_version_the_free_slots_and_the_slot() {
         assert!(matches!(&undo, Undo::Partial(words) if words.contains(lost)), "{undo:?}");
     }
     assert!(matches!(to_end(limited, json!({"safe_wal_size": 0})).unwrap().0.undo, Undo::Impossible(_)));
-    for server in [json!({"version": 110_022}), json!({"settings": {"max_replication_slots": 1}})] {
+    for server in [json!({"version": 110_022}), json!({"settings": {"max_replication_slots": 2}})] {
         let (plan, _) = to_end(server, json!({})).unwrap();
         assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
     }

@@ -29,6 +29,21 @@ impl Entry {
         self.0.header(header)?.parse().ok()
     }
 
+    fn time(&self, header: &str) -> Option<Timestamp> {
+        let time: jiff::Timestamp = self.0.header(header)?.parse().ok()?;
+        Some(Timestamp(time.as_millisecond()))
+    }
+
+    /// Returns when the entry is to be delivered, if its producer has scheduled it.
+    fn due(&self) -> Option<Timestamp> {
+        self.time("x-pulsar-deliver-at-time")
+    }
+
+    /// Returns the time until which Pulsar holds the entry back, or `None` if the entry is due.
+    pub(super) fn scheduled_after(&self, now: Timestamp) -> Option<Timestamp> {
+        self.due().filter(|due| *due > now)
+    }
+
     /// Returns the headers whose names begin with one of these prefixes.
     fn headers_with(&self, prefixes: &[&str]) -> Vec<(String, String)> {
         let has_prefix = |name: &str| prefixes.iter().any(|prefix| name.starts_with(prefix));
@@ -48,13 +63,12 @@ impl Entry {
     /// Returns the messages of the entry. A batch that cannot be split, such as an encrypted batch, is one
     /// record.
     pub(super) fn records(&self, lane: &str, at: Boundary, progress: Progress) -> Vec<Record> {
-        let time =
-            self.0.header("x-pulsar-publish-time").and_then(|time| time.parse::<jiff::Timestamp>().ok());
         let mut record = Record {
             lane: lane.to_owned(),
             offset: at.to_string(),
             progress,
-            time: time.map(|time| Timestamp(time.as_millisecond())),
+            time: self.time("x-pulsar-publish-time"),
+            due: self.due(),
             key: None,
             value: None,
             headers: self.headers_with(&DECODING_HEADERS),

@@ -17,8 +17,10 @@ mod topic_name;
 
 use std::collections::BTreeMap;
 
+use milepost_model::Timestamp;
 use milepost_positions::{
-    Adapter, Address, Effort, Excerpt, Listing, Plan, Position, Problem, Reader, Target, Window, keeper,
+    Adapter, Address, Effort, Excerpt, LastCopy, Listing, Plan, Position, Problem, Reader, Target, Window,
+    keeper,
 };
 use serde::Deserialize as _;
 
@@ -83,12 +85,44 @@ fn subscribed_topic(address: &Address) -> Result<TopicName, Problem> {
 }
 
 impl Pulsar {
-    /// Reads the present state of a reader's topic.
-    fn read_topic(&mut self, reader: &Reader) -> Result<Topic, Problem> {
-        let name = subscribed_topic(&reader.address)?;
+    /// Reads the present state of the subscription's topic.
+    fn read_topic(&mut self) -> Result<Topic, Problem> {
+        let name = subscribed_topic(&self.address)?;
         let partitions = self.admin.partitions(&name)?;
         let mut topics = self.read_topics(vec![(name, partitions)], Effort::Routine)?;
         Ok(topics.remove(0))
+    }
+
+    /// Returns the first entry of this time or later in each of the chosen lanes that has entries.
+    fn first_entries_since(
+        &self,
+        topic: &Topic,
+        time: Timestamp,
+        is_chosen: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<String, Boundary>, Problem> {
+        let mut firsts = BTreeMap::new();
+        for (lane, partition) in topic.readable_partitions() {
+            // Pulsar cannot search a partition without entries.
+            if partition.ledgers.entry_count() > 0 && is_chosen(lane) {
+                firsts
+                    .insert(lane.to_owned(), self.admin.first_entry_since(&topic.name.sibling(lane), time)?);
+            }
+        }
+        Ok(firsts)
+    }
+
+    /// Checks the entries that a plan brings back against the topic's TTL, if that is known.
+    fn check_ttl(&self, plan: &mut Plan, target: &Target, topic: &Topic) -> Result<(), Problem> {
+        let Some(seconds) = topic.policies.as_ref().ok().and_then(|policies| policies.message_ttl_seconds)
+        else {
+            return Ok(());
+        };
+        let ttl_ms = i64::try_from(seconds.saturating_mul(1000)).unwrap_or(i64::MAX);
+        let goes_back =
+            |lane: &str| plan.changes().any(|step| step.lane == lane && plan::brings_entries_back(step));
+        let first_unexpired =
+            self.first_entries_since(topic, self.context.now().plus_ms(-ttl_ms), goes_back)?;
+        plan::check_ttl(plan, target, topic, seconds, &first_unexpired)
     }
 
     /// Checks whether the topic's limit of subscriptions leaves room for the keeper of a plan, and adjusts
@@ -139,32 +173,32 @@ impl Adapter for Pulsar {
     }
 
     fn plan(&mut self, reader: &Reader, target: &Target) -> Result<Plan, Problem> {
-        let topic = self.read_topic(reader)?;
+        let topic = self.read_topic()?;
 
-        let mut first_since = BTreeMap::new();
-        if let Target::Since(time) = target {
-            for (lane, partition) in topic.readable_partitions() {
-                // Pulsar cannot search a partition without entries.
-                if partition.ledgers.entry_count() > 0 && reader.lane(lane).is_some() {
-                    let first = self.admin.first_entry_since(&topic.name.sibling(lane), *time)?;
-                    first_since.insert(lane.to_owned(), first);
-                }
+        let first_since = match target {
+            Target::Since(time) => {
+                self.first_entries_since(&topic, *time, |lane| reader.lane(lane).is_some())?
             }
-        }
+            _ => BTreeMap::new(),
+        };
 
-        let plan = plan::plan(reader, target, &topic, &first_since)?;
+        let mut plan = plan::plan(reader, target, &topic, &first_since)?;
+        self.check_ttl(&mut plan, target, &topic)?;
         self.apply_subscription_limit(plan, &topic)
     }
 
     fn peek(&mut self, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
-        let topic = self.read_topic(reader)?;
-        peek::peek(&self.admin, reader, &topic, window)
+        let topic = self.read_topic()?;
+        peek::peek(&self.admin, reader, &topic, window, self.context.now())
     }
 
     fn plan_skip(&mut self, reader: &Reader, offset: Option<&str>) -> Result<Plan, Problem> {
-        let topic = self.read_topic(reader)?;
-        let plan = skip::plan(&self.admin, reader, &topic, offset)?;
-        self.apply_subscription_limit(plan, &topic)
+        let topic = self.read_topic()?;
+        skip::plan(&self.admin, reader, &topic, offset, self.context.now())
+    }
+
+    fn has_record(&mut self, lane: &str, offset: &str) -> Result<bool, Problem> {
+        skip::has_entry(self.read_topic()?.ledgers(lane)?, offset)
     }
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
@@ -190,7 +224,7 @@ impl Adapter for Pulsar {
         let name = reader.address.name();
 
         if plan.skip.is_some() {
-            // The request for a skip names no entry, so nothing may have moved while the keeper was made.
+            // The request for a skip names no entry, so nothing may have moved while the entry was saved.
             let listing = self.look(Effort::Routine)?;
             skip::check_unchanged(plan, listing.reader(&reader.address))?;
             for step in plan.changes() {
@@ -219,6 +253,11 @@ impl Adapter for Pulsar {
             }
         }
         Ok(())
+    }
+
+    fn last_copy(&mut self) -> Result<Option<LastCopy>, Problem> {
+        let topic = self.read_topic()?;
+        keepers::last_copy(&topic, self.address.name())
     }
 
     fn release(&mut self) -> Result<(), Problem> {

@@ -1,6 +1,7 @@
 //! Reads entries by their places. Pulsar's own peek leaves out the acknowledged entries, and creates a
 //! missing subscription.
 
+use milepost_model::Timestamp;
 use milepost_positions::{Excerpt, Holes, Lane, Position, Problem, Progress, Reader, Window};
 
 use super::admin::{Admin, none_if_not_found};
@@ -57,6 +58,7 @@ pub(super) fn peek(
     reader: &Reader,
     topic: &Topic,
     window: Window,
+    now: Timestamp,
 ) -> Result<Excerpt, Problem> {
     let mut excerpt = Excerpt::default();
     for backlog in Backlog::in_all_lanes(reader, topic)? {
@@ -64,12 +66,24 @@ pub(super) fn peek(
         let start = backlog.first_open.saturating_sub(window.before.into());
         let end = backlog.first_open.saturating_add(window.after.into()).min(backlog.ledgers.entry_count());
 
+        // The consumer gets the first open entry that is due.
+        let mut has_next = false;
         for index in start..end {
             let at = backlog.ledgers.boundary(index);
-            match none_if_not_found(admin.entry(&topic.name.sibling(name), at))? {
-                Some(entry) => excerpt.records.extend(entry.records(name, at, backlog.progress(index))),
-                None => excerpt.notes.push(format!("{name} no longer has the entry {at}")),
+            let Some(entry) = none_if_not_found(admin.entry(&topic.name.sibling(name), at))? else {
+                excerpt.notes.push(format!("{name} no longer has the entry {at}"));
+                continue;
+            };
+
+            let mut progress = backlog.progress(index);
+            let is_open = matches!(progress, Progress::Next | Progress::Ahead);
+            if is_open && entry.scheduled_after(now).is_some() {
+                progress = Progress::Scheduled;
+            } else if is_open && !has_next {
+                progress = Progress::Next;
+                has_next = true;
             }
+            excerpt.records.extend(entry.records(name, at, progress));
         }
     }
     Ok(excerpt)

@@ -10,8 +10,8 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use milepost_positions::{
-    Activity, Effect, Holes, Lane, Measure, Plan, Position, Problem, Reader, SavedLane, Step, Target, Undo,
-    Unit,
+    Activity, Effect, Hazard, HazardKind, Holes, Lane, Measure, Plan, Position, Problem, Reader, SavedLane,
+    Step, Target, Undo, Unit,
 };
 use serde::Deserialize as _;
 
@@ -44,7 +44,7 @@ pub(super) fn plan(
                 if first == 0 {
                     lanes_without_older_entry.push(lane.name.as_str());
                 }
-                planner.step_to(first.min(end))
+                planner.step_to_time(first.min(end))
             }
             Target::Shift(count) => planner.step_by(*count)?,
             Target::Place(text) => planner.step_to_typed_place(text, lanes.len(), topic)?,
@@ -69,7 +69,8 @@ pub(super) fn plan(
             come_again(forgotten_acknowledgements)
         ));
     }
-    keepers::add_keeper_and_undo_limits(&mut plan, topic);
+    keepers::add_keeper(&mut plan, topic);
+    keepers::add_undo_limits(&mut plan, topic);
     add_notes(&mut plan, reader, target, topic);
 
     if let [first, others @ ..] = &lanes_without_older_entry[..] {
@@ -82,17 +83,60 @@ pub(super) fn plan(
     Ok(plan)
 }
 
+pub(super) const fn brings_entries_back(step: &Step) -> bool {
+    matches!(step.effect, Effect::Replays(_) | Effect::Changes)
+}
+
+/// Fails a plan that brings back entries which the TTL has passed, because Pulsar skips them again at its next
+/// check. `first_unexpired` has the first younger entry of each lane that the plan takes back.
+pub(super) fn check_ttl(
+    plan: &mut Plan,
+    target: &Target,
+    topic: &Topic,
+    ttl_seconds: u64,
+    first_unexpired: &BTreeMap<String, Boundary>,
+) -> Result<(), Problem> {
+    let mut expired = 0;
+    for step in plan.changes() {
+        let Some(first) = first_unexpired.get(&step.lane) else { continue };
+        let Some(to) = Boundary::from_position(&step.to) else { continue };
+        let ledgers = topic.ledgers(&step.lane)?;
+        expired += ledgers.index(*first).saturating_sub(ledgers.index(to));
+    }
+    if expired == 0 {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the subscription cannot go back to {} older than messageTTL ({ttl_seconds}s), which Pulsar would soon skip again",
+        entries(expired)
+    );
+    // A restore has no other target to choose, so it brings back the younger entries.
+    if matches!(target, Target::Saved(_)) {
+        plan.unrestored.push(format!("{message}; raise messageTTL, and restore again"));
+    } else {
+        plan.hazards.push(Hazard::new(
+            HazardKind::NotBroughtBack,
+            message,
+            "raise messageTTL, or choose a later time",
+        ));
+    }
+    Ok(())
+}
+
 /// Adds to a plan what the TTL, replication and the creation of cursors mean for the move and its undo.
 pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
     // The TTL can take away again the entries that a move brings back.
-    let may_bring_entries_back = plan.changes().any(|step| !matches!(step.effect, Effect::Skips(_)));
-    if may_bring_entries_back
-        && let Ok(policies) = &topic.policies
-        && let Some(seconds) = policies.message_ttl_seconds
-    {
-        plan.notes.push(format!(
-            "messageTTL soon skips all entries that are older than {seconds}s, also after this move"
-        ));
+    if plan.changes().any(brings_entries_back) {
+        match topic.policies.as_ref().map(|policies| policies.message_ttl_seconds) {
+            Ok(Some(seconds)) => plan.notes.push(format!(
+                "messageTTL skips each entry once it is older than {seconds}s, also after this move"
+            )),
+            Ok(None) => {}
+            Err(_) => plan
+                .notes
+                .push("the topic's policies are unknown, and a TTL can skip old entries again".to_owned()),
+        }
     }
 
     if reader.native.get::<ReaderFacts>().is_some_and(|facts| facts.is_replicated) {
@@ -117,8 +161,8 @@ pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic
     }
 }
 
-/// Returns the reader's lanes. For the restore of a deleted subscription, it returns the saved lanes, without
-/// positions.
+/// Returns the reader's lanes. For the restore of a deleted subscription, it returns the saved lanes and all
+/// other partitions, without positions.
 fn lanes_to_move(reader: &Reader, target: &Target, topic: &Topic) -> Result<Vec<Lane>, Problem> {
     let (Activity::Absent, Target::Saved(saved)) = (&reader.activity, target) else {
         return Ok(reader.lanes.clone());
@@ -129,6 +173,14 @@ fn lanes_to_move(reader: &Reader, target: &Target, topic: &Topic) -> Result<Vec<
         let partition = topic.readable_partitions().find(|(name, _)| *name == saved_lane.name);
         let source = partition.and_then(|(_, partition)| partition.source.clone());
         lanes.push(Lane { source, ..Lane::new(&saved_lane.name, Position::Never) });
+    }
+
+    // In a partition without a cursor, the consumer would begin at its initial position, by default the end.
+    if let Some(problem) = topic.partition_problems().next() {
+        return Err(problem.clone());
+    }
+    for (name, _) in topic.readable_partitions().filter(|(name, _)| saved.lane(name).is_none()) {
+        lanes.push(Lane::new(name, Position::Never));
     }
 
     // An absent reader has no lanes, so only now can the check tell whether the topic was replaced since the
@@ -215,6 +267,23 @@ impl LanePlanner<'_> {
         Step { effect: Effect::Replays(Some(entries(repeated))), ..step }
     }
 
+    /// Plans a move to the first entry of a time, which has the index `to`.
+    fn step_to_time(&mut self, to: u64) -> Step {
+        // With acknowledged entries after it, the time is meant as a rewind. A cursor there would drop the
+        // open entries before it, such as scheduled ones.
+        if let Some(from) = self.position_index()
+            && to > from
+            && self.acknowledged_between(to, u64::MAX) > 0
+        {
+            self.notes.push(format!(
+                "{} has open entries before that time, so the position stays, and all later entries come again",
+                self.lane.name
+            ));
+            return self.step_to(from);
+        }
+        self.step_to(to)
+    }
+
     /// Plans a move by a number of entries, which stops at the start and at the end.
     fn step_by(&mut self, count: i64) -> Result<Step, Problem> {
         let name = &self.lane.name;
@@ -277,10 +346,12 @@ impl LanePlanner<'_> {
     fn step_to_saved(&mut self, saved: Option<&SavedLane>) -> Result<Step, Problem> {
         let Lane { name, position, holes, .. } = self.lane;
         let Some(saved @ SavedLane { position: Position::At(place), .. }) = saved else {
-            if *position != Position::Never {
-                self.notes.push(format!("{name} has no saved position, and stays where it is"));
+            // The partition or its cursor is newer than the snapshot, so all its entries were unread then.
+            let step = self.step_to(0);
+            if step.effect != Effect::Nothing {
+                self.notes.push(format!("{name} has no saved position, so it goes to its oldest entry"));
             }
-            return Ok(self.stay());
+            return Ok(step);
         };
 
         let is_at_saved_place = position.is_same(&saved.position);

@@ -96,7 +96,7 @@ pub(super) struct Partition {
 }
 
 pub(super) struct Cursor {
-    position: Boundary,
+    pub(super) position: Boundary,
     /// The acknowledged ranges after the position.
     acknowledged: Vec<String>,
 }

@@ -3,7 +3,7 @@
 use milepost_positions::rules::{
     Alarm, Hit, Rule, RuleInfo, Severity, Survey, command_in_words, each_lane, each_reader, shared,
 };
-use milepost_positions::{Activity, Holes, Lane, Listing, Loss, Measure, Position, Reader, Unit};
+use milepost_positions::{Activity, Holes, Lane, Listing, Loss, Measure, Position, Reader, Unit, keeper};
 
 use super::answers::Policies;
 use super::readers::{LaneFacts, ListingFacts, ReaderFacts};
@@ -256,7 +256,7 @@ fn find_backlogs_that_stop_producers(listing: &Listing) -> Vec<Hit> {
     for reader in &listing.readers {
         let Some(policies) = policies(reader) else { continue };
         for lane in &reader.lanes {
-            if let Some(alarm) = check_stopping_quotas(lane, &policies) {
+            if let Some(alarm) = check_stopping_quotas(reader, lane, &policies) {
                 hits.push(Hit { address: reader.address.clone(), lane: Some(lane.name.clone()), alarm });
             }
         }
@@ -265,7 +265,7 @@ fn find_backlogs_that_stop_producers(listing: &Listing) -> Vec<Hit> {
 }
 
 /// Reports the first quota that stops producers, and that the lane's backlog is near or has reached.
-fn check_stopping_quotas(lane: &Lane, policies: &Policies) -> Option<Alarm> {
+fn check_stopping_quotas(reader: &Reader, lane: &Lane, policies: &Policies) -> Option<Alarm> {
     for (quota, limit) in policies.quotas() {
         let used = match limit.unit {
             Unit::Bytes => lane.kept_bytes,
@@ -282,6 +282,10 @@ fn check_stopping_quotas(lane: &Lane, policies: &Policies) -> Option<Alarm> {
             "the backlog in {} is {backlog}, and {} stops the producers at {limit}",
             lane.name, quota.policy
         );
+        if keeper::creation_time(&reader.address).is_some() {
+            let message = format!("nothing reads the keeper {}: {message}", reader.address.name());
+            return Some(Alarm::command(severity, message, "group delete", &[&reader.address.to_string()]));
+        }
         return Some(Alarm::by_hand(severity, message, "let the consumer catch up, or raise the quota"));
     }
     None

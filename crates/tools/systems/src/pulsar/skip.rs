@@ -1,6 +1,8 @@
 //! Skips the first open entry of a partition. Unlike a reset, a skip keeps the later acknowledgements.
 
 use milepost_kafka_admin::few;
+use milepost_kafka_admin::time::write_time;
+use milepost_model::Timestamp;
 use milepost_positions::{
     Activity, Effect, Measure, Plan, Position, Problem, Progress, Reader, Skip, SkipMethod, Step, Target,
     Undo, Unit,
@@ -8,7 +10,7 @@ use milepost_positions::{
 
 use super::admin::Admin;
 use super::keepers;
-use super::ledgers::Boundary;
+use super::ledgers::{Boundary, Ledgers};
 use super::peek::Backlog;
 use super::plan::{add_notes, come_again};
 use super::readers::Topic;
@@ -20,15 +22,19 @@ pub(super) fn plan(
     reader: &Reader,
     topic: &Topic,
     offset: Option<&str>,
+    now: Timestamp,
 ) -> Result<Plan, Problem> {
     let backlogs = Backlog::in_all_lanes(reader, topic)?;
-    let Backlog { lane, ledgers, acknowledged, first_open } = match offset {
-        Some(text) => backlog_starting_at(backlogs, text)?,
+    let wanted = offset.map(parse_offset).transpose()?;
+    let Backlog { lane, ledgers, acknowledged, first_open } = match wanted {
+        Some(wanted) => backlog_with_open_entry(backlogs, wanted)?,
         None => only_open_backlog(backlogs)?,
     };
 
     let at = ledgers.boundary(first_open);
     let entry = admin.entry(&topic.name.sibling(&lane.name), at)?;
+    let scheduled = entry.scheduled_after(now);
+    check_choice(&lane.name, at, scheduled, wanted)?;
     if entry.is_chunk() {
         return Err(Problem::other(format!(
             "the entry {at} is only a chunk of a message, and other messages may lie between its chunks; let the consumer acknowledge it"
@@ -68,10 +74,11 @@ pub(super) fn plan(
             come_again(acknowledged_count)
         ));
     }
-    keepers::add_keeper_and_undo_limits(&mut plan, topic);
+    keepers::add_undo_limits(&mut plan, topic);
     add_notes(&mut plan, reader, &Target::Shift(1), topic);
 
-    let records = entry.records(&lane.name, at, Progress::Next);
+    let progress = if scheduled.is_some() { Progress::Scheduled } else { Progress::Next };
+    let records = entry.records(&lane.name, at, progress);
     plan.skip = Some(Skip { offset: at.to_string(), records, method: SkipMethod::Move });
     Ok(plan)
 }
@@ -91,34 +98,61 @@ fn only_open_backlog(mut backlogs: Vec<Backlog<'_>>) -> Result<Backlog<'_>, Prob
     })
 }
 
-/// Returns the backlog whose first open entry is the `LEDGER:ENTRY` in `text`.
-fn backlog_starting_at<'a>(backlogs: Vec<Backlog<'a>>, text: &str) -> Result<Backlog<'a>, Problem> {
-    let wanted = Boundary::before(text).ok_or_else(|| {
+fn parse_offset(text: &str) -> Result<Boundary, Problem> {
+    Boundary::before(text).ok_or_else(|| {
         Problem::invalid(format!("invalid --offset {text:?}: expected LEDGER:ENTRY, such as 3:1"))
-    })?;
+    })
+}
 
-    // No two partitions share a ledger, so at most one partition has the entry.
-    let has_entry = |backlog: &Backlog<'_>| {
-        let index = backlog.ledgers.index(wanted);
-        index < backlog.ledgers.entry_count() && backlog.ledgers.boundary(index) == wanted
-    };
-    let Some(backlog) = backlogs.into_iter().find(has_entry) else {
+/// Refuses a skip that would hit another entry than the user means. Pulsar can skip only `first`, the first open
+/// entry of the lane. If that is `scheduled`, no consumer has failed on it, so it is skipped only by name.
+fn check_choice(
+    lane: &str,
+    first: Boundary,
+    scheduled: Option<Timestamp>,
+    wanted: Option<Boundary>,
+) -> Result<(), Problem> {
+    if wanted == Some(first) {
+        return Ok(());
+    }
+    if let Some(due) = scheduled {
         return Err(Problem::other(format!(
-            "the chosen lanes have no entry {text}; `milepost group peek` shows the next ones"
+            "the first open entry of {lane}, {first}, is scheduled for {}, and Pulsar's admin interface can skip no other; \
+             let the consumer acknowledge the failing message, or send it to a dead letter topic",
+            write_time(due)
+        )));
+    }
+    let Some(wanted) = wanted else { return Ok(()) };
+    Err(Problem::other(format!(
+        "{wanted} is not the first open entry of {lane}, and Pulsar's admin interface can skip no other; let the consumer finish {first} first, or skip that"
+    )))
+}
+
+/// Whether the partition still has the entry with this `LEDGER:ENTRY`.
+pub(super) fn has_entry(ledgers: &Ledgers, offset: &str) -> Result<bool, Problem> {
+    Ok(is_entry(ledgers, parse_offset(offset)?))
+}
+
+fn is_entry(ledgers: &Ledgers, at: Boundary) -> bool {
+    let index = ledgers.index(at);
+    index < ledgers.entry_count() && ledgers.boundary(index) == at
+}
+
+/// Returns the backlog in which the `wanted` entry is open.
+fn backlog_with_open_entry(backlogs: Vec<Backlog<'_>>, wanted: Boundary) -> Result<Backlog<'_>, Problem> {
+    // No two partitions share a ledger, so at most one partition has the entry.
+    let Some(backlog) = backlogs.into_iter().find(|backlog| is_entry(backlog.ledgers, wanted)) else {
+        return Err(Problem::other(format!(
+            "the chosen lanes have no entry {wanted}; `milepost group peek` shows the next ones"
         )));
     };
 
-    match backlog.progress(backlog.ledgers.index(wanted)) {
-        Progress::Next => Ok(backlog),
-        Progress::Before | Progress::Acknowledged => Err(Problem::other(format!(
-            "the entry {text} is acknowledged already; `milepost group peek` shows the open ones"
-        ))),
-        Progress::Ahead | Progress::Delivered => Err(Problem::other(format!(
-            "{text} is not the first open entry of {}, and Pulsar's admin interface can skip no other; let the consumer finish {} first, or skip that",
-            backlog.lane.name,
-            backlog.ledgers.boundary(backlog.first_open)
-        ))),
+    if matches!(backlog.progress(backlog.ledgers.index(wanted)), Progress::Before | Progress::Acknowledged) {
+        return Err(Problem::other(format!(
+            "the entry {wanted} is acknowledged already; `milepost group peek` shows the open ones"
+        )));
     }
+    Ok(backlog)
 }
 
 /// Fails unless the subscription still exists, is idle, and is where the plan found it. `reader` is from a

@@ -64,6 +64,11 @@ impl Server {
         let shared = Arc::clone(&answers);
         let mock = Mock::new(move |request| {
             let (method, path) = request.line.split('?').next().unwrap().split_once(' ').unwrap();
+            // The search for the TTL has the present time, whose digits a test cannot know.
+            let path = match path.split_once("/messageid/") {
+                Some((partition, time)) if time.len() > 1 => &format!("{partition}/messageid/ttl"),
+                _ => path,
+            };
             let found = shared.lock().unwrap()[path.strip_prefix(NAMESPACE).unwrap_or(path)].clone();
             match (found.as_u64().filter(|status| *status > 299), found) {
                 (Some(status), _) => answer(status.try_into().unwrap(), r#"{"reason":"no"}"#),
@@ -252,7 +257,7 @@ fn each_target_counts_entries_and_what_is_acknowledged() {
         (place("7:2"), "7:1", Effect::Replays(entries(4)), None),
         (place("9:2"), "9:1", Effect::Skips(entries(2)), entries(4)),
         (place("7:4"), "9:-1", Effect::Skips(entries(1)), entries(2)),
-        (Target::Since(Timestamp(5)), "9:-1", Effect::Skips(entries(1)), entries(2)),
+        (Target::Since(Timestamp(5)), "7:1", Effect::Replays(entries(4)), None),
         (Target::Shift(7), "10:0", Effect::Skips(entries(3)), entries(7)),
         (Target::Shift(i64::MAX), "10:1", Effect::Skips(entries(4)), entries(8)),
         (Target::Shift(i64::MIN), "7:-1", Effect::Replays(entries(6)), None),
@@ -273,6 +278,8 @@ fn each_target_counts_entries_and_what_is_acknowledged() {
     assert!(server.plan(&Target::Shift(-3)).unwrap().notes[0].contains("only 2 entries before"));
     assert_eq!(server.cursor("7:1").plan(&Target::Latest).unwrap().undo, Undo::Exact);
     assert!(server.plan(&place("7:2")).unwrap().is_noop());
+    let forward = server.plan(&Target::Since(Timestamp(5))).unwrap();
+    assert_eq!(forward.steps[0].effect, Effect::Skips(entries(2)));
 }
 
 #[test]
@@ -358,7 +365,12 @@ fn a_signal_ends_a_move_and_a_failure_leaves_no_part_of_a_keeper() {
 fn losses_and_their_approach_are_found() {
     let server = Server::new();
     server.set("/o/messageTTL", &[], json!(240)).stat("earliestMsgPublishTimeInBacklog", server.ago(1));
-    assert!(server.plan(&Target::Earliest).unwrap().notes[0].contains("messageTTL"));
+    for (entry, hazard_count) in [(0, 0), (1, 1)] {
+        server.set("/o-partition-0/messageid/ttl", &[], json!({ "ledgerId": 7, "entryId": entry }));
+        server.set("/o-partition-1/messageid/ttl", &[], json!({ "ledgerId": 8, "entryId": 0 }));
+        let plan = server.plan(&Target::Earliest).unwrap();
+        assert!(plan.notes[0].contains("messageTTL") && plan.hazards.len() == hazard_count, "{plan:?}");
+    }
     server.stat("earliestMsgPublishTimeInBacklog", server.ago(3));
     assert_eq!(server.findings(), [("shrinking-margin", Severity::Notice)]);
     assert_eq!(
@@ -446,8 +458,8 @@ fn a_plan_names_the_limits_of_its_keeper() {
     let stopping = with(quotas, size, quota("producer_exception")).unwrap();
     assert!(stopping.keeper.unwrap().ends_with("stops the producers when its backlog reaches 500 bytes"));
     for limit in ["/o/maxSubscriptionsPerTopic", "/admin/v2/namespaces/t/n/maxSubscriptionsPerTopic"] {
-        assert_eq!(with(limit, &[], json!(3)).unwrap().room.unwrap().free, 2);
-        assert!(with(limit, &[], json!(1)).unwrap_err().message.contains("leaves no room for a keeper"));
+        assert_eq!(with(limit, &[], json!(3)).unwrap().room.unwrap().free, 1);
+        assert!(with(limit, &[], json!(2)).unwrap_err().message.contains("leaves no room for a keeper"));
         assert_eq!(with(limit, &[], json!(0)).unwrap().room, None);
     }
 }

@@ -351,7 +351,8 @@ pub(super) fn reader_story(
     for (time_ms, (_, lanes)) in &positions {
         for lane in lanes {
             let position = lane.position.place().and_then(milepost_positions::Place::number);
-            recording.lanes.entry(lane.name.clone()).or_default().positions.push((*time_ms, position));
+            let name = milepost_positions::mask_passwords(&lane.name);
+            recording.lanes.entry(name).or_default().positions.push((*time_ms, position));
         }
     }
     let moves = events.iter().filter(|event| event.is_marked());

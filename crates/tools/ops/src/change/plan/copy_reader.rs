@@ -66,8 +66,10 @@ fn read_source(from: &Pipeline, options: &Options) -> Result<Reader, Error> {
     check_one(address)?;
     let poll = Poller::new(from)?.poll(Effort::Routine)?;
     from.session.fail(poll.errors())?;
-    let Some(mut source) =
-        poll.readers().map(|(_, reader)| reader.clone()).find(|reader| !reader.lanes.is_empty())
+    let Some(mut source) = poll
+        .readers()
+        .map(|(_, reader)| poll.unmasked_reader(reader).clone())
+        .find(|reader| !reader.lanes.is_empty())
     else {
         return Err(Error::Failed(format!("{address} has no offsets to copy")));
     };

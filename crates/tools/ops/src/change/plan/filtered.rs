@@ -11,7 +11,7 @@ use crate::pipeline::{Pipeline, Poller};
 use crate::select::{Lanes, Selection};
 use crate::{Error, Session};
 
-/// The most readers that filters may choose. A change holds a connection for each.
+/// The most readers that filters may choose. A change plans, writes and reads back each by itself.
 const READERS_MAX: usize = 200;
 
 /// Which kind of readers the filters choose from.

@@ -43,6 +43,9 @@ pub(super) fn plan(
         Chosen::Readers(readers) => {
             let addresses: Vec<Address> = readers.iter().map(|saved| saved.address.clone()).collect();
             let pipeline = Pipeline::with(session, addresses.clone())?;
+            for saved in readers.iter().filter(|saved| saved.is_before_skip) {
+                super::skip_message::check_undo(&pipeline, &saved.address, name)?;
+            }
             let wanted = addresses.into_iter().zip(readers.into_iter().map(Target::Saved)).collect();
             ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?
         }

@@ -54,11 +54,6 @@ pub(super) fn plan(
 
     let pipeline =
         Pipeline::resolve(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
-    let is_nats =
-        pipeline.as_ref().is_some_and(|pipeline| super::skip_message::is_nats(&pipeline.addresses[0]));
-    if options.no_keeper && !is_nats {
-        return Err(Error::Usage("--no-keeper applies only to a consumer of NATS; leave it out".to_owned()));
-    }
     match pipeline {
         Some(pipeline) => super::skip_message::plan(&pipeline, offset, options),
         None => plan_for_group(session, name, offset, options),

@@ -39,7 +39,7 @@ use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
-use crate::change::{Options, Prepared, passed};
+use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
 use crate::pipeline::{Pipeline, check_groups};
@@ -81,14 +81,8 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     warn_of_second_undo(session, &address.to_string(), cause, cause.and_then(change_undone_by), id);
     if let Some(operation) = &event.operation
         && operation.kind == Kind::Skip
-        && passed::was_deleted(session, operation)
     {
-        let remedy = format!("{}.records beside the snapshots has a copy", operation.id);
-        session.warn(Remark::manual(
-            Code::NoUndo,
-            "no undo brings back a message that the skip has deleted",
-            remedy,
-        ));
+        super::skip_message::check_undo(pipeline, address, &operation.id)?;
     }
 
     let wanted = vec![(address.clone(), milepost_positions::Target::Saved(event.before.clone()))];

@@ -11,9 +11,12 @@
 
 mod planning;
 mod reader_move;
+mod warnings;
 
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
-use milepost_positions::{Cause, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper};
+use milepost_positions::{
+    Cause, Effect, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper, mask_passwords,
+};
 
 use crate::change::read_before;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
@@ -56,8 +59,7 @@ impl ReaderChange {
         let is_written = self.problems.is_some();
         let state = if is_written { planned.state() } else { State::Started };
         let address = planned.reader.address.to_string();
-        let steps = planned.plan.changes();
-        let lanes = steps.map(|step| LaneChange::from_positions(&step.lane, &step.from, &step.to)).collect();
+        let lanes = planned.plan.changes().map(logged_lane).collect();
         Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
     }
 
@@ -96,7 +98,7 @@ impl ReaderChange {
         let (missing, harmless): (Vec<_>, Vec<_>) =
             self.problems.iter().flatten().cloned().partition(|problem| problem.cause == Cause::Incomplete);
         for problem in harmless {
-            report.notes.push(format!("the move has worked, although: {problem}"));
+            report.notes.push(format!("the move has worked, although: {}", mask_passwords(&problem.message)));
         }
         if missing.is_empty() {
             self.release_used_keepers(report);
@@ -227,6 +229,10 @@ impl Steps for ReaderChange {
         if self.options.consent.irreversible {
             restore_flags.push_str(" --irreversible");
         }
+        // The command that finishes the move makes keepers too.
+        if !targets.is_empty() && readers.iter().any(|saved| saved.keeper.is_some()) {
+            restore_flags.push_str(" --accept keeper");
+        }
 
         let can_be_undone =
             changed(&mut self.moves).any(|planned| !matches!(planned.plan.undo, Undo::Impossible(_)));
@@ -259,9 +265,18 @@ impl Steps for ReaderChange {
     }
 }
 
+fn logged_lane(step: &Step) -> LaneChange {
+    let mut lane = LaneChange::from_positions(&step.lane, &step.from, &step.to);
+    // Only the adapter knows the direction of a move to a policy such as `LATEST`, or to Debezium's offset.
+    if matches!(step.effect, Effect::Skips(_)) && !step.to.is_same(&step.from) {
+        lane.skips_to = Some(step.to.clone());
+    }
+    lane
+}
+
 /// Turns an obstacle to a move into a refusal with its remedy.
 fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
-    let message = Problem::other(obstacle.message).about(&planned.reader.address).message;
+    let message = format!("{}: {}", planned.reader.address, mask_passwords(&obstacle.message));
     match obstacle.kind {
         ObstacleKind::Unknown => Remark::manual(Code::Unknown, message, "remove that cause, and try again"),
         ObstacleKind::BeyondEnd => Remark::manual(Code::BeyondEnd, message, "check the target"),

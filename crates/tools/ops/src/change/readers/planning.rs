@@ -6,17 +6,17 @@
 use std::collections::BTreeMap;
 
 use milepost_positions::{
-    Activity, Adapter, Address, Cause, Effect, Effort, Plan, Problem, Reader, Target, Undo, keeper,
+    Activity, Adapter, Address, Cause, Effect, Effort, Plan, Position, Problem, Reader, Target, Undo, keeper,
 };
 
-use super::ReaderChange;
 use super::reader_move::{Move, only_reader};
-use crate::Error;
+use super::{ReaderChange, warnings};
 use crate::addresses::check_one;
-use crate::change::Options;
 use crate::change::unread::only_back_note;
+use crate::change::{Options, keepers};
 use crate::pipeline::{Pipeline, run_until_stopped};
 use crate::select::Lanes;
+use crate::{Error, Session};
 
 /// How the readers of a change were chosen. A reader that milepost can only read is an error if the user has
 /// named it, and is skipped otherwise.
@@ -33,15 +33,27 @@ impl ReaderChange {
         Self { pipeline: pipeline.clone(), options: options.clone(), moves: Vec::new(), problems: None }
     }
 
+    /// Takes a planned move into the change, and reports what speaks against it.
+    fn add(&mut self, mut planned: Move) {
+        if self.options.no_snapshot {
+            planned.plan = planned.plan.without_snapshot();
+        }
+        for remark in warnings::for_plan(&planned.reader.address, &planned.plan) {
+            self.pipeline.session.warn(remark);
+        }
+        self.moves.push(planned);
+    }
+
     /// Plans the move of each reader to its target.
     pub(in crate::change) fn plan(
         pipeline: &Pipeline,
         options: &Options,
-        wanted: Vec<(Address, Target)>,
+        mut wanted: Vec<(Address, Target)>,
         choice: Choice,
     ) -> Result<Self, Error> {
         let session = &pipeline.session;
         let mut change = Self::without_moves(pipeline, options);
+        add_skip_targets(session, &mut wanted);
 
         let mut problems = Vec::new();
         for (address, target) in wanted {
@@ -53,12 +65,7 @@ impl ReaderChange {
                 return Err(Error::Stopped);
             }
             match planned {
-                Ok(mut planned) => {
-                    if options.no_snapshot {
-                        planned.plan = planned.plan.without_snapshot();
-                    }
-                    change.moves.push(planned);
-                }
+                Ok(planned) => change.add(planned),
                 Err(problem) => problems.push(problem.about(address)),
             }
         }
@@ -93,21 +100,18 @@ impl ReaderChange {
             })?
             .map_err(|problem| problem.about(address))?;
 
-        // The keeper and the undo must leave the other lanes alone.
+        // The undo must leave the other lanes alone.
         if planned.reader.lanes.len() > 1 {
             planned.is_partial = true;
         }
         planned.reader.lanes.retain(|lane| planned.plan.steps.iter().any(|step| step.lane == lane.name));
 
-        if options.no_snapshot {
-            planned.plan = planned.plan.without_snapshot();
+        if planned.plan.changes().any(|step| step.deletes.is_some()) {
+            let limit =
+                "the system may delete the message, and the undo then says how to publish its saved copy";
+            planned.plan.limit_undo(limit.to_owned());
         }
-        // `--no-keeper` is itself the consent to a skip that cannot be undone.
-        if options.no_keeper && planned.plan.keeper.is_some() {
-            planned.plan = planned.plan.without_keeper();
-            change.options.consent.irreversible = true;
-        }
-        change.moves.push(planned);
+        change.add(planned);
         Ok(change)
     }
 
@@ -124,15 +128,12 @@ impl ReaderChange {
         // An empty file stands in for the target, because with a file, too, only the steps say where each
         // lane goes.
         let target = Target::File(String::new());
-        let mut planned = change
+        let planned = change
             .plan_reader(address, target, Choice::Named, move |adapter, reader, _| {
                 plan_lanes(adapter, reader)
             })?
             .map_err(|problem| problem.about(address))?;
-        if options.no_snapshot {
-            planned.plan = planned.plan.without_snapshot();
-        }
-        change.moves.push(planned);
+        change.add(planned);
         Ok(change)
     }
 
@@ -160,7 +161,7 @@ impl ReaderChange {
             target.check(&reader)?;
             let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
             // Only a first plan shows which lanes would skip records. The real one is then made without them.
-            if only_back && let Some(note) = remove_lanes_that_skip(&mut reader, &plan) {
+            if only_back && let Some(note) = remove_lanes_that_skip(&mut reader, &target, &plan) {
                 is_partial = true;
                 plan = if reader.lanes.is_empty() {
                     Plan::new(Vec::new(), Undo::Exact)
@@ -174,13 +175,35 @@ impl ReaderChange {
     }
 }
 
+/// Tells each restore that has a keeper how far its move has skipped, if the log of operations has that move.
+fn add_skip_targets(session: &Session, wanted: &mut [(Address, Target)]) {
+    let mut restores = Vec::new();
+    for (_, target) in wanted {
+        if let Target::Saved(saved) = target {
+            restores.push(saved);
+        }
+    }
+
+    let log = keepers::read_log(session, restores.iter().filter_map(|saved| saved.keeper.as_deref()));
+    for saved in restores {
+        let Some((_, moved)) = saved.keeper.as_ref().and_then(|name| keepers::find_move(&log, name)) else {
+            continue;
+        };
+        saved.skipped_to =
+            moved.lanes.iter().filter_map(|lane| Some((lane.lane.clone(), lane.skips_to.clone()?))).collect();
+    }
+}
+
 /// Removes the lanes from a reader in which its plan may skip records. Returns a note if there were any.
-fn remove_lanes_that_skip(reader: &mut Reader, plan: &Plan) -> Option<String> {
-    // `Effect::Changes` is a move in an unknown direction, which may be forward.
+fn remove_lanes_that_skip(reader: &mut Reader, target: &Target, plan: &Plan) -> Option<String> {
     let may_skip = |name: &str| {
-        plan.steps
-            .iter()
-            .any(|step| step.lane == name && matches!(step.effect, Effect::Skips(_) | Effect::Changes))
+        let Some(step) = plan.steps.iter().find(|step| step.lane == name) else { return false };
+        // Without a position, the reader would begin where its own settings say, which is often the end.
+        if step.from == Position::Never {
+            return *target == Target::Latest;
+        }
+        // `Effect::Changes` is a move in an unknown direction, which may be forward.
+        matches!(step.effect, Effect::Skips(_) | Effect::Changes)
     };
     let count = reader.lanes.extract_if(.., |lane| may_skip(&lane.name)).count();
     (count > 0).then(|| only_back_note(count, "lane"))

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use milepost_client::Stop;
 use milepost_positions::{
-    Adapter, Address, Cause, Effort, Listing, Plan, Position, Problem, Reader, Step, Target,
+    Adapter, Address, Cause, Effort, Hazard, Listing, Plan, Position, Problem, Reader, Step, Target,
 };
+use milepost_systems::Connections;
 
 use crate::change::steps::Notice;
 use crate::change::{Options, keepers};
@@ -79,19 +80,27 @@ impl Move {
             _ => None,
         };
         if let Some(keeper) = &mut shown.keeper {
-            keeper.release = own_keeper.map(|address| keepers::command(&address, pipeline));
+            keeper.release = own_keeper.map(|address| self.release_command(&address, pipeline));
         }
         if let Some(keeper) = &mut shown.staying_keeper {
             keeper.release = self.saved_keeper().map(|address| keepers::command(&address, pipeline));
         }
 
-        for step in &mut shown.steps {
-            if let Some(result) = self.results.get(&step.lane) {
+        for (step, planned) in shown.steps.iter_mut().zip(&self.plan.steps) {
+            if let Some(result) = self.results.get(&planned.lane) {
                 step.result = Some(result.read_back);
                 step.found = result.found.as_ref().map(Into::into);
             }
         }
         shown
+    }
+
+    /// Returns the command that releases the move's own keeper.
+    fn release_command(&self, keeper: &Address, pipeline: &Pipeline) -> String {
+        if self.plan.changes().any(|step| step.deletes.is_some()) {
+            return keepers::command_to_give_up(keeper, pipeline);
+        }
+        keepers::command(keeper, pipeline)
     }
 
     /// Reads the reader again before the write, and refuses the plan if it is outdated. A person may take
@@ -115,10 +124,10 @@ impl Move {
         self.target.check(&now)?;
         self.plan.check(&now, options.consent).map_err(|obstacle| Problem::other(obstacle.message))?;
 
-        // The data that a restore needs may have gone meanwhile. A new plan then has other targets.
+        // The data that a restore needs may have gone meanwhile. A new plan then promises less.
         if let Target::Saved(_) = self.target {
             let new_plan = self.adapter.plan(&now, &self.target)?;
-            if !has_same_targets(&self.plan, &new_plan) {
+            if !promises_the_same(&self.plan, &new_plan) {
                 return Err(Problem::other("its data has changed since the plan; make a new plan"));
             }
         }
@@ -158,7 +167,7 @@ impl Move {
     /// program is killed.
     fn make_keeper(&mut self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) -> Result<(), Problem> {
         let Some(name) = &self.keeper else { return Ok(()) };
-        notify(Notice::Keeper(keepers::command(&self.reader.address.sibling(name), pipeline)));
+        notify(Notice::Keeper(self.release_command(&self.reader.address.sibling(name), pipeline)));
         self.adapter.keep(&self.reader, &self.plan, name).map_err(|problem| Problem {
             message: format!(
                 "cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one"
@@ -167,11 +176,15 @@ impl Move {
         })
     }
 
-    /// Reads the positions over a new connection, and stores the result of each lane. Only this decides what
+    /// Reads the positions with a new adapter, and stores the result of each lane. Only this decides what
     /// a move has done.
     fn read_back(&mut self, pipeline: &Pipeline) -> Result<(), Problem> {
         // The user must learn the result after a signal too, so this read has a stop of its own.
         let mut pipeline = pipeline.clone();
+        if pipeline.session.stop.is_set() {
+            // The shared connections obey the signal.
+            pipeline.connections = Connections::default();
+        }
         pipeline.session.stop = Stop::default();
         let address = &self.reader.address;
         let now = pipeline
@@ -204,8 +217,12 @@ impl Move {
     }
 }
 
-fn has_same_targets(old: &Plan, new: &Plan) -> bool {
-    old.steps.len() == new.steps.len()
+/// Whether a new plan has the targets of the old plan, and nothing new speaks against it.
+fn promises_the_same(old: &Plan, new: &Plan) -> bool {
+    let is_known = |hazard: &Hazard| old.hazards.iter().any(|known| known.kind == hazard.kind);
+    new.hazards.iter().all(is_known)
+        && new.unrestored.len() <= old.unrestored.len()
+        && old.steps.len() == new.steps.len()
         && old.steps.iter().zip(&new.steps).all(|(old, new)| old.to.is_same(&new.to))
 }
 

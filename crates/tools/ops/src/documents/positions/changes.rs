@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use milepost_positions::{self as model, Address, Plan, Target, Undo};
+use milepost_positions::{self as model, Address, Plan, Target, Undo, mask_passwords};
 use serde::Serialize;
 
 use super::records::Record;
@@ -78,8 +78,10 @@ pub struct Step {
     pub effect: Effect,
     /// How much is replayed or skipped; null if the system does not tell.
     pub amount: Option<Measure>,
-    /// The data that the system may then delete; null if there is none.
+    /// The data that the system may then delete; null if there is none, or if a keeper holds it.
     pub deletes: Option<Measure>,
+    /// The passed data that the keeper holds until its release; null if there is none.
+    pub held: Option<Measure>,
     /// What the read-back showed; null if the step was not tried.
     pub result: Option<ReadBack>,
     /// The position that it found; null without one.
@@ -213,13 +215,13 @@ impl Move {
             address: address.to_string(),
             undo,
             undo_detail,
-            keeper: plan.keeper.clone().map(|cost| Keeper { cost, release: None }),
+            keeper: keeper_cost(plan).map(|cost| Keeper { cost, release: None }),
             staying_keeper: plan.keeper_stays.clone().map(|cost| Keeper { cost, release: None }),
             is_restore: matches!(target, Target::Saved(_)),
             recreates: plan.recreates.clone(),
-            notes: plan.notes.clone(),
+            notes: plan.notes.iter().map(|note| mask_passwords(note)).collect(),
             records: plan.skip.iter().flat_map(|skip| &skip.records).map(Record::from).collect(),
-            steps: plan.steps.iter().map(|step| Step::new(address, step)).collect(),
+            steps: plan.steps.iter().map(|step| Step::new(address, plan, step)).collect(),
         }
     }
 
@@ -247,22 +249,33 @@ impl Move {
     }
 }
 
+/// Describes what the keeper of a plan holds, and which limits that counts against.
+fn keeper_cost(plan: &Plan) -> Option<String> {
+    let cost = plan.keeper.as_ref()?;
+    let room =
+        plan.room.as_ref().map_or_else(String::new, |room| format!("; it counts against {}", room.setting));
+    Some(format!("{cost}{room}; nothing is freed until you release it"))
+}
+
 impl Step {
-    fn new(address: &Address, step: &model::Step) -> Self {
+    fn new(address: &Address, plan: &Plan, step: &model::Step) -> Self {
         let (effect, amount) = match step.effect {
             model::Effect::Nothing => (Effect::Nothing, None),
             model::Effect::Replays(amount) => (Effect::Replays, amount),
             model::Effect::Skips(amount) => (Effect::Skips, amount),
             model::Effect::Changes => (Effect::Changes, None),
         };
+        let passed = step.deletes.map(Measure::from);
+        let (deletes, held) = if plan.keeper.is_some() { (None, passed) } else { (passed, None) };
         Self {
             address: address.to_string(),
-            lane: step.lane.clone(),
+            lane: mask_passwords(&step.lane),
             from: Position::from(&step.from),
             to: Position::from(&step.to),
             effect,
             amount: amount.map(Measure::from),
-            deletes: step.deletes.map(Measure::from),
+            deletes,
+            held,
             result: None,
             found: None,
         }

@@ -4,7 +4,7 @@ pub mod changes;
 pub mod past;
 pub mod records;
 
-use milepost_positions::{self as model, Activity, Holes, Side, keeper};
+use milepost_positions::{self as model, Activity, Holes, Side, keeper, mask_passwords};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -189,7 +189,7 @@ impl From<&model::Lane> for Lane {
 impl From<&model::Position> for Position {
     fn from(position: &model::Position) -> Self {
         let (kind, text) = match position {
-            model::Position::At(place) => ("place", Some(place.text.clone())),
+            model::Position::At(place) => ("place", Some(mask_passwords(&place.text))),
             model::Position::Policy(_, word) => ("policy", Some(word.clone())),
             model::Position::Finished => ("finished", None),
             model::Position::Never => ("none", None),

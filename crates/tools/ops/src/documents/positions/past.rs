@@ -2,7 +2,7 @@
 
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_positions::history::{Note, What};
-use milepost_positions::{self as model, Address};
+use milepost_positions::{self as model, Address, mask_passwords};
 use serde::Serialize;
 
 use super::Position;
@@ -91,7 +91,7 @@ impl From<&Snapshot> for SavedReaders {
         let lanes = snapshot.readers.iter().flat_map(|reader| {
             reader.lanes.iter().map(|lane| SavedLane {
                 address: reader.address.to_string(),
-                lane: lane.name.clone(),
+                lane: mask_passwords(&lane.name),
                 position: Position::from(&lane.position),
                 done: lane.done.clone(),
                 keeper: reader.keeper.clone(),
@@ -107,7 +107,7 @@ impl Difference {
     pub(crate) fn all(address: &Address, differences: &[model::Difference]) -> Vec<Self> {
         let documents = differences.iter().map(|difference| Self {
             address: address.to_string(),
-            lane: difference.lane.clone(),
+            lane: mask_passwords(&difference.lane),
             old: Position::from(&difference.old),
             new: Position::from(&difference.new),
             moved: direction(difference),
@@ -143,7 +143,9 @@ impl From<&Note> for Event {
                 event.id = Some(note.id());
                 event.lanes = Difference::all(&note.address, differences);
             }
-            What::Loss(loss) => event.message = Some(format!("{}: {}", loss.rule, loss.message)),
+            What::Loss(loss) => {
+                event.message = Some(format!("{}: {}", loss.rule, mask_passwords(&loss.message)))
+            }
             What::Gap(from_ms) => {
                 let from = milepost_kafka_admin::time::write_time(milepost_model::Timestamp(*from_ms));
                 event.message = Some(format!("the recorder saw nothing since {from}"));

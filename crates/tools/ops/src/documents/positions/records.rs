@@ -22,11 +22,14 @@ pub struct Record {
     pub lane: String,
     /// Its sequence, `LEDGER:ENTRY` or LSN. The messages of a batch share one.
     pub offset: String,
-    /// `before`, `next` or `ahead`. A later record may also be `acknowledged`, or `delivered` if NATS does
-    /// not tell whether it is acknowledged.
+    /// `before`, `next` or `ahead`. A later record may also be `acknowledged`, `scheduled` if Pulsar holds it
+    /// back, or `delivered` if NATS does not tell whether it is acknowledged.
     pub place: &'static str,
     /// When it was written, in milliseconds since 1970; null in PostgreSQL.
     pub timestamp: Option<i64>,
+    /// When it is to be delivered, in milliseconds since 1970; only if its producer has scheduled it.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub due_ms: Optional<i64>,
     /// Its subject in NATS, its key in Pulsar, or the id of its transaction in PostgreSQL; null if it has
     /// none.
     pub key: Option<String>,
@@ -64,6 +67,7 @@ impl From<&milepost_positions::Record> for Record {
             offset: record.offset.clone(),
             place: record.progress.name(),
             timestamp: record.time.map(|time| time.0),
+            due_ms: Optional(record.due.map(|time| time.0)),
             key: record.key.clone(),
             value,
             value_base64,

@@ -143,6 +143,28 @@ pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address,
     plan
 }
 
+/// Whether a related connector certainly reads this slot. `slots` is a listing of the slot's server.
+pub(crate) fn has_certain_connector(context: &Context, slot: &Address, slots: &Listing) -> bool {
+    // `with_connectors` names a Connect cluster that cannot be read.
+    let listings = related_addresses(context, &SYSTEM).filter_map(|address| read(context, address).ok());
+    listings.flat_map(|listing| listing.readers).any(|connector| {
+        let Some(facts) = connector.native.get::<Facts>() else { return false };
+        facts.postgres_source().is_some_and(|source| reads_slot(context, &connector, source, slot, slots))
+    })
+}
+
+/// Whether a connector names this slot, and certainly on the slot's server.
+fn reads_slot(
+    context: &Context,
+    connector: &Reader,
+    source: &Source,
+    slot: &Address,
+    slots: &Listing,
+) -> bool {
+    let names_slot = source.database.as_deref() == slot.part(0) && source.slot.as_deref() == slot.part(1);
+    names_slot && is_on_server(context, connector, source, slot, slots)
+}
+
 /// Returns the sentence that a connector uses the slot, with any doubts about that. Returns `None` if it
 /// names another slot, or none.
 fn describe_usage(context: &Context, connector: &Reader, slot: &Address, slots: &Listing) -> Option<String> {

@@ -7,7 +7,7 @@ use milepost_positions::{
 };
 use serde_json::json;
 
-use super::{is_on_server, read, related_addresses};
+use super::{read, reads_slot, related_addresses};
 use crate::Context;
 use crate::connect::SYSTEM;
 use crate::connect::offsets::parse_json;
@@ -80,11 +80,7 @@ impl OffsetUndo {
     ) -> Option<Self> {
         let (lane, (source, lsns)) =
             connector.lanes.iter().find_map(|lane| Some((lane, streaming_position(&connector, lane)?)))?;
-        let names_slot = source.database.as_deref() == slot.part(0) && source.slot.as_deref() == slot.part(1);
-        if !names_slot
-            || lsns.highest <= restored.0
-            || !is_on_server(context, &connector, &source, slot, slots)
-        {
+        if lsns.highest <= restored.0 || !reads_slot(context, &connector, &source, slot, slots) {
             return None;
         }
 

@@ -1,5 +1,5 @@
 use milepost_model::Timestamp;
-use milepost_positions::{Cause, Effect, Measure, Plan, Problem, Saved, Target, Undo, Unit};
+use milepost_positions::{Cause, Effect, HazardKind, Measure, Plan, Problem, Saved, Target, Undo, Unit};
 use serde_json::json;
 
 use super::*;
@@ -159,11 +159,23 @@ fn a_restore_is_exact_or_says_what_is_not() {
     fake.set(&shard(0), "pendingCheckpoint", json!({"S": sequence(5)}));
     assert!(matches!(moved(&fake, &Target::Latest).undo, Undo::Partial(_)));
     fake.change(0, |shard| shard.expired = 6);
-    assert!(moved(&fake, &saved).notes[0].contains("the saved record is gone"));
+    assert!(moved(&fake, &saved).unrestored[0].contains("its first unread record, which has expired"));
     fake.state().created += 1000;
     assert!(saved.check(&reader(&fake)).is_err());
     fake.state().rows.clear();
     assert!(refusal(&fake, &saved).message.contains("has no lease"));
+}
+
+#[test]
+fn a_restore_after_an_expired_checkpoint_is_doubted_only_without_the_first_unread_record() {
+    let fake = ten_records();
+    let before = reader(&fake);
+    fake.change(0, |shard| shard.expired = 4);
+    for (saved, hazard_count) in [(Saved::from_reader(&before), 0), (Saved::positions_of(&before), 1)] {
+        moved(&fake, &Target::Latest);
+        let plan = moved(&fake, &Target::Saved(saved));
+        assert_eq!((plan.hazards.len(), plan.unrestored.len()), (hazard_count, 0), "{plan:?}");
+    }
 }
 
 #[test]
@@ -173,7 +185,9 @@ fn a_checkpoint_of_another_stream_can_be_replaced() {
     fake.lease(&shard(7), "123");
     let plan = moved(&fake, &Target::Latest);
     assert_eq!((plan.steps.len(), plan.steps[0].effect), (1, Effect::Changes));
-    assert!(plan.notes[0].contains("its shard does not exist") && plan.notes[1].contains("another stream"));
+    assert!(
+        plan.notes[0].contains("its shard does not exist") && plan.hazards[0].kind == HazardKind::OtherSource
+    );
 }
 
 #[test]

@@ -81,8 +81,8 @@ fn a_plan_heeds_the_limits_of_the_stream() {
             .map(|()| plan)
     };
     let most = |count: u64| json!({ "max_consumers": count });
-    assert_eq!(fitted(most(2), "all", 8).unwrap().room.unwrap().free, 1);
-    for plan in [fitted(most(1), "all", 8), fitted(most(2), "new", 8)].map(Result::unwrap) {
+    assert_eq!(fitted(most(3), "all", 8).unwrap().room.unwrap().free, 1);
+    for plan in [fitted(most(2), "all", 8), fitted(most(3), "new", 8)].map(Result::unwrap) {
         assert!(matches!((plan.undo, plan.keeper), (Undo::Impossible(_), None)));
     }
     assert!(fitted(most(1), "all", 2).unwrap_err().message.contains("after a move back"));

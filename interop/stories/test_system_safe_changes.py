@@ -1,0 +1,254 @@
+"""In NATS and PostgreSQL, exit code 0 means that the reader gets its records, and that nobody else is harmed."""
+
+import json
+import pathlib
+import shlex
+import signal
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from harness.cli import Cli, Ran
+from harness.database import programs
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.systems.nats import Client, Consumer, Server, current
+from harness.systems.postgres import Postgres, SlotRig, Subscription, postgres, standby_of
+
+pytestmark = [pytest.mark.own_binary]
+needs_postgres = pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
+
+WITHOUT_UNDO = ("--no-snapshot", "--irreversible")
+
+
+@pytest.fixture
+def js(tmp_path: pathlib.Path) -> Iterator[Client]:
+    with Server(current(), tmp_path) as server, Client(server) as client:
+        yield client
+
+
+@pytest.fixture
+def database() -> Iterator[Postgres]:
+    with postgres() as server:
+        server.append("postgresql.conf", "wal_retrieve_retry_interval=50ms", "wal_receiver_status_interval=1s")
+        yield server
+
+
+def change(cli: Cli, *arguments: str) -> Ran:
+    ran: Ran = cli.run("group", *arguments, "--yes")
+    return ran
+
+
+def assert_needs(ran: Ran, code: str) -> None:
+    assert ran.code == 1 and f"--accept {code}" in ran.err, ran
+
+
+@pytest.mark.parametrize("discard", ["old", "new"])
+@pytest.mark.parametrize("way", ["skip", "reset"])
+def test_passing_one_message_harms_no_consumer_and_no_producer(cli: Cli, js: Client, way: str, discard: str) -> None:
+    js.stream("ORDERS", retention="interest", max_msgs=100, discard=discard)
+    billing, audit = (Consumer(js, "ORDERS", name, filter_subject=f"ORDERS.{name[0]}") for name in ("billing", "audit"))
+    waiting = audit.publish(10, "a")
+    [bad] = billing.publish(1, "b")
+    if way == "skip":
+        change(cli, "skip", billing.address, "--offset", str(bad)).ok()
+    else:
+        refused = change(cli, "reset", billing.address, "+1")
+        assert_needs(refused, "keeper")
+        assert all(words in refused.out for words in ("KEEPER-HOLDS", "max_msgs", "nothing is freed")), refused
+        assert "DELETES" not in refused.out and " ".join(WITHOUT_UNDO) in refused.err, refused
+        change(cli, "reset", billing.address, "+1", *WITHOUT_UNDO).ok()
+
+    for _ in range(15):
+        assert billing.publish(10, "b") == billing.consume(10)
+    assert audit.consume(10) == waiting
+
+
+def test_a_rewind_on_an_interest_stream_is_not_made_without_its_keeper(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing, audit = Consumer(js, "ORDERS"), Consumer(js, "ORDERS", "audit")
+    assert billing.publish(3) == billing.consume(3)
+    refused = change(cli, "reset", billing.address, "earliest", *WITHOUT_UNDO)
+    assert refused.code == 1 and "leave out --no-snapshot" in refused.err, refused
+    change(cli, "reset", billing.address, "earliest", "--accept=keeper").ok()
+    assert audit.consume(3) == billing.consume(3) == [1, 2, 3]
+
+
+def test_the_last_copy_of_skipped_messages_goes_only_with_consent(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing = Consumer(js, "ORDERS")
+    skipped = billing.publish(5)
+    change(cli, "reset", billing.address, "latest", "--accept=keeper").ok()
+    assert_needs(change(cli, "delete", billing.parent, "--all"), "last-copy")
+    change(cli, "undo", billing.address).ok()
+    assert billing.consume(5) == skipped
+    change(cli, "delete", billing.parent, "--all").ok()
+
+
+def test_an_undo_fails_if_a_ttl_has_removed_its_messages(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", allow_msg_ttl=True)
+    billing = Consumer(js, "ORDERS")
+    billing.publish(1)
+    for _ in range(9):
+        js.run(js.connection.request("ORDERS.a", b"brief", PATIENCE_SECONDS, headers={"Nats-TTL": "10s"}))
+    billing.publish(1)
+    change(cli, "reset", billing.address, "latest").ok()
+    wait_until(lambda: billing.state()["messages"] == 2, "the messages did not expire", 0.2)
+    for flag in ("--dry-run", "--yes"):
+        ran = cli.run("group", "undo", billing.address, flag)
+        assert ran.code == 1 and "may miss up to 9 messages" in ran.err, ran
+    assert billing.consume(2) == [1, 11]
+
+
+def test_a_rewind_by_time_that_skips_needs_consent(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS")
+    billing = Consumer(js, "ORDERS")
+    unread = billing.publish(6)
+    between = int(time.time()) + 1
+    wait_until(lambda: time.time() > between)
+    unread += billing.publish(4)
+    assert_needs(change(cli, "reset", billing.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between))), "skips-records")
+    assert billing.consume(10) == unread
+
+
+def test_many_consumers_move_over_one_connection(cli: Cli, tmp_path: pathlib.Path) -> None:
+    with Server(current(), tmp_path, max_connections=4) as server, Client(server) as js:
+        js.stream("ORDERS")
+        consumers = [Consumer(js, "ORDERS", f"c{index}") for index in range(20)]
+        consumers[0].publish(2)
+        change(cli, "reset", consumers[0].parent, "2", "--all-groups").ok()
+        assert [consumer.consume(1) for consumer in consumers] == [[2]] * 20
+
+
+def test_the_recorder_reports_what_a_consumer_has_passed_between_two_polls(cli: Cli, js: Client) -> None:
+    streams: dict[str, dict[str, object]] = {
+        "FULL": {"max_msgs": 5},
+        "PURGED": {},
+        "QUEUE": {"retention": "workqueue", "max_msgs_per_subject": 1},
+        "HEALTHY": {"retention": "interest"},
+        "MOVED": {"retention": "interest"},
+    }
+    for name, config in streams.items():
+        js.stream(name, **config)
+    full, purged, queue, healthy, moved = consumers = [Consumer(js, name) for name in streams]
+    recorder = cli.start("record", js.address, "--poll-interval", "1", "--sample-interval", "1")
+
+    def has_recorded(position: int, consumer: Consumer) -> bool:
+        return f"after {position}" in cli.run("group", "history", consumer.address).out
+
+    wait_until(lambda: has_recorded(0, moved), "the recorder stored no position", 0.2)
+    recorder.process.send_signal(signal.SIGSTOP)
+    full.publish(20)
+    purged.publish(30)
+    js.api("STREAM.PURGE.PURGED")
+    purged.publish(1)
+    queue.publish(10)
+    healthy.publish(8)
+    moved.publish(8)
+    change(cli, "reset", moved.address, "latest", *WITHOUT_UNDO).ok()
+    got = [full.consume(5), purged.consume(1), queue.consume(1), healthy.consume(8)]
+    assert got == [[16, 17, 18, 19, 20], [31], [10], list(range(1, 9))]
+    recorder.process.send_signal(signal.SIGCONT)
+    for position, consumer in zip((20, 31, 10, 8, 8), consumers, strict=True):
+        wait_until(lambda: has_recorded(position, consumer), "the recorder did not go on", 0.2)  # noqa: B023
+    assert recorder.stop().code == 0
+
+    found = json.loads(cli.run("doctor", js.address, "--format", "json").out)["findings"]
+    losses = {finding["group"]: finding["says"] for finding in found if finding["rule"] == "skipped-records"}
+    assert set(losses) == {full.address, purged.address, queue.address}, found
+    for consumer, count in ((full, 15), (purged, 30), (queue, 9)):
+        assert f"at least {count} messages" in losses[consumer.address], losses
+
+
+@needs_postgres
+def test_a_keeper_leaves_the_last_slot_to_a_backup(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    rig.produce(2)
+    with rig.without_room(free=1):
+        refused = change(cli, "reset", rig.address, "latest", "--accept=keeper")
+        assert refused.code == 1 and "the last one stays free" in refused.err, refused
+        change(cli, "reset", rig.address, rig.target(2), "--irreversible").ok()
+        with standby_of(database) as standby:
+            assert standby.sql("select count(*) from records", database="billing") == "2"
+    assert rig.consume(1) == [2]
+
+
+@needs_postgres
+def test_an_undo_succeeds_only_if_the_subscription_gets_the_rows(cli: Cli, database: Postgres) -> None:
+    copy = Subscription(database.start())
+    copy.catch_up()
+    copy.insert(10)
+    change(cli, "reset", copy.address, "latest", "--accept=keeper").ok()
+    assert copy.catch_up() == [12]
+    refused = change(cli, "undo", copy.address)
+    assert refused.code == 1 and "has run since the move" in refused.err, refused
+    assert_needs(change(cli, "delete", database.server, "--all"), "last-copy")
+
+    copy.go_back(refused.err)
+    change(cli, "undo", copy.address).ok()
+    copy.check.judge(copy.catch_up, replays=frozenset({12}))
+
+
+@needs_postgres
+def test_an_undo_needs_consent_if_it_cannot_see_the_subscription(cli: Cli, database: Postgres) -> None:
+    copy = Subscription(database.start())
+    database.sql("create role mover login replication")
+    address = copy.address.replace("milepost@", "mover@")
+    copy.catch_up()
+    copy.insert(2)
+    change(cli, "reset", address, "latest", "--accept=keeper").ok()
+    assert_needs(change(cli, "undo", address), "unchecked-rewind")
+    change(cli, "undo", address, "--accept=unchecked-rewind").ok()
+    assert copy.catch_up() == [2, 3, 4]
+
+
+@needs_postgres
+def test_an_undo_checks_the_subscriber_that_its_profile_lists(cli: Cli, database: Postgres) -> None:
+    table = "create table records (number int)"
+    database.start().sql(table, "create publication records for table records")
+    slot = f"{database.server}/postgres/copy"
+    with postgres() as subscriber:
+        source = f"host=127.0.0.1 port={database.port} user=milepost dbname=postgres"
+        options = "enabled = false, copy_data = false, synchronous_commit = on"
+        subscriber.start().sql(table, f"create subscription copy connection '{source}' publication records with ({options})")
+        profiles = pathlib.Path(cli.folder.name, "milepost", "config.toml")
+        profiles.parent.mkdir(exist_ok=True)
+        profiles.write_text(f"[profiles.both]\naddresses = {json.dumps([database.server, subscriber.server])}\n")
+
+        def run_until(rows: list[str]) -> None:
+            subscriber.sql("alter subscription copy enable")
+            wait_until(lambda: subscriber.sql("select number from records order by 1").split() == rows, "the rows did not arrive", 0.2)
+            subscriber.sql("alter subscription copy disable")
+            wait_until(lambda: database.slot("copy", "active") == "f", "the subscription did not stop")
+            wait_until(lambda: subscriber.sql("select count(pid) from pg_stat_subscription") == "0", "the worker did not end")
+
+        database.sql("insert into records values (1)")
+        change(cli, "reset", slot, "latest", "--accept=keeper").ok()
+        database.sql("insert into records values (2)")
+        run_until(["2"])
+        refused = change(cli, "undo", slot, "--profile", "both")
+        assert refused.code == 1 and "has run since the move" in refused.err, refused
+        subscriber.sql(refused.err.split("`")[1])
+        change(cli, "undo", slot, "--profile", "both").ok()
+        run_until(["1", "2", "2"])
+
+
+@needs_postgres
+def test_a_hundred_slots_move_with_a_role_that_may_open_three_connections(cli: Cli, database: Postgres) -> None:
+    database.append("postgresql.conf", "max_replication_slots=210")
+    rig = SlotRig(database.start(), "billing")
+    database.sql("create role mover login replication connection limit 3")
+    database.sql("select pg_copy_logical_replication_slot('billing', 'copy' || n) from generate_series(1, 99) n", database="billing")
+    rig.produce(2)
+    parent = rig.parent.replace("milepost@", "mover@")
+
+    def first_rows() -> str:
+        peek = "select data from pg_logical_slot_peek_changes(slot_name, null, null) where data like 'table%' limit 1"
+        return database.sql(f"select distinct ({peek}) from pg_replication_slots where slot_name !~ 'milepost'", database="billing")
+
+    moved = cli.run("group", "reset", parent, rig.target(2), "--all-groups", "--accept=keeper", "--yes", "--format", "json").json()
+    assert len(moved["readers"]) == 100 and first_rows() == "table public.records: INSERT: number[integer]:2"
+    cli.run(*shlex.split(moved["undo"])[1:]).ok()
+    assert first_rows() == "table public.records: INSERT: number[integer]:1"
+    change(cli, "delete", parent, "--all").ok()
+    assert rig.consume(2) == [1, 2]
