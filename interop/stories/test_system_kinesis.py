@@ -3,6 +3,7 @@
 import json
 import pathlib
 import shlex
+import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Any
 
@@ -166,6 +167,19 @@ def a_move_creates_a_missing_lease(cli: Cli, moto: Moto) -> None:
     assert app.consume(2) == [1, 2]
 
 
+def a_first_lease_skips_older_records_only_with_consent(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "older", shards=2).with_table()
+    app.produce(2)
+    between = int(time.time()) + 1
+    wait_until(lambda: time.time() > between)
+    moto.call("dynamodb", "DeleteItem", TableName=app.name, Key={"leaseKey": {"S": shard(0)}})
+    reset = ("group", "reset", app.address, time.strftime("@%Y-%m-%dT%H:%M:%SZ", time.gmtime(between)), "--lane", shard(0), "--yes")
+    refused = cli.run(*reset)
+    assert refused.code == 1 and "--accept skips-records" in refused.err and shard(0) not in app.rows(), refused
+    cli.run(*reset, "--only-back").ok()
+    assert app.rows()[shard(0)]["checkpoint"]["S"] == "TRIM_HORIZON"
+
+
 def the_wrong_stream_needs_consent(cli: Cli, moto: Moto) -> None:
     app, other = Application(moto, "right").with_table(), Application(moto, "wrong")
     other.produce(1)
@@ -182,6 +196,11 @@ def test_a_move_covers_every_shard_of_the_right_stream(cli: Cli) -> None:
         a_rewind_covers_a_lease_at_latest(cli, moto)
         a_move_creates_a_missing_lease(cli, moto)
         the_wrong_stream_needs_consent(cli, moto)
+
+
+def test_a_shard_without_a_lease_loses_no_record_unasked(cli: Cli) -> None:
+    with running_moto(cli) as moto:
+        a_first_lease_skips_older_records_only_with_consent(cli, moto)
 
 
 def test_kcl_3_and_written_leases(cli: Cli) -> None:

@@ -416,7 +416,7 @@ def test_benchmark_of_many_consumers(cli: Cli, js: Client, count: int) -> None:
 def test_an_undo_fails_if_the_messages_are_gone(cli: Cli, js: Client) -> None:
     consumer = filled(js, 10, {"retention": "interest"})
     moved = move(cli, consumer, "latest")
-    cli.run(*shlex.split(moved["keeper"]["release"])[1:]).ok()
+    cli.run(*shlex.split(moved["keeper"]["release"])[1:], "--yes", "--accept=last-copy").ok()
     wait_until(lambda: consumer.state()["messages"] == 0, "the stream kept the messages")
     ran = cli.run("group", "undo", consumer.address, "--yes")
     assert ran.code == 1 and "cannot go back to the saved position" in ran.err, ran

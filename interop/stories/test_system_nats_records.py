@@ -75,8 +75,8 @@ def test_a_move_back_on_an_interest_stream_survives_the_clean_up(cli, js, way_ba
         for _ in range(2):
             cli.run(*printed(moved["undo"])).ok()
     else:
-        cli.run(*printed(moved["readers"][0]["keeper"]["release"])).ok()
-        reset(cli, consumer, "2")
+        cli.run(*printed(moved["readers"][0]["keeper"]["release"]), "--yes", "--accept=last-copy").ok()
+        reset(cli, consumer, "2", "--accept=unchecked-rewind")
     keepers = Suite(cli, consumer).keepers()
     for keeper in keepers:
         ran = cli.run("group", "delete", keeper, "--yes")
@@ -110,8 +110,8 @@ def test_the_undo_of_a_move_back_leaves_one_keeper(cli, js):
     Consumer(js, "ORDERS", "other")
     check.wrote(consumer.publish(5))
     check.processed(consumer.consume(3))
-    undone = cli.run(*printed(reset(cli, consumer, "earliest")["undo"]), "--accept=keeper", "--format", "json").json()
-    cli.run(*printed(undone["readers"][0]["keeper"]["release"])).ok()
+    undone = cli.run(*printed(reset(cli, consumer, "earliest")["undo"]), "--format", "json").json()
+    cli.run(*printed(undone["readers"][0]["keeper"]["release"]), "--yes").ok()
     assert not Suite(cli, consumer).keepers()
     js.api("CONSUMER.DELETE.ORDERS.other")
     wait_until(lambda: consumer.state()["first_seq"] > 1, "the server did not clean up")
@@ -277,7 +277,7 @@ def test_an_undo_without_its_keeper_names_the_gaps_of_an_interest_stream(cli, js
     Consumer(js, "ORDERS", "other", filter_subject="ORDERS.b").produce(1, "b")
     check.wrote(consumer.publish(4))
     moved = reset(cli, consumer, "latest")
-    cli.run(*printed(moved["readers"][0]["keeper"]["release"])).ok()
+    cli.run(*printed(moved["readers"][0]["keeper"]["release"]), "--yes", "--accept=last-copy").ok()
     wait_until(lambda: consumer.state()["messages"] == 1, "the server did not clean up")
     undone = cli.run(*printed(moved["undo"]), "--accept=keeper")
     assert undone.code == 1, undone
@@ -330,7 +330,7 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
 
         def move(*arguments):
             nonlocal claimed
-            ran = cli.run(*arguments, "--accept=keeper", "--format", "json")
+            ran = cli.run(*arguments, "--format", "json")
             # In a cluster, a work queue would delete the skipped messages, so milepost refuses to skip any.
             is_refused = (retention, size) == ("workqueue", 3) and "cannot be undone" in ran.err
             # Messages that the consumer has processed meanwhile may be gone, and milepost cannot tell those from lost ones.
@@ -343,7 +343,8 @@ def test_random_moves_that_are_undone_skip_nothing(cli, tmp_path, retention, siz
             read(holes=dice.sample(check.written, dice.randint(0, 2)))
             consumer.declare(ack_wait=BRIEF_WAIT_NS)
             wait_until(lambda: Suite(cli, consumer).reader()["activity"] == "seems-idle", "the holes stayed a sign of a client")
-            moved = move("group", "reset", consumer.address, dice.choice(["earliest", "latest", "+1", "+3", "-1", "-3"]), "--yes")
+            target = dice.choice(["earliest", "latest", "+1", "+3", "-1", "-3"])
+            moved = move("group", "reset", consumer.address, target, "--yes", "--accept=keeper,unchecked-rewind")
             consumer.declare(ack_wait=PATIENCE_SECONDS * SECOND_NS)
             check.wrote(consumer.publish(dice.randint(0, 3)))
             read()

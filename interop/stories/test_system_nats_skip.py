@@ -4,6 +4,7 @@ import base64
 import json
 import pathlib
 import re
+import shlex
 
 import pytest
 
@@ -91,7 +92,8 @@ def test_the_undo_brings_a_skipped_message_back(cli, js, retention, seq):
     stuck.let_expire()
     plan = stuck.skip(seq).ok()
     stuck.let_expire()
-    stuck.run("undo", "--yes", "--accept=keeper").ok()
+    [undo] = re.findall(r"^undo: milepost (.*)", plan, re.MULTILINE)
+    cli.run(*shlex.split(undo), "--yes").ok()
     stuck.judge(replays=said("brings back", plan))
 
 

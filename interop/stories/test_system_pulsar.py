@@ -77,20 +77,20 @@ def an_undo_that_goes_forward_gets_a_keeper(cli: Cli, server: Pulsar, client: Cl
     rig.consume(2)
     moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes", "--accept=keeper")
     assert effects(moved) == [("replays", 2)] and "older than that time" in moved["readers"][0]["notes"][0], moved
-    [undone] = run_printed(cli, moved["undo"] + " --accept keeper")["readers"]
-    run_printed(cli, undone["keeper"]["release"])
+    [undone] = run_printed(cli, moved["undo"])["readers"]
+    run_printed(cli, undone["keeper"]["release"] + " --yes --accept last-copy")
     # The subscription has passed these entries before, but has never read them.
     rig.produce(9)
     skipped = run_json(cli, "group", "reset", rig.address, "latest", "--yes", "--accept=keeper")
     back = run_json(cli, "group", "reset", rig.address, "-10", "--yes", "--accept=keeper")
-    run_printed(cli, skipped["readers"][0]["keeper"]["release"])
-    undone = run_printed(cli, back["undo"] + " --accept skips-records,keeper")
+    run_printed(cli, skipped["readers"][0]["keeper"]["release"] + " --yes --accept last-copy")
+    undone = run_printed(cli, back["undo"] + " --accept skips-records")
     rig.clean_up()
     run_printed(cli, undone["undo"])
     # The undo of an undo skips unread entries again, and their first keeper is gone.
     rig.produce(9)
     undone = run_printed(cli, run_json(cli, "group", "reset", rig.address, "latest", "--yes", "--accept=keeper")["undo"])
-    redone = run_printed(cli, undone["undo"] + " --accept skips-records,keeper")
+    redone = run_printed(cli, undone["undo"] + " --accept skips-records")
     rig.clean_up()
     run_printed(cli, redone["undo"])
     rig.judge()
@@ -119,7 +119,7 @@ def without_its_keeper_a_move_forward_deletes(cli: Cli, server: Pulsar, client: 
     rig = Subscription(server, client, "released")
     rig.produce(10)
     moved = run_json(cli, "group", "reset", rig.address, "+8", "--yes", "--accept=keeper")
-    run_printed(cli, moved["readers"][0]["keeper"]["release"])
+    run_printed(cli, moved["readers"][0]["keeper"]["release"] + " --yes --accept last-copy")
     rig.trim_to(9)
     for arguments in (shlex.split(moved["undo"])[1:], ["group", "reset", rig.address, rig.places[2], "--yes"]):
         ran = cli.run(*arguments)
@@ -283,7 +283,9 @@ def logins_work_and_stay_secret(cli: Cli, server: Pulsar, client: Client) -> Non
     seen = run_json(cli, "group", "describe", trusting, "--profile", "app")
     assert "retention" in seen["unseen"][0]["error"] and not seen["errors"], seen
     moved = run_json(cli, "group", "reset", trusting, "latest", "--profile", "app", "--yes", "--accept=keeper")
-    undone = run_printed(cli, moved["undo"])
+    # This role cannot read the TTL, so only the user can know that the entries stay.
+    assert "--accept unchecked-rewind" in cli.run(*shlex.split(moved["undo"])[1:]).err
+    undone = run_printed(cli, moved["undo"] + " --accept unchecked-rewind")
     assert moved["readers"][0]["keeper"] and moved["readers"][0]["undo"] == "partial", moved
     rig.judge()
     stored = b"".join(path.read_bytes() for path in profiles.parent.rglob("*") if path.is_file() and path != profiles)
@@ -307,7 +309,7 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
 
     def move(*arguments: str) -> tuple[Any, int]:
         """Checks the plan's numbers against the backlog. Returns the document, and how many entries come again."""
-        backlog, ran = rig.backlog(), cli.run(*arguments, "--accept=keeper", "--format", "json")
+        backlog, ran = rig.backlog(), cli.run(*arguments, "--format", "json")
         document = json.loads(ran.out or "null")
         # Entries that the consumer has processed since a move without a keeper may be gone.
         assert ran.code == 0 or (not Suite(cli, rig).keepers() and re.search("cannot go back|use earliest", ran.err)), ran
@@ -326,7 +328,7 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
     for round_number in range(ROUNDS):
         write(7)
         read(holes=dice.sample(rig.check.written, dice.randint(0, min(2, len(rig.check.written)))))
-        moved, again = move("group", "reset", rig.address, dice.choice(["earliest", "latest", "+1", "+5", "-1", "-3"]), "--yes")
+        moved, again = move("group", "reset", rig.address, dice.choice(["earliest", "latest", "+1", "+5", "-1", "-3"]), "--yes", "--accept=keeper")
         write(3)
         read(holes=[])
         unload_sometimes()
@@ -334,7 +336,7 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
         undone, undone_again = move(*shlex.split(moved["undo"])[1:]) if moved["undo"] else (None, 0)
         replays += again + undone_again
         if undone and (keeper := undone["readers"][0]["keeper"]):
-            run_printed(cli, keeper["release"])
+            run_printed(cli, keeper["release"] + " --yes --accept last-copy")
         assert not Suite(cli, rig).keepers()
         if round_number == 0 and seed % SEEDS_PER_RESTART == SEEDS_PER_RESTART - 1:
             server.restart(signal.SIGTERM)

@@ -100,6 +100,68 @@ def test_an_undo_fails_if_a_ttl_has_removed_its_messages(cli: Cli, js: Client) -
     assert billing.consume(2) == [1, 11]
 
 
+@pytest.mark.parametrize("config", [{"retention": "interest"}, {"max_msgs_per_subject": 1}])
+def test_a_rewind_over_gaps_needs_consent(cli: Cli, js: Client, config: dict[str, object]) -> None:
+    js.stream("ORDERS", **config)
+    billing, audit = Consumer(js, "ORDERS"), Consumer(js, "ORDERS", "audit", filter_subject="ORDERS.a")
+    for subject in "abbc":
+        assert audit.publish(1, subject) == billing.consume(1)
+    wait_until(lambda: billing.state().get("num_deleted"), "the stream has no gap")
+    assert_needs(change(cli, "reset", billing.address, "1", "--accept=keeper"), "unchecked-rewind")
+    change(cli, "reset", billing.address, "1", "--accept=keeper,unchecked-rewind").ok()
+    assert billing.consume(1) == [1]
+
+
+def test_a_reset_to_the_snapshot_of_a_skip_is_checked_like_its_undo(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing = Consumer(js, "ORDERS", filter_subject="ORDERS.b")
+    Consumer(js, "ORDERS", "audit", filter_subject="ORDERS.a").publish(1, "a")
+    [bad] = billing.publish(1, "b")
+    skipped = change(cli, "skip", billing.address, "--offset", str(bad), "--format", "json").json()
+    js.answers("STREAM.MSG.DELETE.ORDERS", {"seq": bad})
+    back = ("reset", billing.address, f"snapshot:{skipped['snapshot']}", "--accept=keeper")
+    refused = change(cli, *back)
+    assert refused.code == 1 and "nats pub" in refused.err, refused
+    [records] = pathlib.Path(cli.folder.name).rglob("*.records")
+    records.unlink()
+    assert_needs(change(cli, *back), "unchecked-rewind")
+
+
+def test_the_printed_release_asks_and_a_failed_undo_releases_nothing(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing = Consumer(js, "ORDERS")
+    billing.publish(3)
+    moved = change(cli, "reset", billing.address, "latest", "--accept=keeper", "--format", "json").json()
+    release = shlex.split(moved["readers"][0]["keeper"]["release"])[1:]
+    assert cli.run(*release).code != 0
+    assert_needs(cli.run(*release, "--yes"), "last-copy")
+
+    js.api("STREAM.PURGE.ORDERS")
+    failed = cli.run(*shlex.split(moved["undo"])[1:])
+    assert failed.code == 1 and "cannot go back" in failed.err, failed
+    assert "milepost_undo_" in cli.run("group", "list", billing.parent).out
+
+
+def test_the_undo_of_a_move_forward_accepts_no_keeper(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    consumers = [Consumer(js, "ORDERS", name) for name in ("audit", "billing")]
+    unread = consumers[0].publish(2)
+    reset = ("reset", consumers[0].parent, "latest", "--all-groups", "--accept=keeper", "--format", "json")
+    undo = change(cli, *reset).json()["undo"]
+    assert "--accept" not in undo
+    cli.run(*shlex.split(undo)[1:]).ok()
+    assert [consumer.consume(2) for consumer in consumers] == [unread] * 2
+
+
+def test_the_operations_of_an_earlier_release_show_no_password(cli: Cli, tmp_path: pathlib.Path) -> None:
+    url, address, name = "mongodb://app:hunter2@db", "connect+http://127.0.0.1:1/shop", "reset-shop-20260131T120000000Z"
+    subject = {"name": address, "address": address, "state": "done", "lanes": [{"lane": url, "from": url, "to": url}]}
+    operation = {"id": name, "time_ms": 1769860800000, "kind": "reset", "state": "done", "subjects": [subject]}
+    (tmp_path / f"{name}.operation").write_text(json.dumps({"version": 2, "operation": operation}))
+    shown = cli.run("group", "operations", "--snapshots", str(tmp_path), "--format", "json").ok()
+    assert "hunter2" not in shown and shown.count("mongodb://app:***@db") == 3, shown
+
+
 def test_a_rewind_by_time_that_skips_needs_consent(cli: Cli, js: Client) -> None:
     js.stream("ORDERS")
     billing = Consumer(js, "ORDERS")
@@ -200,6 +262,27 @@ def test_an_undo_needs_consent_if_it_cannot_see_the_subscription(cli: Cli, datab
     assert_needs(change(cli, "undo", address), "unchecked-rewind")
     change(cli, "undo", address, "--accept=unchecked-rewind").ok()
     assert copy.catch_up() == [2, 3, 4]
+
+
+@needs_postgres
+@pytest.mark.parametrize("source", ["host=localhost port={port} password='a host=x' user=milepost", "postgres://milepost:secret@127.0.0.1:{port}/postgres"])
+def test_an_undo_trusts_only_a_subscription_that_connects_to_its_server(cli: Cli, database: Postgres, source: str) -> None:
+    copy = Subscription(database.start())
+
+    def connect_to(port: int) -> None:
+        database.sql(f"alter subscription copy connection $${source.format(port=port)}$$", database="copy")
+
+    copy.insert(1)
+    change(cli, "reset", copy.address, "latest", "--accept=keeper").ok()
+    copy.catch_up()
+    # The subscription is disabled, so nothing connects to this port.
+    connect_to(1)
+    refused = change(cli, "undo", copy.address)
+    assert_needs(refused, "unchecked-rewind")
+    assert "pg_replication_origin_advance('pg_' || oid" not in refused.err, refused
+    assert "has run since the move" in change(cli, "undo", f"{copy.address}?alias=localhost:1").err
+    connect_to(database.port)
+    assert "has run since the move" in change(cli, "undo", copy.address).err
 
 
 @needs_postgres

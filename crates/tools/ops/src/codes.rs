@@ -2,8 +2,8 @@
 //!
 //! A code needs consent if the change itself causes a loss that its arguments do not name, will be
 //! overwritten, or has a selection that looks mistaken. So does a keeper, and a rewind that may bring nothing
-//! back. A danger that the change does not create, anything else that could not be checked, and whatever arises
-//! after the write are notes.
+//! back. A danger that the change does not create, anything else that could not be checked, and whatever
+//! arises after the write are notes.
 
 use std::str::FromStr;
 

@@ -184,6 +184,8 @@ pub struct Plan {
     pub recreates: Option<String>,
     /// Whether the undo must delete the reader and create it again, although the move itself need not.
     pub undo_recreates: bool,
+    /// Whether the undo needs a keeper that the move does not make, as when it goes forward again.
+    pub undo_needs_keeper: bool,
     /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the
     /// saved position.
     pub restores_all: bool,
@@ -220,6 +222,7 @@ impl Plan {
             keeper_stays: None,
             recreates: None,
             undo_recreates: false,
+            undo_needs_keeper: false,
             restores_all: false,
             unrestored: Vec::new(),
             hazards: Vec::new(),
@@ -281,8 +284,8 @@ impl Plan {
         Self { undo: Undo::Impossible("--no-snapshot saves nothing for it".to_owned()), keeper: None, ..self }
     }
 
-    /// Returns a problem if the move does not bring all its records back: the system has deleted some of them,
-    /// or a restore stops short of a saved position.
+    /// Returns a problem if the move does not bring all its records back: the system has deleted some of
+    /// them, or a restore stops short of a saved position.
     #[must_use]
     pub fn shortfall(&self, target: &Target) -> Option<Problem> {
         if let [first, others @ ..] = &self.unrestored[..] {

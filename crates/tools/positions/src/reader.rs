@@ -60,8 +60,8 @@ impl Listing {
         for reader in &mut masked.readers {
             let mut names = BTreeSet::new();
             for lane in &mut reader.lanes {
-                // After a change of the password, two lanes differ only in that. Their names must stay unique,
-                // so the later lane gets a longer mask.
+                // After a change of the password, two lanes differ only in that. Their names must stay
+                // unique, so the later lane gets a longer mask.
                 let mut mask = MASK.to_owned();
                 let mut name = mask_with(&lane.name, &mask);
                 while name != lane.name && names.contains(&name) {

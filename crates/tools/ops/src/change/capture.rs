@@ -38,7 +38,8 @@ pub(super) fn capture(
     Ok(Capture {
         snapshot: whole,
         targets: Vec::new(),
-        restore_flags: session.cluster_flags(),
+        undo_flags: session.cluster_flags(),
+        finish_flags: session.cluster_flags(),
         can_be_undone: true,
     })
 }

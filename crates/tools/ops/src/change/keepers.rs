@@ -22,10 +22,9 @@ pub(super) fn command(address: &Address, pipeline: &Pipeline) -> String {
     )
 }
 
-/// The command that releases the keeper of a move whose undo the user gives up, and with it the passed records.
-pub(super) fn command_to_give_up(address: &Address, pipeline: &Pipeline) -> String {
-    let flags = format!("{} --accept {} --yes", pipeline.login_flags(), Code::LastCopy.name());
-    quote::command("group delete", [address.to_string().as_str()], &flags)
+/// The command that releases a keeper which may have the last copy of records. It asks before it deletes.
+pub(super) fn command_that_asks(address: &Address, pipeline: &Pipeline) -> String {
+    quote::command("group delete", [address.to_string().as_str()], &pipeline.login_flags())
 }
 
 /// Reads the log of operations from the oldest of these keepers on.
@@ -36,7 +35,8 @@ pub(super) fn read_log<'a>(session: &Session, keepers: impl Iterator<Item = &'a 
     }
 }
 
-/// Finds the move that has made a keeper. Its name has the time of the operation, and the index of the reader.
+/// Finds the move that has made a keeper. Its name has the time of the operation, and the index of the
+/// reader.
 pub(super) fn find_move<'a>(log: &'a Log, keeper: &str) -> Option<(&'a Operation, &'a Subject)> {
     let (time, index) = keeper::time_and_index(keeper)?;
     let operation = log.operations.iter().find(|operation| operation.time_ms == time.0)?;

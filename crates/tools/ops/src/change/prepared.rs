@@ -495,7 +495,7 @@ impl Prepared {
     /// Saves the positions before the change, and the targets if there are any. The report gets the commands
     /// that restore them.
     fn save_snapshot(&self, capture: Capture, report: &mut Report) -> Result<(), Error> {
-        let Capture { snapshot, targets, restore_flags, can_be_undone } = capture;
+        let Capture { snapshot, targets, undo_flags, finish_flags, can_be_undone } = capture;
         let id = &snapshot.header.name;
         let has_targets = !targets.is_empty();
 
@@ -510,12 +510,14 @@ impl Prepared {
         let has_group =
             self.subjects().iter().any(|subject| subject.cluster_id.is_some() || subject.address.is_none());
         let live = if self.options.live.is_some() && has_group { " --live" } else { "" };
-        let flags = format!("{}{restore_flags}{live} --yes", self.session.snapshots_flag());
-        let restore_command = |name: &str| quote::command("group snapshot restore", [name], &flags);
+        let restore_command = |name: &str, flags: &str| {
+            let flags = format!("{}{flags}{live} --yes", self.session.snapshots_flag());
+            quote::command("group snapshot restore", [name], &flags)
+        };
 
         report.snapshot = Some(id.clone());
-        report.undo = can_be_undone.then(|| restore_command(id));
-        report.finish = has_targets.then(|| restore_command(&targets_name(id)));
+        report.undo = can_be_undone.then(|| restore_command(id, &undo_flags));
+        report.finish = has_targets.then(|| restore_command(&targets_name(id), &finish_flags));
         Ok(())
     }
 

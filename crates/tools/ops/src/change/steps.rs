@@ -117,9 +117,10 @@ pub(super) struct Capture {
     pub(super) snapshot: Snapshot,
     /// The planned positions, so that a restore can finish a move that was killed. Empty if it needs none.
     pub(super) targets: Vec<Saved>,
-    /// The flags that a command needs to restore the snapshot or the targets, except for the flag of the
-    /// folder.
-    pub(super) restore_flags: String,
+    /// The flags that a command needs to restore the snapshot, except for the flag of the folder.
+    pub(super) undo_flags: String,
+    /// The flags that a command needs to restore the targets, except for the flag of the folder.
+    pub(super) finish_flags: String,
     pub(super) can_be_undone: bool,
 }
 

@@ -296,6 +296,16 @@ fn an_undo_that_is_repeated_after_a_fault_never_skips_again() {
 }
 
 #[test]
+fn only_the_command_that_finishes_a_move_repeats_its_codes() {
+    let mut bench = Bench::new();
+    bench.options.accepted.push(Code::OtherSource);
+    // The call with the index 10 is the write of the second reader.
+    let report = bench.run_with(reset(&["a", "b"], 50), (10, Fault::Refusal)).unwrap().unwrap().report;
+    assert!(report.finish.unwrap().ends_with(" --accept keeper,other-source --yes"));
+    assert!(!report.undo.unwrap().contains("--accept"));
+}
+
+#[test]
 fn a_position_that_moves_after_the_plan_refuses_it() {
     for is_unattended in [false, true] {
         let bench = Bench::new();

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 
 use milepost_kafka_admin::snapshot::{Store, StoreError, automatic_time};
 use milepost_model::Timestamp;
-use milepost_positions::Address;
+use milepost_positions::{Address, mask_passwords};
 use serde::{Deserialize, Serialize};
 
 use crate::addresses::{self, is_address, is_kafka};
@@ -199,5 +199,16 @@ fn load(store: &Store, id: &str) -> Result<Operation, StoreError> {
             version => Err(format!("the file has version {version}; use a newer milepost").into()),
         }
     };
-    read().map_err(|why| StoreError::Unreadable { path: path.clone(), why: why.to_string() })
+    let mut operation =
+        read().map_err(|why| StoreError::Unreadable { path: path.clone(), why: why.to_string() })?;
+
+    // Release 0.1.7 has logged the lanes and positions of readers with their passwords.
+    for subject in operation.subjects.iter_mut().filter(|subject| subject.address.is_some()) {
+        for change in &mut subject.lanes {
+            change.lane = mask_passwords(&change.lane);
+            change.from = change.from.as_deref().map(mask_passwords);
+            change.to = change.to.as_deref().map(mask_passwords);
+        }
+    }
+    Ok(operation)
 }

@@ -62,7 +62,12 @@ impl Lanes<'_> {
 
 /// Whether a `--lane` names a lane, wholly or as the output shows it.
 fn is_named(lane: &str, name: &str) -> bool {
-    lane == name || mask_passwords(lane) == name
+    if lane == name {
+        return true;
+    }
+    // A listing lengthens the mask to tell lanes apart, so any number of stars stands for a password.
+    let masked = mask_passwords(lane);
+    mask_passwords(name) == masked && name.replace('*', "") == masked.replace('*', "")
 }
 
 /// Whether a `--topic` chooses a lane. The lane may be a whole topic or stream, or one of its partitions.
@@ -77,4 +82,21 @@ fn is_in_topic(lane: &str, filter: &TopicFilter) -> bool {
         partition_of(&format!("{topic}:{index}"))
     };
     partition_of(lane).or_else(pulsar_partition).is_some_and(|partition| filter.takes(&partition))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mask_of_any_length_names_a_lane_and_another_password_does_not() {
+        let check = |name: &str, lanes: &[&str]| {
+            let chosen = Lanes { names: &[name.to_owned()], topics: &[] };
+            chosen.check_used(lanes).map_err(|error| error.to_string())
+        };
+        let lanes = ["x://u:new@db", "x://u:old@db"];
+        assert_eq!(check("x://u:****@db", &lanes[..1]), Ok(()));
+        assert!(check("x://u:****@db", &lanes).unwrap_err().contains("differ only in a password"));
+        assert!(check("x://u:old@db", &lanes[..1]).unwrap_err().contains("selects no lane"));
+    }
 }

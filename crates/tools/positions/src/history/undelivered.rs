@@ -94,8 +94,8 @@ impl Undelivered {
             return undelivered;
         }
 
-        // A move of a reader with few deliveries can leave the count as high as it was. But the records that a
-        // move has passed still exist.
+        // A move of a reader with few deliveries can leave the count as high as it was. But the records that
+        // a move has passed still exist.
         undelivered.min(now.deleted_until.saturating_sub(self.counted_until))
     }
 }

@@ -290,8 +290,8 @@ pub(super) fn limit(plan: &mut Plan, slot: Option<&SlotRange>, is_saved: bool) -
     Ok(())
 }
 
-/// Checks one step against the slot, sets its effect if that is known, and adds to the `hazards`. Returns a note
-/// for the plan, or why the step is refused.
+/// Checks one step against the slot, sets its effect if that is known, and adds to the `hazards`. Returns a
+/// note for the plan, or why the step is refused.
 fn limit_step(
     step: &mut Step,
     slot: Option<&SlotRange>,

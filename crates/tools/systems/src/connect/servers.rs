@@ -1,13 +1,11 @@
 //! Whether a Debezium connector reads from a PostgreSQL server that the user has named.
 
-use std::net::IpAddr;
-
 use milepost_positions::{Address, Listing};
 
 use super::debezium::Source;
+use crate::postgres::hosts::{LOCALHOST, normalize_host};
 use crate::postgres::{self, ServerFacts};
 
-const LOCALHOST: &str = "localhost";
 const POSTGRES_PORT: u16 = 5432;
 
 /// Whether the connector certainly reads from the server of the listing `slots`.
@@ -34,16 +32,6 @@ pub(super) fn is_same_server(connector: &Address, source: &Source, slots: &Listi
 
     let Some(server) = slots.native.get::<ServerFacts>() else { return false };
     normalize_host(&server.host) == host && server.port == port
-}
-
-/// Returns one spelling for all the ways to write a host. Each loopback address becomes `localhost`.
-pub(super) fn normalize_host(host: &str) -> String {
-    let host = host.trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
-    match host.parse::<IpAddr>() {
-        Ok(address) if address.is_loopback() => LOCALHOST.to_owned(),
-        Ok(address) => address.to_string(),
-        Err(_) => host,
-    }
 }
 
 /// Returns the hosts of an address, with PostgreSQL's port where they have none.

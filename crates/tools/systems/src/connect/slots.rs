@@ -13,7 +13,8 @@ use super::SYSTEM;
 use super::connectors::Facts;
 use super::debezium::{Lsns, Source};
 use super::offsets::parse_json;
-use super::servers::{if_same_server, is_same_server, normalize_host};
+use super::servers::{if_same_server, is_same_server};
+use crate::postgres::hosts::normalize_host;
 use crate::postgres::own_positions::OwnPosition;
 use crate::postgres::{self, Lsn, ServerFacts, Slot};
 

@@ -34,6 +34,8 @@ struct Destination {
     distance: Option<Measure>,
     note: Option<String>,
     gap: Option<Gap>,
+    /// Whether the shard has no lease, and may have records before the position.
+    passes_unleased_records: bool,
 }
 
 /// What Kinesis has deleted after a saved position.
@@ -47,7 +49,7 @@ enum Gap {
 
 impl Destination {
     const fn new(position: Position) -> Self {
-        Self { position, distance: None, note: None, gap: None }
+        Self { position, distance: None, note: None, gap: None, passes_unleased_records: false }
     }
 }
 
@@ -111,8 +113,8 @@ impl<'a> Planner<'a> {
     /// Returns why a lane is left out of the move, or `None` if it moves. It fails if the lane's stream is
     /// unknown.
     fn reason_to_stay(&self, lane: &LaneState) -> Result<Option<&'static str>, Problem> {
-        // KCL starts a child at its oldest record when it finishes the parent. Any other shard without a lease
-        // would begin at the application's initial position, so the move creates its lease.
+        // KCL starts a child at its oldest record when it finishes the parent. Any other shard without a
+        // lease would begin at the application's initial position, so the move creates its lease.
         if lane.lease.is_none() && self.has_unfinished_parent(lane) {
             return Ok(Some("it has no lease yet; KCL creates one when it has finished the shard's parents"));
         }
@@ -171,10 +173,13 @@ impl<'a> Planner<'a> {
     fn add_step(&self, plan: &mut Plan, lane: &LaneState, destination: Destination) {
         let mut step = Step::new(&lane.name, lane.position(), destination.position, destination.distance);
         if step.effect != Effect::Nothing {
-            // `LATEST` skips all that has arrived when the application starts, so every other start is earlier.
+            // `LATEST` skips all that has arrived when the application starts, so every other start is
+            // earlier.
             if matches!(step.from, Position::Policy(Start::Latest, _)) {
                 step.effect = Effect::Replays(None);
-            } else if matches!(step.to, Position::Policy(Start::Latest, _)) {
+            } else if matches!(step.to, Position::Policy(Start::Latest, _))
+                || destination.passes_unleased_records
+            {
                 step.effect = Effect::Skips(None);
             }
 
@@ -309,15 +314,7 @@ impl<'a> Planner<'a> {
         match target {
             Target::Earliest => Ok(Destination::new(checkpoint::trim_horizon())),
             Target::Latest => self.destination_at_end(lane, &mut search),
-            Target::Since(time) => {
-                // Kinesis refuses a time in its future, and no record can have arrived since then.
-                if *time < self.now
-                    && let Some(record) = search.record_since(*time)?
-                {
-                    return Ok(self.destination_before(lane, &record.start(), record.arrival));
-                }
-                self.destination_at_end(lane, &mut search)
-            }
+            Target::Since(time) => self.destination_at_time(lane, *time, &mut search),
             Target::Place(text) => {
                 let boundary = Boundary::before(text).ok_or_else(|| invalid_place(text))?;
                 let arrival = find_typed_message(&boundary, text, &mut search)?;
@@ -408,6 +405,35 @@ impl<'a> Planner<'a> {
         Ok(Destination::new(position))
     }
 
+    /// Returns the destination before the first record of this time or later.
+    fn destination_at_time(
+        &self,
+        lane: &'a LaneState,
+        time: Timestamp,
+        search: &mut Search<'_>,
+    ) -> Result<Destination, Problem> {
+        // Kinesis refuses a time in its future, and no record can have arrived since then.
+        let record = if time < self.now { search.record_since(time)? } else { None };
+        let mut destination = match record {
+            Some(record) => self.destination_before(lane, &record.start(), record.arrival),
+            None => self.destination_at_end(lane, search)?,
+        };
+
+        // The application has read nothing in a shard without a lease, so it skips all older records.
+        if *lane.position() == Position::Never {
+            let mut from_start = self.new_search(lane, &lane.shard_id);
+            destination.passes_unleased_records = match probe(&mut from_start.cursor, None, None)?.next {
+                Next::Message(_, arrival) => arrival < time,
+                Next::Nothing => false,
+                Next::NotReached(_) => true,
+                Next::Refused(reason) => {
+                    return Err(Problem::other(format!("Kinesis refuses the start of the shard: {reason}")));
+                }
+            };
+        }
+        Ok(destination)
+    }
+
     /// Returns the destination `count` messages after the checkpoint, or before it if `count` is negative.
     fn shifted_destination(
         &self,
@@ -443,7 +469,8 @@ impl<'a> Planner<'a> {
         Ok(destination)
     }
 
-    /// Returns the destination at a saved position, and says if KCL may not go on exactly where it would have.
+    /// Returns the destination at a saved position, and says if KCL may not go on exactly where it would
+    /// have.
     fn saved_destination(
         &self,
         lane: &LaneState,

@@ -239,7 +239,8 @@ fn update(service: &dyn Service, table: &str, request: &Value, written: &Lease) 
         return Err(failure.problem);
     }
 
-    // The lease has changed. That may be the work of an earlier attempt of this request, whose answer was lost.
+    // The lease has changed. That may be the work of an earlier attempt of this request, whose answer was
+    // lost.
     if read_leases(service, table)?.contains(written) {
         return Ok(());
     }

@@ -2,7 +2,8 @@
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Address, Effect, Measure, Plan, Position, Problem, Reader, Saved, Target, Unit, keeper,
+    Address, Effect, Hazard, HazardKind, Measure, Plan, Position, Problem, Reader, Saved, Target, Unit,
+    keeper,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -58,6 +59,8 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
         let facts = reader.native.get::<Facts>();
         let is_keeper_gone = keepers::plan_saved(api, &stream_info, facts.as_ref(), saved, &mut plan)?;
         check_gaps(&mut plan, &stream_info, saved, is_keeper_gone);
+    } else {
+        warn_of_gaps(&mut plan, &stream_info);
     }
     if plan.keeper.is_some() || plan.recreates.is_some() {
         keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;
@@ -145,8 +148,8 @@ fn raise_to_oldest(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
     next.max(log.start())
 }
 
-/// Fails a restore after whose position messages may be missing. The stream counts its gaps, but does not tell
-/// where they are.
+/// Fails a restore after whose position messages may be missing. The stream counts its gaps, but does not
+/// tell where they are.
 fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
     let log = Log::new(stream, &Delivery::default());
     let mut causes = limits::gap_settings(&stream.config);
@@ -154,8 +157,8 @@ fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: b
     if is_keeper_gone {
         causes.push("the end of the keeper".to_owned());
     }
-    // Without any keeper, it deletes each message that the consumer has acknowledged since. The undo of a skip
-    // is meant to bring back only one message, which the caller looks up.
+    // Without any keeper, it deletes each message that the consumer has acknowledged since. The undo of a
+    // skip is meant to bring back only one message, which the caller looks up.
     if log.retention == Retention::Interest && saved.keeper.is_none() && !saved.is_before_skip {
         causes.push("the retention interest".to_owned());
     }
@@ -187,6 +190,26 @@ fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: b
         "{cause} has removed messages from the middle of the stream, so the consumer cannot go back to all, and may miss {} from {to} on",
         Measure::at_most(missed_max, Unit::Messages)
     ));
+}
+
+/// Asks for consent to a rewind on a stream with gaps. The gaps may lie elsewhere, or be intended, as in a
+/// key-value bucket. Only a snapshot could tell new gaps from old ones.
+fn warn_of_gaps(plan: &mut Plan, stream: &Stream) {
+    let Some(step) = plan.changes().next() else { return };
+    let Some(from) = sequence_after(&step.from) else { return };
+    let Some(to) = sequence_after(&step.to) else { return };
+
+    let gaps = Log::new(stream, &Delivery::default()).gaps();
+    let missed_max = gaps.min(from.saturating_sub(to));
+    if missed_max == 0 {
+        return;
+    }
+    let message = format!(
+        "the stream has gaps where it has deleted messages, so the consumer may miss {} from {to} on",
+        Measure::at_most(missed_max, Unit::Messages)
+    );
+    let advice = "go on only if the remaining messages are enough";
+    plan.hazards.push(Hazard::new(HazardKind::UncheckedRewind, message, advice));
 }
 
 /// Returns the sequence of the next message that a target means.

@@ -143,6 +143,7 @@ impl Move<'_> {
 
     /// Adds a keeper to a move on an interest stream, if the stream could delete messages after it.
     fn add_keeper(&self, plan: &mut Plan) {
+        plan.undo_needs_keeper = self.to < self.from;
         plan.reader_needs_keeper = keepers::leaves_messages_unheld(self.log, plan);
         if plan.reader_needs_keeper {
             plan.notes.push(keepers::describe_unheld(self.from));

@@ -64,6 +64,9 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, offset: Option<&str>) -> Resu
         plan_termination(&in_place, seq, method)
     };
 
+    // The undo moves the consumer back, and an interest stream then no longer holds its messages by itself.
+    plan.undo_needs_keeper = log.retention == Retention::Interest;
+
     let stream_info = api.stream(stream)?;
     if plan.recreates.is_some() {
         keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;

@@ -1,6 +1,7 @@
 //! The logical replication slots of PostgreSQL. A slot is a reader with one lane, the WAL.
 
 mod counts;
+pub(crate) mod hosts;
 mod lsn;
 pub(crate) mod missed_rows;
 mod options;
@@ -146,7 +147,8 @@ impl Adapter for Postgres {
         }
         self.has_promised_options = look.replication_refusal.is_none();
 
-        // Only a restore with a usable keeper can bring changes back, and only its plan has a keeper that stays.
+        // Only a restore with a usable keeper can bring changes back, and only its plan has a keeper that
+        // stays.
         let restored = match target {
             Target::Saved(saved) if plan.keeper_stays.is_some() => Some(saved),
             _ => None,
@@ -154,15 +156,7 @@ impl Adapter for Postgres {
         let slots = if restored.is_some() { self.list_with_subscriptions(look)? } else { self.list(&look)? };
 
         #[cfg(feature = "connect")]
-        let has_connector = {
-            use crate::connect::related::{OffsetUndo, has_certain_connector, with_connectors};
-
-            self.offset_undo = OffsetUndo::plan(&mut plan, &self.context, &reader.address, &slots)?;
-            if self.offset_undo.is_none() {
-                plan = with_connectors(plan, &self.context, &reader.address, &slots);
-            }
-            restored.is_some() && has_certain_connector(&self.context, &reader.address, &slots)
-        };
+        let has_connector = self.plan_connectors(&mut plan, &reader.address, &slots)?;
         #[cfg(not(feature = "connect"))]
         let has_connector = false;
 
@@ -173,6 +167,7 @@ impl Adapter for Postgres {
             undo::check_reader(&mut plan, reader, saved, &slots, &self.context);
         }
 
+        plan.undo_needs_keeper = matches!(way, Way::FromKeeper(_));
         self.way = Some(way);
         Ok(plan)
     }
@@ -225,6 +220,29 @@ impl Adapter for Postgres {
 }
 
 impl Postgres {
+    /// Adds the related connectors to the plan for a slot. Returns whether a connector certainly reads the
+    /// slot.
+    #[cfg(feature = "connect")]
+    fn plan_connectors(&mut self, plan: &mut Plan, slot: &Address, slots: &Listing) -> Result<bool, Problem> {
+        use crate::connect::related::{Connectors, OffsetUndo};
+
+        // A restore may have to move a connector's offset even if the slot is back already.
+        self.offset_undo = None;
+        if plan.is_noop() && plan.keeper_stays.is_none() {
+            return Ok(false);
+        }
+
+        let context = &self.context;
+        let connectors = Connectors::read(context);
+        self.offset_undo = OffsetUndo::plan(plan, &connectors, context, slot, slots)?;
+        if self.offset_undo.is_none() && !plan.is_noop() {
+            let notes = connectors.notes_on_users(plan, context, slot, slots);
+            plan.notes.extend(notes);
+        }
+        plan.notes.extend(connectors.notes_on_unseen());
+        Ok(connectors.has_certain_user(context, slot, slots))
+    }
+
     /// Lists the slots of the whole database, because the slot itself may not exist before an undo.
     fn list(&self, look: &Look) -> Result<Listing, Problem> {
         slots::listing(&self.address.with_path(self.address.part(0)), look)

@@ -6,13 +6,12 @@
 //! reader still asks for the rows after 4. Its first confirmation moves the slot past 2 and 3 again, and then
 //! only the keeper has them.
 
-use std::collections::BTreeMap;
-
 use milepost_positions::rules::{Alarm, Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
 use milepost_positions::{Address, Listing, Reader, keeper};
 
+use super::publishers::subscriptions_to;
 use super::subscriptions::WITHOUT_SPREADING;
-use super::{Lsn, SYSTEM, ServerFacts, Slot};
+use super::{Lsn, Slot};
 
 /// The note beside changes that are decoded from the slot's position, which can be behind the reader's own.
 pub(super) const MAY_BE_APPLIED: &str =
@@ -49,20 +48,13 @@ pub(super) fn set_origin_statement(subscription: &str, to: Lsn) -> String {
 
 /// Returns the own positions of the readers of these slots, as far as the listings of the command show them.
 pub(super) fn own_positions(slots: &Listing, survey: &Survey<'_>) -> Vec<OwnPosition> {
-    // Two addresses may show the same server, whose subscriptions must count only once.
-    let mut by_server = BTreeMap::new();
-    for listing in survey.listings_in(SYSTEM.name) {
-        if let Some(facts) = listing.native.get::<ServerFacts>() {
-            by_server.insert((facts.host, facts.port), facts.server.statistics.subscriptions);
-        }
-    }
-    let subscriptions: Vec<_> = by_server.into_values().flatten().collect();
+    let subscriptions = subscriptions_to(slots, survey.listings);
 
     let mut positions = Vec::new();
     for subscription in &subscriptions {
         let Some(lsn) = subscription.origin else { continue };
 
-        // The match is by name, so it says nothing if two subscriptions have slots of the same name.
+        // If two subscriptions name the same slot, it is not known which of them reads it.
         if subscriptions.iter().filter(|other| other.slot == subscription.slot).count() > 1 {
             continue;
         }

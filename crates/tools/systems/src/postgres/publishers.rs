@@ -1,16 +1,17 @@
 //! Finds the publisher of a subscription among the servers of a command.
 //!
-//! A subscription names its publisher only to a superuser, together with the password. So the match is by the
-//! name of the slot.
+//! A subscription names its publisher only to a superuser, together with the password. So the rules match by
+//! the name of the slot. Only advice that changes a subscription's position needs [`subscriptions_to`].
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use milepost_positions::Listing;
 
+use super::hosts::{self, LOCALHOST, normalize_host};
 use super::replication::primary_facts;
 use super::slots::{SlotSummary, Subscription};
-use super::{SYSTEM, ServerFacts};
+use super::{ALIAS, SYSTEM, ServerFacts};
 
 /// The primaries of one look by host and port, with all that their addresses have shown.
 pub(super) struct Primaries(BTreeMap<(String, u16), ServerFacts>);
@@ -62,6 +63,35 @@ impl Primaries {
         self.subscription_of(subscription.slot.as_ref()?)?;
         only(self.slots_for(subscriber, subscription))
     }
+}
+
+/// Returns the subscriptions in these listings that certainly connect to the server of `slots`. The name of a
+/// slot does not show that, because each server of a cascade can have a slot of the same name.
+pub(super) fn subscriptions_to(slots: &Listing, listings: &[Listing]) -> Vec<Subscription> {
+    let Some(publisher) = slots.native.get::<ServerFacts>() else { return Vec::new() };
+
+    let mut aliases = Vec::new();
+    for listing in listings.iter().filter(|listing| listing.system == SYSTEM.name) {
+        if let Some(list) = listing.address.option(ALIAS)
+            && listing.native.get::<ServerFacts>().is_some_and(|facts| is_same_server(&facts, &publisher))
+        {
+            aliases.extend(hosts::in_list(list));
+        }
+    }
+
+    let mut subscriptions = Vec::new();
+    for subscriber in Primaries::new(listings).0.into_values() {
+        for subscription in subscriber.server.statistics.subscriptions {
+            let Some(named @ (host, port)) = &subscription.publisher else { continue };
+            // The localhost of a subscription is the subscriber's own machine.
+            let machine = if host == LOCALHOST { normalize_host(&subscriber.host) } else { host.clone() };
+            let is_as_reached = machine == normalize_host(&publisher.host) && *port == publisher.port;
+            if is_as_reached || aliases.contains(named) {
+                subscriptions.push(subscription);
+            }
+        }
+    }
+    subscriptions
 }
 
 pub(super) fn is_same_server(left: &ServerFacts, right: &ServerFacts) -> bool {

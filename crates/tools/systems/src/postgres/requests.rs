@@ -11,6 +11,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
+use super::hosts;
 use super::slots::{Look, Publication, Server, Statistics, Tables};
 use super::transactions::OpenTransaction;
 use super::{ALIAS, Lsn};
@@ -84,6 +85,18 @@ const ORIGINS: &str =
     "select coalesce(jsonb_agg(jsonb_build_array(d.datname, s.subname, o.remote_lsn)), '[]')::text
   from pg_subscription s join pg_database d on d.oid = s.subdbid
   join pg_replication_origin_status o on o.external_id = 'pg_' || s.oid";
+
+const MAY_READ_PUBLISHERS: &str =
+    "select has_column_privilege('pg_subscription', 'subconninfo', 'select')::text";
+/// Extracts the host and the port from the connection string of each subscription, which is a URI or a list
+/// of keywords. The password never leaves the server.
+const PUBLISHERS: &str = r"select coalesce(jsonb_agg(jsonb_build_array(d.datname, s.subname,
+    coalesce(substring(c.rest from '^postgres(?:ql)?://(?:[^/]*@)?(\[[^]]*\]|[^:/?@]+)'),
+      substring(c.rest from '(?:^|\s)host\s*=\s*''?([^\s'']+)')),
+    coalesce(substring(c.rest from '^postgres(?:ql)?://(?:[^/]*@)?(?:\[[^]]*\]|[^:/?@]+):([^/?]+)'),
+      substring(c.rest from '(?:^|[\s?&])port\s*=\s*''?([^\s''&]+)')))), '[]')::text
+  from pg_subscription s join pg_database d on d.oid = s.subdbid,
+    regexp_replace(s.subconninfo, '(^|\s)\w*password\s*=\s*(''([^''\\]|\\.)*''|(\\.|\S)+)', '', 'g') c(rest)";
 
 /// The most publications of a database whose missing tables are listed.
 const PUBLICATIONS_MAX: usize = 100;
@@ -333,7 +346,26 @@ impl Database {
             // A subscription that has never run has no row, and asks for all changes.
             subscription.origin = row.map_or(Some(Lsn(0)), |(_, _, origin)| *origin);
         }
+        self.add_publishers(&mut statistics)?;
         Ok(statistics)
+    }
+
+    /// Tells each subscription the host and the port that it connects to, if the role may see them.
+    fn add_publishers(&mut self, statistics: &mut Statistics) -> Result<(), Problem> {
+        if !self.query_json::<bool>(MAY_READ_PUBLISHERS, &[])? {
+            return Ok(());
+        }
+
+        let rows: Vec<(String, String, Option<String>, Option<String>)> = self.query_json(PUBLISHERS, &[])?;
+        for subscription in &mut statistics.subscriptions {
+            let row = rows.iter().find(|(database, name, ..)| {
+                *database == subscription.database && *name == subscription.name
+            });
+            if let Some((_, _, Some(host), port)) = row {
+                subscription.publisher = hosts::host_and_port(host, port.as_deref());
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn oldest_transaction(&mut self) -> Result<Option<OpenTransaction>, Problem> {

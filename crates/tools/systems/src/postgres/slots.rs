@@ -126,6 +126,9 @@ pub(super) struct Subscription {
     pub(super) slot: Option<String>,
     /// The subscription's own position, after which it asks for changes. Only a superuser sees it by default.
     pub(super) origin: Option<Lsn>,
+    /// The host and the port that the subscription connects to. Only a superuser sees them by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) publisher: Option<(String, u16)>,
     #[serde(default)]
     pub(super) publications: Vec<String>,
     /// The column `subtwophasestate`, which is `e` once `two_phase` is in effect.

@@ -1,5 +1,5 @@
-//! Checks, with the facts that `doctor` uses, whether the reader of a slot gets the changes that an undo brings
-//! back, and whether it may still need a keeper.
+//! Checks, with the facts that `doctor` uses, whether the reader of a slot gets the changes that an undo
+//! brings back, and whether it may still need a keeper.
 //!
 //! A subscription asks for the changes after its own position. Suppose that a move takes its slot from 100 to
 //! 200. An own position of 120 is harmless: the subscription had applied these changes before the move, and
@@ -7,12 +7,12 @@
 
 use milepost_positions::rules::Survey;
 use milepost_positions::{
-    Address, Effort, Hazard, HazardKind, LastCopy, Listing, Plan, Problem, Reader, Saved, keeper,
+    Effort, Hazard, HazardKind, LastCopy, Listing, Plan, Problem, Reader, Saved, keeper,
 };
 
 use super::own_positions::{may_have_own_position, own_positions, reader_past_keeper};
 use super::slots::LANE;
-use super::{Lsn, SYSTEM};
+use super::{ALIAS, Lsn, SYSTEM};
 use crate::Context;
 
 /// The listing of a slot's database, followed by those of the command's other PostgreSQL servers.
@@ -25,10 +25,13 @@ struct Servers {
 impl Servers {
     fn read(slots: &Listing, context: &Context) -> Self {
         let mut servers = Self { listings: vec![slots.clone()], unseen: slots.unseen.clone() };
-        let is_other_server = |address: &&Address| {
-            SYSTEM.schemes.contains(&address.scheme.as_str()) && address.server() != slots.address.server()
-        };
-        for address in context.related.iter().filter(is_other_server) {
+        for address in
+            context.related.iter().filter(|address| SYSTEM.schemes.contains(&address.scheme.as_str()))
+        {
+            // The profile may have an alias for the slot's server that the slot's own address lacks.
+            if address.server() == slots.address.server() && address.option(ALIAS).is_some() {
+                servers.listings.push(Listing { address: address.clone(), ..slots.clone() });
+            }
             // Each database shows the subscriptions of its whole server.
             if servers.listings.iter().any(|listing| listing.address.server() == address.server()) {
                 continue;
@@ -78,7 +81,8 @@ pub(super) fn check_reader(
         return;
     }
 
-    // A reader stores its own position before it confirms it, so a slot that has not moved since proves nothing.
+    // A reader stores its own position before it confirms it, so a slot that has not moved since proves
+    // nothing.
     if plan.is_noop() {
         return;
     }
@@ -89,7 +93,7 @@ pub(super) fn check_reader(
             "milepost cannot see the own position of the slot's reader{why}; if the reader has run since the move, it skips the restored changes again"
         ),
         format!(
-            "use a profile that also lists the subscriber or the Connect cluster, or in that case set its position to {restored} yourself"
+            "use a profile that also lists the subscriber or the Connect cluster, with ?{ALIAS}= if they know this server by another name, or in that case set its position to {restored} yourself"
         ),
     ));
 }

@@ -71,6 +71,8 @@ pub(super) fn plan(
     }
     keepers::add_keeper(&mut plan, topic);
     keepers::add_undo_limits(&mut plan, topic);
+    let goes_back = plan.changes().any(|step| matches!(step.effect, Effect::Replays(_)));
+    plan.undo_needs_keeper = goes_back && !topic.retains_all();
     add_notes(&mut plan, reader, target, topic);
 
     if let [first, others @ ..] = &lanes_without_older_entry[..] {
@@ -83,12 +85,14 @@ pub(super) fn plan(
     Ok(plan)
 }
 
-pub(super) const fn brings_entries_back(step: &Step) -> bool {
-    matches!(step.effect, Effect::Replays(_) | Effect::Changes)
+/// Whether a step promises entries that the subscription would not get otherwise. A new cursor does so, even
+/// if it passes older entries.
+pub(super) fn brings_entries_back(step: &Step) -> bool {
+    step.from == Position::Never || matches!(step.effect, Effect::Replays(_) | Effect::Changes)
 }
 
-/// Fails a plan that brings back entries which the TTL has passed, because Pulsar skips them again at its next
-/// check. `first_unexpired` has the first younger entry of each lane that the plan takes back.
+/// Fails a plan that brings back entries which the TTL has passed, because Pulsar skips them again at its
+/// next check. `first_unexpired` has the first younger entry of each lane that the plan takes back.
 pub(super) fn check_ttl(
     plan: &mut Plan,
     target: &Target,
@@ -127,15 +131,17 @@ pub(super) fn check_ttl(
 /// Adds to a plan what the TTL, replication and the creation of cursors mean for the move and its undo.
 pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
     // The TTL can take away again the entries that a move brings back.
-    if plan.changes().any(brings_entries_back) {
+    if *target != Target::Latest && plan.changes().any(brings_entries_back) {
         match topic.policies.as_ref().map(|policies| policies.message_ttl_seconds) {
             Ok(Some(seconds)) => plan.notes.push(format!(
                 "messageTTL skips each entry once it is older than {seconds}s, also after this move"
             )),
             Ok(None) => {}
-            Err(_) => plan
-                .notes
-                .push("the topic's policies are unknown, and a TTL can skip old entries again".to_owned()),
+            Err(problem) => plan.hazards.push(Hazard::new(
+                HazardKind::UncheckedRewind,
+                format!("the topic's policies are unknown, and a TTL can skip old entries again: {problem}"),
+                "use a role that may read the policies, or check messageTTL yourself",
+            )),
         }
     }
 
@@ -269,6 +275,11 @@ impl LanePlanner<'_> {
 
     /// Plans a move to the first entry of a time, which has the index `to`.
     fn step_to_time(&mut self, to: u64) -> Step {
+        // The subscription has read nothing in a partition without a cursor, so it skips all older entries.
+        if self.lane.position == Position::Never && to > 0 {
+            return Step { effect: Effect::Skips(Some(entries(to))), ..self.step_to(to) };
+        }
+
         // With acknowledged entries after it, the time is meant as a rewind. A cursor there would drop the
         // open entries before it, such as scheduled ones.
         if let Some(from) = self.position_index()

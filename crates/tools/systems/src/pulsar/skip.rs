@@ -104,8 +104,9 @@ fn parse_offset(text: &str) -> Result<Boundary, Problem> {
     })
 }
 
-/// Refuses a skip that would hit another entry than the user means. Pulsar can skip only `first`, the first open
-/// entry of the lane. If that is `scheduled`, no consumer has failed on it, so it is skipped only by name.
+/// Refuses a skip that would hit another entry than the user means. Pulsar can skip only `first`, the first
+/// open entry of the lane. If that is `scheduled`, no consumer has failed on it, so it is skipped only by
+/// name.
 fn check_choice(
     lane: &str,
     first: Boundary,

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use milepost_model::Timestamp;
 use milepost_positions::rules::{Severity, Survey};
-use milepost_positions::{Activity, Cause, Consent, Effect, Holes, Measure, Saved, Undo, Unit};
+use milepost_positions::{Activity, Cause, Consent, Effect, HazardKind, Holes, Measure, Saved, Undo, Unit};
 use serde_json::{Value, json};
 
 use super::*;
@@ -472,4 +472,26 @@ fn a_time_before_the_oldest_entry_has_a_note() {
     assert!(
         notes(1)[0].starts_with("no entry in o-partition-0 is older than that time") && notes(5).is_empty()
     );
+}
+
+#[test]
+fn a_rewind_needs_consent_if_the_policies_are_unknown() {
+    let server = Server::new();
+    server.set("/o/messageTTL", &[], json!(403));
+    let hazards = server.plan(&Target::Earliest).unwrap().hazards;
+    assert!(matches!(&hazards[..], [hazard] if hazard.kind == HazardKind::UncheckedRewind), "{hazards:?}");
+    assert!(server.plan(&Target::Latest).unwrap().hazards.is_empty());
+}
+
+#[test]
+fn only_the_undo_of_a_rewind_needs_a_new_keeper() {
+    let server = Server::new();
+    assert!(server.plan(&Target::Earliest).unwrap().undo_needs_keeper);
+    assert!(!server.plan(&Target::Latest).unwrap().undo_needs_keeper);
+}
+
+#[test]
+fn a_first_cursor_at_a_time_skips_the_older_entries() {
+    let plan = Server::new().unsubscribe(0).plan(&Target::Since(Timestamp(5))).unwrap();
+    assert_eq!((&plan.steps[0].from, plan.steps[0].effect), (&Position::Never, Effect::Skips(entries(4))));
 }

@@ -76,6 +76,15 @@ fn plan_for_readers(pipeline: &Pipeline, reset: &Reset, options: &Options) -> Re
         return Err(Error::Failed("no reader to move".to_owned()));
     }
 
+    // A reset to the snapshot of a skip is the undo of that skip.
+    if let Ok(Target::Snapshot(name)) = Target::parse(&reset.target, pipeline.session.clock.now()) {
+        for (address, target) in &wanted {
+            if matches!(target, milepost_positions::Target::Saved(saved) if saved.is_before_skip) {
+                super::skip_message::check_undo(pipeline, address, &name)?;
+            }
+        }
+    }
+
     ReaderChange::plan(pipeline, options, wanted, choice)
 }
 

@@ -80,10 +80,12 @@ pub(super) fn check_undo(pipeline: &Pipeline, address: &Address, skip_id: &str) 
     let snapshot = pipeline.session.store()?.path(skip_id)?;
     let records = snapshot.with_extension(RECORDS_EXTENSION);
     let Some(mut message) = read_first_message(&records)? else {
-        pipeline.session.note(&format!(
-            "{} is gone, so milepost cannot check whether the skipped message still exists",
+        let warning = format!(
+            "{address}: {} is gone, so milepost cannot check whether the skipped message still exists",
             records.display()
-        ));
+        );
+        let advice = "check afterwards that the consumer gets the message";
+        pipeline.session.warn(Remark::manual(Code::UncheckedRewind, warning, advice));
         return Ok(());
     };
 
@@ -159,8 +161,8 @@ fn nats_command(address: &Address, message: &Message) -> String {
     words.join(" ")
 }
 
-/// Builds the line of a script that publishes a message to its partition with `pulsar-client`. The arguments of
-/// the script, such as a login, go to that program.
+/// Builds the line of a script that publishes a message to its partition with `pulsar-client`. The arguments
+/// of the script, such as a login, go to that program.
 fn pulsar_command(address: &Address, message: &Message) -> String {
     let scheme = address.scheme.trim_start_matches("pulsar+");
     let mut words = vec![

@@ -13,9 +13,12 @@ mod planning;
 mod reader_move;
 mod warnings;
 
+use std::collections::BTreeSet;
+
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::{
-    Cause, Effect, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper, mask_passwords,
+    Cause, Consent, Effect, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper,
+    mask_passwords,
 };
 
 use crate::change::read_before;
@@ -63,6 +66,50 @@ impl ReaderChange {
         Subject { name: address.clone(), address: Some(address), cluster_id: None, state, lanes }
     }
 
+    /// Returns the flags of the command that undoes the move. They accept no loss, because only the undo's
+    /// own plan can show one.
+    fn undo_flags(&self) -> String {
+        // The undo of a skip may need `--recreate` although the skip did not.
+        let mut consent = self.options.consent;
+        if self.moves.iter().any(|planned| planned.plan.undo_recreates) {
+            consent.recreate = true;
+        }
+
+        let mut codes = BTreeSet::new();
+        if self.moves.iter().any(|planned| planned.plan.undo_needs_keeper) {
+            codes.insert(Code::Keeper);
+        }
+        self.restore_flags(consent, &codes)
+    }
+
+    /// Returns the flags of the command that finishes the move. They repeat all that the user has accepted,
+    /// by a flag or by confirming the plan.
+    fn finish_flags(&self) -> String {
+        let mut codes: BTreeSet<Code> = self.options.accepted.iter().copied().collect();
+        for planned in &self.moves {
+            let remarks = warnings::for_plan(&planned.reader.address, &planned.plan);
+            codes.extend(remarks.iter().filter(|remark| remark.needs_consent()).map(|remark| remark.code));
+        }
+        self.restore_flags(self.options.consent, &codes)
+    }
+
+    /// Returns the flags of a restore that has this consent, and accepts these codes.
+    fn restore_flags(&self, consent: Consent, codes: &BTreeSet<Code>) -> String {
+        let mut flags = self.pipeline.login_flags();
+        if consent.recreate {
+            flags.push_str(" --recreate");
+        }
+        if consent.irreversible {
+            flags.push_str(" --irreversible");
+        }
+        if !codes.is_empty() {
+            let names: Vec<&str> = codes.iter().copied().map(Code::name).collect();
+            flags.push_str(" --accept ");
+            flags.push_str(&names.join(","));
+        }
+        flags
+    }
+
     /// Releases the keepers of restored positions, if the readers are known to hold their data themselves
     /// again.
     fn release_used_keepers(&self, report: &mut Report) {
@@ -100,12 +147,20 @@ impl ReaderChange {
         for problem in harmless {
             report.notes.push(format!("the move has worked, although: {}", mask_passwords(&problem.message)));
         }
-        if missing.is_empty() {
+
+        // A restore that has failed may be tried again, which needs its keeper.
+        let shortfalls = self.shortfalls();
+        if missing.is_empty() && shortfalls.is_empty() {
             self.release_used_keepers(report);
+        } else {
+            for address in self.moves.iter().filter_map(Move::saved_keeper) {
+                let command = keepers::command_that_asks(&address, &self.pipeline);
+                report.keepers.push(format!("the old keeper stays if it exists; to release it: {command}"));
+            }
         }
 
         report.errors.extend(missing.into_iter().map(Error::from));
-        report.errors.extend(self.shortfalls());
+        report.errors.extend(shortfalls);
     }
 
     /// Reports a change that has moved nothing or only a part, with the commands that finish or undo it.
@@ -219,27 +274,13 @@ impl Steps for ReaderChange {
             targets.clear();
         }
 
-        // The commands that undo or finish the move repeat its consents. The undo of a skip may need
-        // `--recreate` although the skip did not.
-        let mut restore_flags = self.pipeline.login_flags();
-        let undo_recreates = self.moves.iter().any(|planned| planned.plan.undo_recreates);
-        if self.options.consent.recreate || undo_recreates {
-            restore_flags.push_str(" --recreate");
-        }
-        if self.options.consent.irreversible {
-            restore_flags.push_str(" --irreversible");
-        }
-        // The command that finishes the move makes keepers too.
-        if !targets.is_empty() && readers.iter().any(|saved| saved.keeper.is_some()) {
-            restore_flags.push_str(" --accept keeper");
-        }
-
         let can_be_undone =
             changed(&mut self.moves).any(|planned| !matches!(planned.plan.undo, Undo::Impossible(_)));
         Ok(Some(Capture {
             snapshot: Snapshot { header, readers, rows: Vec::new() },
             targets,
-            restore_flags,
+            undo_flags: self.undo_flags(),
+            finish_flags: self.finish_flags(),
             can_be_undone,
         }))
     }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use milepost_kafka_admin::counted;
 use milepost_positions::{
     Activity, Adapter, Address, Cause, Effect, Effort, Plan, Position, Problem, Reader, Target, Undo, keeper,
 };
@@ -161,14 +162,14 @@ impl ReaderChange {
             target.check(&reader)?;
             let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
             // Only a first plan shows which lanes would skip records. The real one is then made without them.
-            if only_back && let Some(note) = remove_lanes_that_skip(&mut reader, &target, &plan) {
-                is_partial = true;
-                plan = if reader.lanes.is_empty() {
-                    Plan::new(Vec::new(), Undo::Exact)
-                } else {
-                    plan_lanes(&mut *adapter, &reader, &target)?
-                };
-                plan.notes.push(note);
+            if only_back {
+                let lane_count = reader.lanes.len();
+                plan = without_skips(&mut reader, &target, plan, |reader, target| {
+                    plan_lanes(&mut *adapter, reader, target)
+                })?;
+                if reader.lanes.len() < lane_count {
+                    is_partial = true;
+                }
             }
             Ok(Move { adapter, reader, is_partial, target, plan, keeper: None, results: BTreeMap::new() })
         })
@@ -194,19 +195,70 @@ fn add_skip_targets(session: &Session, wanted: &mut [(Address, Target)]) {
     }
 }
 
-/// Removes the lanes from a reader in which its plan may skip records. Returns a note if there were any.
-fn remove_lanes_that_skip(reader: &mut Reader, target: &Target, plan: &Plan) -> Option<String> {
-    let may_skip = |name: &str| {
-        let Some(step) = plan.steps.iter().find(|step| step.lane == name) else { return false };
-        // Without a position, the reader would begin where its own settings say, which is often the end.
-        if step.from == Position::Never {
-            return *target == Target::Latest;
+/// Makes a plan again if it may skip records. A lane without a position goes to its oldest record, and any
+/// other lane that may skip is removed from the reader.
+fn without_skips(
+    reader: &mut Reader,
+    target: &Target,
+    first_plan: Plan,
+    mut plan_lanes: impl FnMut(&Reader, &Target) -> Result<Plan, Problem>,
+) -> Result<Plan, Problem> {
+    let mut going_back = Reader { lanes: Vec::new(), ..reader.clone() };
+    let mut going_to_oldest = going_back.clone();
+    let mut left_alone = Vec::new();
+    for step in &first_plan.steps {
+        let Some(lane) = reader.lane(&step.lane).cloned() else { continue };
+        match (&step.from, target) {
+            // Left without a position, the reader would begin where its own settings say, which is often the
+            // end.
+            (Position::Never, Target::Since(_) | Target::Place(_)) => going_to_oldest.lanes.push(lane),
+            (Position::Never, Target::Latest) => left_alone.push(lane.name),
+            (Position::Never, _) => going_back.lanes.push(lane),
+            _ => match step.effect {
+                // `Effect::Changes` is a move in an unknown direction, which may be forward.
+                Effect::Skips(_) | Effect::Changes => left_alone.push(lane.name),
+                Effect::Nothing | Effect::Replays(_) => going_back.lanes.push(lane),
+            },
         }
-        // `Effect::Changes` is a move in an unknown direction, which may be forward.
-        matches!(step.effect, Effect::Skips(_) | Effect::Changes)
-    };
-    let count = reader.lanes.extract_if(.., |lane| may_skip(&lane.name)).count();
-    (count > 0).then(|| only_back_note(count, "lane"))
+    }
+    if left_alone.is_empty() && going_to_oldest.lanes.is_empty() {
+        return Ok(first_plan);
+    }
+
+    let mut plan = Plan::new(Vec::new(), Undo::Exact);
+    if !going_back.lanes.is_empty() {
+        plan = plan_lanes(&going_back, target)?;
+    }
+    if !going_to_oldest.lanes.is_empty() {
+        add_first_positions(&mut plan, plan_lanes(&going_to_oldest, &Target::Earliest)?);
+    }
+    if !left_alone.is_empty() {
+        reader.lanes.retain(|lane| !left_alone.contains(&lane.name));
+        plan.notes.push(only_back_note(left_alone.len(), "lane"));
+    }
+    Ok(plan)
+}
+
+/// Adds to a plan a second one, which takes lanes without a position to their oldest records. The second plan
+/// passes no record, so it has no keeper.
+fn add_first_positions(plan: &mut Plan, first_positions: Plan) {
+    plan.notes.push(format!(
+        "the reader has no position in {}, and goes to the oldest record there, so that it skips nothing",
+        counted(first_positions.steps.len(), "lane")
+    ));
+    plan.steps.extend(first_positions.steps);
+
+    match first_positions.undo {
+        Undo::Exact => {}
+        Undo::Partial(limit) => plan.limit_undo(limit),
+        Undo::Impossible(why) => plan.undo = Undo::Impossible(why),
+    }
+    plan.hazards.extend(first_positions.hazards);
+    for note in first_positions.notes {
+        if !plan.notes.contains(&note) {
+            plan.notes.push(note);
+        }
+    }
 }
 
 /// Refuses an address that does not name exactly one reader, and that of a keeper.

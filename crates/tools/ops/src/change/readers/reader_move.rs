@@ -98,7 +98,7 @@ impl Move {
     /// Returns the command that releases the move's own keeper.
     fn release_command(&self, keeper: &Address, pipeline: &Pipeline) -> String {
         if self.plan.changes().any(|step| step.deletes.is_some()) {
-            return keepers::command_to_give_up(keeper, pipeline);
+            return keepers::command_that_asks(keeper, pipeline);
         }
         keepers::command(keeper, pipeline)
     }
@@ -156,8 +156,7 @@ impl Move {
             // protects nothing.
             let has_refusal =
                 write_problem.as_ref().is_some_and(|problem| problem.cause != Cause::Unreachable);
-            // A skip can delete a message and leave the position, so its keeper may be needed even then.
-            let is_refused = has_refusal && self.plan.skip.is_none() && !pipeline.session.stop.is_set();
+            let is_refused = has_refusal && !pipeline.session.stop.is_set();
             release_problem = release_unused(pipeline, &self.reader.address.sibling(name), is_refused).err();
         }
         [write_problem, read_problem, release_problem].into_iter().flatten().collect()

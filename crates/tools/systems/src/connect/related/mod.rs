@@ -99,58 +99,72 @@ fn find_slot(context: &Context, connector: &Address, source: &Source) -> Result<
     Err(reasons.join("; "))
 }
 
-/// Adds to the plan for a slot a note about each connector that uses the slot. `slots` is a listing of the
-/// slot's server.
-pub(crate) fn with_connectors(mut plan: Plan, context: &Context, slot: &Address, slots: &Listing) -> Plan {
-    if plan.is_noop() {
-        return plan;
-    }
-    let skips = plan.changes().any(|step| matches!(step.effect, Effect::Skips(_)));
-    let effect = if skips {
-        "the skipped changes never reach Kafka, and its task may refuse to start because the slot no longer has its offset"
-    } else {
-        "its offset does not move with the slot"
-    };
-    let unchecked =
-        |problem: Problem| format!("milepost could not check whether a connector uses this slot: {problem}");
-
-    let mut notes = BTreeSet::new();
-    let mut read_addresses: Vec<&Address> = Vec::new();
-    for address in related_addresses(context, &SYSTEM) {
-        // The command may name both a cluster and one of its connectors.
-        if read_addresses.iter().any(|wider| address.is_within(wider)) {
-            continue;
-        }
-        read_addresses.push(address);
-
-        let listing = match read(context, address) {
-            Ok(listing) => listing,
-            Err(problem) => {
-                notes.insert(unchecked(problem));
-                continue;
-            }
-        };
-        for connector in &listing.readers {
-            if let Some(usage) = describe_usage(context, connector, slot, slots) {
-                notes.insert(format!("{usage}; {effect}"));
-            }
-        }
-        for problem in listing.missing {
-            notes.insert(unchecked(problem.about(address)));
-        }
-    }
-    plan.notes.extend(notes);
-    plan
+/// The connectors of the related Connect clusters. A plan reads them once, so that all its checks agree.
+#[derive(Default)]
+pub(crate) struct Connectors {
+    readers: Vec<Reader>,
+    /// Why clusters or connectors are missing.
+    unseen: Vec<Problem>,
 }
 
-/// Whether a related connector certainly reads this slot. `slots` is a listing of the slot's server.
-pub(crate) fn has_certain_connector(context: &Context, slot: &Address, slots: &Listing) -> bool {
-    // `with_connectors` names a Connect cluster that cannot be read.
-    let listings = related_addresses(context, &SYSTEM).filter_map(|address| read(context, address).ok());
-    listings.flat_map(|listing| listing.readers).any(|connector| {
-        let Some(facts) = connector.native.get::<Facts>() else { return false };
-        facts.postgres_source().is_some_and(|source| reads_slot(context, &connector, source, slot, slots))
-    })
+impl Connectors {
+    pub(crate) fn read(context: &Context) -> Self {
+        let mut connectors = Self::default();
+        let mut read_addresses: Vec<&Address> = Vec::new();
+        for address in related_addresses(context, &SYSTEM) {
+            // The command may name both a cluster and one of its connectors.
+            if read_addresses.iter().any(|wider| address.is_within(wider)) {
+                continue;
+            }
+            read_addresses.push(address);
+
+            match read(context, address) {
+                Ok(listing) => {
+                    connectors.readers.extend(listing.readers);
+                    connectors
+                        .unseen
+                        .extend(listing.missing.into_iter().map(|problem| problem.about(address)));
+                }
+                Err(problem) => connectors.unseen.push(problem),
+            }
+        }
+        connectors
+    }
+
+    /// Returns a note for each cluster or connector that could not be read.
+    pub(crate) fn notes_on_unseen(&self) -> BTreeSet<String> {
+        let note =
+            |problem| format!("milepost could not check whether a connector uses this slot: {problem}");
+        self.unseen.iter().map(note).collect()
+    }
+
+    /// Returns a note for each connector that uses the slot which a plan moves. `slots` is a listing of the
+    /// slot's server.
+    pub(crate) fn notes_on_users(
+        &self,
+        plan: &Plan,
+        context: &Context,
+        slot: &Address,
+        slots: &Listing,
+    ) -> BTreeSet<String> {
+        let skips = plan.changes().any(|step| matches!(step.effect, Effect::Skips(_)));
+        let effect = if skips {
+            "the skipped changes never reach Kafka, and its task may refuse to start because the slot no longer has its offset"
+        } else {
+            "its offset does not move with the slot"
+        };
+        let usages =
+            self.readers.iter().filter_map(|connector| describe_usage(context, connector, slot, slots));
+        usages.map(|usage| format!("{usage}; {effect}")).collect()
+    }
+
+    /// Whether a connector certainly reads this slot. `slots` is a listing of the slot's server.
+    pub(crate) fn has_certain_user(&self, context: &Context, slot: &Address, slots: &Listing) -> bool {
+        self.readers.iter().any(|connector| {
+            let Some(facts) = connector.native.get::<Facts>() else { return false };
+            facts.postgres_source().is_some_and(|source| reads_slot(context, connector, source, slot, slots))
+        })
+    }
 }
 
 /// Whether a connector names this slot, and certainly on the slot's server.

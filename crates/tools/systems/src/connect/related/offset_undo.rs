@@ -7,9 +7,8 @@ use milepost_positions::{
 };
 use serde_json::json;
 
-use super::{read, reads_slot, related_addresses};
+use super::{Connectors, reads_slot};
 use crate::Context;
-use crate::connect::SYSTEM;
 use crate::connect::offsets::parse_json;
 use crate::connect::slots::streaming_position;
 use crate::postgres::{self, Lsn};
@@ -25,6 +24,7 @@ impl OffsetUndo {
     /// ahead of it.
     pub(crate) fn plan(
         plan: &mut Plan,
+        connectors: &Connectors,
         context: &Context,
         slot: &Address,
         slots: &Listing,
@@ -38,12 +38,10 @@ impl OffsetUndo {
             return Ok(None);
         };
 
-        // A Connect cluster that cannot be read is passed over here; `with_connectors` then adds a note about
-        // it.
-        let listings = related_addresses(context, &SYSTEM).filter_map(|address| read(context, address).ok());
-        let mut connectors = listings.flat_map(|listing| listing.readers);
-        let found =
-            connectors.find_map(|connector| Self::for_connector(context, connector, slot, slots, restored));
+        let found = connectors
+            .readers
+            .iter()
+            .find_map(|connector| Self::for_connector(context, connector, slot, slots, restored));
         let Some(undo) = found else { return Ok(None) };
 
         let address = &undo.connector.address;
@@ -73,14 +71,14 @@ impl OffsetUndo {
     /// slot and is ahead of it.
     fn for_connector(
         context: &Context,
-        connector: Reader,
+        connector: &Reader,
         slot: &Address,
         slots: &Listing,
         restored: Lsn,
     ) -> Option<Self> {
         let (lane, (source, lsns)) =
-            connector.lanes.iter().find_map(|lane| Some((lane, streaming_position(&connector, lane)?)))?;
-        if lsns.highest <= restored.0 || !reads_slot(context, &connector, &source, slot, slots) {
+            connector.lanes.iter().find_map(|lane| Some((lane, streaming_position(connector, lane)?)))?;
+        if lsns.highest <= restored.0 || !reads_slot(context, connector, &source, slot, slots) {
             return None;
         }
 
@@ -95,7 +93,7 @@ impl OffsetUndo {
 
         let step =
             Step::new(&lane.name, &lane.position, Position::At(Place::opaque(offset.to_string())), None);
-        Some(Self { connector, step })
+        Some(Self { connector: connector.clone(), step })
     }
 
     /// Writes the offset. The slot has been restored before, so a failure leaves the undo incomplete.

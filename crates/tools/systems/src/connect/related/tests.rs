@@ -84,7 +84,10 @@ fn the_plan_of_a_slot_names_its_connector() {
         let slots = postgres::tests::listing("postgres://db/shop", &[json!({})]);
         let [from, to] = [1, 2].map(|lsn| Position::At(postgres::Lsn(lsn).place()));
         let plan = Plan::new(vec![Step::new("wal", &from, to, None)], Undo::Exact);
-        with_connectors(plan, &context(&config, related), &slots.readers[0].address, &slots).notes.concat()
+        let context = context(&config, related);
+        let connectors = Connectors::read(&context);
+        let users = connectors.notes_on_users(&plan, &context, &slots.readers[0].address, &slots);
+        users.into_iter().chain(connectors.notes_on_unseen()).collect::<String>()
     };
     let worker = "connect+http://worker";
     let uses = "the connector connect+http://worker/pg uses this slot; the skipped changes never reach Kafka, and its task may refuse to start because the slot no longer has its offset";
