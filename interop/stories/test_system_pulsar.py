@@ -328,7 +328,8 @@ def random_moves_that_are_undone_skip_nothing(cli: Cli, server: Pulsar, client: 
     for round_number in range(ROUNDS):
         write(7)
         read(holes=dice.sample(rig.check.written, dice.randint(0, min(2, len(rig.check.written)))))
-        moved, again = move("group", "reset", rig.address, dice.choice(["earliest", "latest", "+1", "+5", "-1", "-3"]), "--yes", "--accept=keeper")
+        target = dice.choice(["earliest", "latest", "+1", "+5", "-1", "-3"])
+        moved, again = move("group", "reset", rig.address, target, "--yes", "--accept=keeper")
         write(3)
         read(holes=[])
         unload_sometimes()

@@ -136,7 +136,8 @@ def check_the_big_group(page, world):
 
 def check_the_limits_of_an_owner(page, world):
     foreign, api = "prod.eu-central-1.commerce.loyalty.order-events-03.v1", f"{world.url}api"
-    for change, words in ((f"to=0&lane={foreign}", "roles forbid a first one"), (f"to=group:{long_name(3)}", "offsets that you may not see")):
+    refusals = {f"to=0&lane={foreign}": "roles forbid a first one", f"to=group:{long_name(3)}": "offsets that you may not see"}
+    for change, words in refusals.items():
         assert words in page.request.get(f"{api}/plan?name={BIG}&cluster=eu&{change}").json()["error"]
     error = page.request.get(f"{api}/forecast?name={long_name(3)}x&cluster=eu").json()["error"]
     assert "does not exist" in error and "similar" not in error

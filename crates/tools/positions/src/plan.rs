@@ -15,6 +15,7 @@ use crate::{
 
 /// Where a reader goes on.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a change has only one target for each reader")]
 pub enum Target {
     /// At the oldest record.
     Earliest,

@@ -220,7 +220,7 @@ impl Steps for ReaderChange {
         let mut refusals = Vec::new();
         for planned in &self.moves {
             if let Err(obstacle) = planned.plan.check(&planned.reader, self.options.consent) {
-                refusals.push(refusal(planned, obstacle));
+                refusals.push(refusal(planned, &obstacle));
             }
         }
         if let Err(problem) = Plan::check_room(self.moves.iter().map(|planned| &planned.plan)) {
@@ -316,7 +316,7 @@ fn logged_lane(step: &Step) -> LaneChange {
 }
 
 /// Turns an obstacle to a move into a refusal with its remedy.
-fn refusal(planned: &Move, obstacle: Obstacle) -> Remark {
+fn refusal(planned: &Move, obstacle: &Obstacle) -> Remark {
     let message = format!("{}: {}", planned.reader.address, mask_passwords(&obstacle.message));
     match obstacle.kind {
         ObstacleKind::Unknown => Remark::manual(Code::Unknown, message, "remove that cause, and try again"),

@@ -144,7 +144,7 @@ impl From<&Note> for Event {
                 event.lanes = Difference::all(&note.address, differences);
             }
             What::Loss(loss) => {
-                event.message = Some(format!("{}: {}", loss.rule, mask_passwords(&loss.message)))
+                event.message = Some(format!("{}: {}", loss.rule, mask_passwords(&loss.message)));
             }
             What::Gap(from_ms) => {
                 let from = milepost_kafka_admin::time::write_time(milepost_model::Timestamp(*from_ms));
