@@ -221,6 +221,19 @@ def test_the_marker_of_a_transaction_is_no_unread_record(service):
     service.check.judge(service.run)
 
 
+def test_peek_finds_the_next_record_behind_offsets_without_one(service):
+    producer = Producer({"bootstrap.servers": service.server.bootstrap, "transactional.id": service.name})
+    producer.init_transactions(PATIENCE_SECONDS)
+    for value in ("read", "stuck"):
+        producer.begin_transaction()
+        producer.produce(service.name, value, partition=0)
+        producer.commit_transaction(PATIENCE_SECONDS)
+    stop_at(service.server, service.name, service.name, [1, 0])
+
+    shown = run(service, "group peek NAME --before 0 --after 1 --columns offset,place,value --no-headers").ok()
+    assert shown.split() == ["2", "next", "stuck"]
+
+
 def test_the_undo_of_a_creation_keeps_what_the_group_has_committed_since(service):
     created = run(service, "group create NAME earliest --topic NAME --yes --format json").json()
     service.stop_with_backlog()

@@ -1,6 +1,7 @@
 //! The records just before and after a committed offset.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 
 use milepost_client::{Cluster, Isolation, TopicPartition};
 use milepost_kafka_admin::peek::{Window, window};
@@ -10,7 +11,7 @@ use milepost_kafka_admin::{
 use milepost_model::{Offset, Timestamp};
 
 use super::peek_shapes::{Shape, first_unusual};
-use super::windows::read_windows;
+use super::windows::{read_windows, read_windows_while};
 use crate::decoding::{Decoder, Side};
 use crate::documents::content::Content;
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
@@ -105,6 +106,9 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
             excerpt.records.push(FetchedRecord::new(record));
         }
     })?;
+    for (partition, excerpt) in &mut excerpts {
+        excerpt.read_across_gap(&mut cluster, partition, query)?;
+    }
     mark_hidden_records(&mut cluster, &mut excerpts)?;
     if query.reads_history && !group.is_share() {
         add_outcomes(session, &mut cluster, (&group, read_at), &mut excerpts)?;
@@ -274,6 +278,27 @@ fn mark_hidden_records(
 impl Excerpt {
     fn passed_records(&self) -> impl Iterator<Item = &FetchedRecord> {
         self.records.iter().filter(|record| record.offset < self.position)
+    }
+
+    /// Extends the window to the next record, if compaction or markers have left none from the centre on.
+    fn read_across_gap(
+        &mut self,
+        cluster: &mut Cluster,
+        partition: &TopicPartition,
+        query: &Query<'_>,
+    ) -> Result<(), Error> {
+        let centre = query.centre.unwrap_or(self.position);
+        let has_next = self.records.iter().any(|record| record.offset >= centre);
+        if has_next || query.after == 0 || self.window.to >= self.log.end.offset {
+            return Ok(());
+        }
+
+        let rest = [(partition.clone(), Window { from: self.window.to, to: self.log.end.offset })].into();
+        read_windows_while(cluster, rest, Isolation::ReadUncommitted, |record| {
+            self.records.push(FetchedRecord::new(record));
+            self.window.to = record.offset.plus(1);
+            ControlFlow::Break(())
+        })
     }
 
     /// Adds the record at this offset, if it lies after the window.

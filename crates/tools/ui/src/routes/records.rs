@@ -49,12 +49,10 @@ pub(super) fn record(visit: &Visit<'_>, query: &Query) -> Result<Response, Refus
         return Err(Refusal(StatusCode::BAD_REQUEST, why.to_owned()));
     };
     // An offset names a record only within one partition.
-    if !lane.contains(':') {
-        let first_partition = Query {
-            lane: Some(format!("{lane}:0")),
-            offset: query.offset.clone(),
-            ..Query::for_reader(permit.key())
-        };
+    if !lane.contains(':') || lane.contains(',') {
+        let first = lane.split_once(',').map_or_else(|| format!("{lane}:0"), |(first, _)| first.to_owned());
+        let first_partition =
+            Query { lane: Some(first), offset: query.offset.clone(), ..Query::for_reader(permit.key()) };
         return Ok(redirect(&first_partition.link("/record")));
     }
     let typed = query.offset.as_deref().filter(|text| !text.trim().is_empty());
