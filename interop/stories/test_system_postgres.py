@@ -220,6 +220,9 @@ def test_what_a_copy_lacks_and_what_later_versions_add(cli: Cli, database: Postg
     moved = cli.run("group", "reset", f"{rig.parent}/both", "latest", "--yes", "--accept=keeper", "--format", "json").json()
     assert ("without two_phase" in moved["readers"][0]["undo_detail"]) != has_more, moved
     undo = shlex.split(moved["undo"])[1:]
+    refused = cli.run(*undo)
+    assert refused.code == 1 and "its own prepared transaction" in refused.err, refused
+    undo.append("--accept=unchecked-rewind")
     cli.run(*undo).ok()
     assert database.slot("both", "two_phase and failover" if has_more else "not two_phase") == "t"
     if has_more:

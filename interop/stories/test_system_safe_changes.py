@@ -12,7 +12,7 @@ import pytest
 from harness.cli import Cli, Ran
 from harness.database import programs
 from harness.patience import PATIENCE_SECONDS, wait_until
-from harness.systems.nats import Client, Consumer, Server, current
+from harness.systems.nats import SECOND_NS, Client, Consumer, Server, current
 from harness.systems.postgres import Postgres, SlotRig, Subscription, postgres, standby_of
 
 pytestmark = [pytest.mark.own_binary]
@@ -83,6 +83,68 @@ def test_the_last_copy_of_skipped_messages_goes_only_with_consent(cli: Cli, js: 
     change(cli, "undo", billing.address).ok()
     assert billing.consume(5) == skipped
     change(cli, "delete", billing.parent, "--all").ok()
+
+
+def test_a_move_keeps_what_was_given_up_after_a_single_attempt(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing = Consumer(js, "ORDERS", max_deliver=1)
+    billing.publish(5)
+    billing.consume(5, leave_open=(1, 2))
+    billing.declare(max_deliver=1, ack_wait=SECOND_NS // 10)
+
+    def has_given_up() -> bool:
+        js.run(js.connection.request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing", b'{"no_wait": true}', PATIENCE_SECONDS))
+        return not billing.info()["num_ack_pending"]
+
+    wait_until(has_given_up, "the server did not give up")
+    billing.publish(1)
+    assert_needs(change(cli, "skip", billing.address, "--offset", "6"), "last-copy")
+    said = change(cli, "reset", billing.address, "+1", "--accept=keeper").ok()
+    assert "the undo is partial" in said and "from 1 on" in said, said
+    assert billing.state()["messages"] == 3
+
+
+def test_a_keeper_leaves_the_last_consumer_of_the_account(cli: Cli, tmp_path: pathlib.Path) -> None:
+    accounts = {"A": {"jetstream": {"max_consumers": 3}, "users": [{"user": "a", "password": "a"}]}}
+    with Server(current(), tmp_path, accounts=accounts, no_auth_user="a") as server, Client(server) as js:
+        js.stream("ORDERS", retention="interest")
+        billing, _ = Consumer(js, "ORDERS"), Consumer(js, "ORDERS", "audit")
+        unread = billing.publish(2)
+        refused = change(cli, "reset", billing.address, "latest", "--accept=keeper")
+        assert refused.code == 1 and "the account's max_consumers (3)" in refused.err, refused
+        assert Consumer(js, "ORDERS", "shipping").consume(2) == unread
+
+
+def test_a_neighbour_with_one_open_message_is_no_second_copy(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing, audit = Consumer(js, "ORDERS"), Consumer(js, "ORDERS", "audit")
+    skipped = billing.publish(10)
+    audit.consume(10, leave_open=(1,))
+    change(cli, "reset", billing.address, "latest", "--accept=keeper").ok()
+    assert_needs(change(cli, "delete", billing.parent, "--all"), "last-copy")
+    change(cli, "undo", billing.address).ok()
+    assert billing.consume(10) == skipped
+
+
+def test_the_cost_of_a_keeper_names_the_limit_of_each_subject(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest", max_msgs_per_subject=5, discard="new", discard_new_per_subject=True)
+    billing = Consumer(js, "ORDERS")
+    billing.publish(2, "ab")
+    for command in (("reset", billing.address, "latest", "--accept=keeper"), ("undo", billing.address)):
+        assert "fail when it reaches max_msgs_per_subject (5)" in change(cli, *command).ok()
+
+
+def test_an_undo_is_refused_while_the_filter_leaves_out_its_messages(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS")
+    billing = Consumer(js, "ORDERS", filter_subject="ORDERS.a")
+    skipped = billing.publish(10)
+    change(cli, "reset", billing.address, "latest").ok()
+    billing.declare(filter_subject="ORDERS.z")
+    refused = change(cli, "undo", billing.address)
+    assert refused.code == 1 and "from ORDERS.a to ORDERS.z" in refused.err, refused
+    billing.declare(filter_subjects=["ORDERS.a", "ORDERS.z"])
+    change(cli, "undo", billing.address).ok()
+    assert billing.consume(10) == skipped
 
 
 def test_an_undo_fails_if_a_ttl_has_removed_its_messages(cli: Cli, js: Client) -> None:
@@ -229,7 +291,8 @@ def test_a_keeper_leaves_the_last_slot_to_a_backup(cli: Cli, database: Postgres)
     with rig.without_room(free=1):
         refused = change(cli, "reset", rig.address, "latest", "--accept=keeper")
         assert refused.code == 1 and "the last one stays free" in refused.err, refused
-        change(cli, "reset", rig.address, rig.target(2), "--irreversible").ok()
+        assert "no slot for a temporary copy" in cli.run("group", "peek", rig.address).err
+        assert "no slot for a temporary copy" in change(cli, "reset", rig.address, rig.target(2), "--irreversible").ok()
         with standby_of(database) as standby:
             assert standby.sql("select count(*) from records", database="billing") == "2"
     assert rig.consume(1) == [2]
@@ -252,6 +315,37 @@ def test_an_undo_succeeds_only_if_the_subscription_gets_the_rows(cli: Cli, datab
 
 
 @needs_postgres
+@pytest.mark.parametrize("is_logged", [True, False])
+def test_a_restore_notices_a_later_and_shorter_move(cli: Cli, database: Postgres, is_logged: bool) -> None:
+    copy = Subscription(database.start())
+    copy.catch_up()
+    copy.insert(1)
+    between = database.sql("select pg_current_wal_flush_lsn()")
+    copy.insert(1)
+    snapshot = change(cli, "reset", copy.address, "latest", "--accept=keeper", "--format", "json").json()["snapshot"]
+    change(cli, "undo", copy.address).ok()
+    if is_logged:
+        change(cli, "reset", copy.address, between, "--accept=keeper").ok()
+    else:
+        database.sql(f"select pg_replication_slot_advance('copy', '{between}')")
+
+    # A new row would take the subscription's position beyond the target of the first move.
+    database.sql("create table unpublished ()")
+    end = database.sql("select pg_current_wal_flush_lsn()")
+    database.sql("alter subscription copy enable", database="copy")
+    wait_until(lambda: database.slot("copy", f"confirmed_flush_lsn >= '{end}'") == "t", "the subscription did not catch up")
+    database.sql("alter subscription copy disable", database="copy")
+    workers = "select count(*) from pg_stat_activity where backend_type ~ 'walsender|logical replication.*worker'"
+    wait_until(lambda: database.sql(workers) == "0", "the subscription did not stop")
+
+    refused = change(cli, "snapshot", "restore", snapshot)
+    assert refused.code == 1 and ("has run since the move" if is_logged else "--accept unchecked-rewind") in refused.err, refused
+    copy.go_back(refused.err)
+    change(cli, "snapshot", "restore", snapshot).ok()
+    assert sorted(copy.catch_up()) == [2, 3, 3, 4]
+
+
+@needs_postgres
 def test_an_undo_needs_consent_if_it_cannot_see_the_subscription(cli: Cli, database: Postgres) -> None:
     copy = Subscription(database.start())
     database.sql("create role mover login replication")
@@ -265,7 +359,9 @@ def test_an_undo_needs_consent_if_it_cannot_see_the_subscription(cli: Cli, datab
 
 
 @needs_postgres
-@pytest.mark.parametrize("source", ["host=localhost port={port} password='a host=x' user=milepost", "postgres://milepost:secret@127.0.0.1:{port}/postgres"])
+@pytest.mark.parametrize(
+    "source", ["host=localhost port={port} password='a host=x' user=milepost", "postgres://milepost:secret@127.0.0.1:{port}/postgres"]
+)
 def test_an_undo_trusts_only_a_subscription_that_connects_to_its_server(cli: Cli, database: Postgres, source: str) -> None:
     copy = Subscription(database.start())
 

@@ -29,8 +29,8 @@ pub struct Saved {
     /// The name of the keeper that was made at these positions. It may have been released.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keeper: Option<String>,
-    /// By lane, the position to which the move that made the keeper has skipped. It is not stored here, but
-    /// taken from the log of operations for a restore.
+    /// By lane, the position to which the move that made the keeper has skipped, or the nearer target of
+    /// a later move. It is not stored here, but taken from the log of operations for a restore.
     #[serde(skip)]
     pub skipped_to: BTreeMap<String, Position>,
     /// The reader's own fields. A history has none.

@@ -106,6 +106,8 @@ pub(super) struct Usage {
 pub(super) struct StorageLimits {
     pub max_storage: i64,
     pub max_memory: i64,
+    /// An account's limit on the consumers of each of its streams.
+    pub max_consumers: i64,
 }
 
 /// A stream from which a mirror, or a stream with sources, copies its messages.

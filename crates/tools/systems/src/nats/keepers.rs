@@ -11,16 +11,18 @@
 
 use milepost_positions::rules::{Fix, Hit, Rule, RuleInfo, Severity, Survey, shared};
 use milepost_positions::{
-    Address, LastCopy, Listing, Measure, Plan, Problem, Room, Saved, Undo, Unit, keeper,
+    Address, Cause, LastCopy, Listing, Measure, Plan, Problem, Room, Saved, Undo, Unit, keeper,
 };
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::answers::{Consumer, Delivery, Named as _, Retention, Stream, limit, limit_ms, starting_at};
+use super::answers::{
+    Consumer, Delivery, Named as _, Retention, Stream, Usage, limit, limit_ms, starting_at,
+};
 use super::api::{Api, if_found};
-use super::capacity::Capacity;
+use super::capacity::{Capacity, MAX_MSGS_PER_SUBJECT};
 use super::limits;
-use super::reader::{Facts, Log, lag, next_sequence, sequence_after};
+use super::reader::{Facts, Log, holds_all_from, lag, next_sequence, sequence_after};
 
 /// A keeper is a warning, and then critical, when a stream that refuses messages at its limit is this full.
 const FULL_PERCENT_WARNING: u64 = 75;
@@ -94,7 +96,10 @@ pub(super) fn describe_unheld(until: u64) -> String {
 /// Counts the given-up messages below `to`. The stream keeps them only while the consumer remembers them, and
 /// each move forgets them.
 pub(super) fn forgotten_given_up(facts: &Facts, log: &Log, to: u64) -> Option<Measure> {
-    let count_max = facts.given_up_max().min(to.saturating_sub(log.start()));
+    // Only a message that is still stored, and is delivered but not open, can be one of them.
+    let delivered = facts.delivered.saturating_add(1).saturating_sub(log.start()).min(log.messages);
+    let closed = delivered.saturating_sub(facts.num_ack_pending);
+    let count_max = facts.given_up_max().min(closed).min(to.saturating_sub(log.start()));
     if count_max == 0 {
         return None;
     }
@@ -117,6 +122,16 @@ pub(super) fn describe_cost(log: &Log, start: u64) -> String {
         None => String::new(),
     };
     format!("it holds the consumer's messages from {start} on, and all that arrive{risk}")
+}
+
+/// Adds to a keeper's cost the limit at which the producers of one subject fail, unless the cost names it.
+/// The server does not tell how near the fullest subject is.
+fn add_subject_limit(cost: &mut String, stream: &Stream) {
+    if let Some(max) = limits::refusing_max_per_subject(&stream.config)
+        && !cost.contains(MAX_MSGS_PER_SUBJECT)
+    {
+        *cost += &format!("; the producers of a subject fail when it reaches {MAX_MSGS_PER_SUBJECT} ({max})");
+    }
 }
 
 fn describe_capacity(Capacity { setting, limit, used, .. }: &Capacity) -> String {
@@ -193,11 +208,10 @@ pub(super) fn plan_saved(
 
     if !conditions.is_empty() {
         let expiry = describe_expiry(stream).map_or_else(String::new, |expiry| format!("; {expiry}"));
-        plan.keeper_stays = Some(format!(
-            "release it when {}; until then {}{expiry}",
-            conditions.join(", and "),
-            describe_cost(&log, keeper_start)
-        ));
+        let mut cost = describe_cost(&log, keeper_start);
+        add_subject_limit(&mut cost, stream);
+        plan.keeper_stays =
+            Some(format!("release it when {}; until then {cost}{expiry}", conditions.join(", and ")));
     }
     Ok(false)
 }
@@ -210,16 +224,39 @@ fn describe_expiry(stream: &Stream) -> Option<String> {
     Some(format!("the stream's consumer_limits delete the keeper after {span}, and the messages with it"))
 }
 
-/// Applies the stream's limits to a plan that creates a consumer: a keeper, or the trial of a
-/// configuration.
+/// Returns the name and the value of the lower limit on the stream's consumers: its own, or its account's.
+fn max_consumers(
+    stream: &Stream,
+    account: Result<Usage, Problem>,
+    notes: &mut Vec<String>,
+) -> Result<Option<(&'static str, u64)>, Problem> {
+    let mut settings = vec![("max_consumers", stream.config.max_consumers)];
+    match account {
+        Ok(account) => {
+            let tier = account.tiers.get(&format!("R{}", stream.config.num_replicas.max(1)));
+            settings.push(("the account's max_consumers", tier.unwrap_or(&account).limits.max_consumers));
+        }
+        // The right is optional, because most accounts have no limit.
+        Err(problem) if problem.cause == Cause::Denied => {
+            notes.push(format!("milepost cannot check the account's max_consumers: {problem}"));
+        }
+        Err(problem) => return Err(problem),
+    }
+    let in_force = settings.into_iter().filter_map(|(setting, value)| Some((setting, limit(value)?)));
+    Ok(in_force.min_by_key(|(_, max)| *max))
+}
+
+/// Applies the limits of the stream and its account to a plan that creates a consumer: a keeper, or the trial
+/// of a configuration.
 pub(super) fn apply_consumer_limits(
     plan: &mut Plan,
     address: &Address,
     stream: &Stream,
+    account: Result<Usage, Problem>,
 ) -> Result<(), Problem> {
-    if let Some(max_consumers) = limit(stream.config.max_consumers) {
-        let no_room_for = |what: &str| format!("max_consumers ({max_consumers}) leaves no room for {what}");
-        let mut free = max_consumers.saturating_sub(stream.state.consumer_count);
+    if let Some((setting, max)) = max_consumers(stream, account, &mut plan.notes)? {
+        let no_room_for = |what: &str| format!("{setting} ({max}) leaves no room for {what}");
+        let mut free = max.saturating_sub(stream.state.consumer_count);
 
         // Before milepost deletes a consumer, it tries the new configuration beside it.
         let consumer_exists = plan.steps.iter().any(|step| step.from.place().is_some());
@@ -233,7 +270,7 @@ pub(super) fn apply_consumer_limits(
             free -= 1;
         }
 
-        plan.room = Room::for_keepers(address.with_path([stream.name()]).to_string(), "max_consumers", free);
+        plan.room = Room::for_keepers(address.with_path([stream.name()]).to_string(), setting, free);
         if plan.keeper.is_some() && plan.room.is_none() {
             // Without its keeper, a move back could lose unread messages. A move forward loses only its undo.
             if let Some(from) = moves_back_from(plan) {
@@ -248,6 +285,9 @@ pub(super) fn apply_consumer_limits(
         }
     }
 
+    if let Some(cost) = &mut plan.keeper {
+        add_subject_limit(cost, stream);
+    }
     let evicting = limits::evicting_settings(&stream.config);
     if let Some(cost) = &mut plan.keeper
         && !evicting.is_empty()
@@ -294,7 +334,7 @@ pub(super) fn last_copy(api: &mut Api, stream: &str, name: &str) -> Result<Optio
     let reads_same_subjects =
         |consumer: &&Consumer| !keeper::is_name(consumer.name()) && consumer.config.filters() == filters;
     let alike: Vec<&Consumer> = consumers.iter().filter(reads_same_subjects).collect();
-    if alike.iter().any(|consumer| next_sequence(consumer) <= first.seq) {
+    if alike.iter().any(|consumer| holds_all_from(consumer, first.seq)) {
         return Ok(None);
     }
     let records = format!("the messages that a move has passed, from {} on", first.seq);

@@ -74,6 +74,14 @@ pub(super) fn deleting_max_per_subject(config: &StreamConfig) -> Option<u64> {
     limit(config.max_msgs_per_subject)
 }
 
+/// Returns `max_msgs_per_subject`, if the stream then refuses the subject's new messages.
+pub(super) fn refusing_max_per_subject(config: &StreamConfig) -> Option<u64> {
+    if !config.discard_new_per_subject {
+        return None;
+    }
+    limit(config.max_msgs_per_subject)
+}
+
 /// Names the settings that delete messages in the middle of the stream.
 pub(super) fn gap_settings(config: &StreamConfig) -> Vec<String> {
     let mut settings = Vec::new();
@@ -146,10 +154,9 @@ pub(super) fn nearest_capacity(stream: &Stream) -> Option<Capacity> {
     }
     // The limit for each subject counts only with a single subject, because the server does not tell how the
     // messages are spread.
-    if config.discard_new_per_subject
-        && state.num_subjects == 1
+    if state.num_subjects == 1
         && config.retention != Retention::Limits
-        && let Some(max) = limit(config.max_msgs_per_subject)
+        && let Some(max) = refusing_max_per_subject(config)
     {
         capacities.push(Capacity::new(MAX_MSGS_PER_SUBJECT, max, state.messages, 1));
     }

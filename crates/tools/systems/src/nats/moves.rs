@@ -12,7 +12,7 @@ use super::answers::{Consumer, Delivery, Retention, Stream, Time, starting_at};
 use super::api::Api;
 use super::keepers::{self, Mark};
 use super::plan::{self, Move};
-use super::reader::{ConsumerState, Facts, Log, sequence_after};
+use super::reader::{ConsumerState, Facts, Log, covers, is_filtered, sequence_after};
 use super::{limits, seek};
 
 /// Returns the names of the stream and of the consumer in an address.
@@ -59,11 +59,12 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
         let facts = reader.native.get::<Facts>();
         let is_keeper_gone = keepers::plan_saved(api, &stream_info, facts.as_ref(), saved, &mut plan)?;
         check_gaps(&mut plan, &stream_info, saved, is_keeper_gone);
+        check_filters(&mut plan, &stream_info, reader, saved);
     } else {
         warn_of_gaps(&mut plan, &stream_info);
     }
     if plan.keeper.is_some() || plan.recreates.is_some() {
-        keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;
+        keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info, api.account())?;
     }
     limits::limit_undo(&mut plan, &stream_info);
 
@@ -190,6 +191,35 @@ fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: b
         "{cause} has removed messages from the middle of the stream, so the consumer cannot go back to all, and may miss {} from {to} on",
         Measure::at_most(missed_max, Unit::Messages)
     ));
+}
+
+/// Refuses to take a consumer back to its snapshot if its filter no longer takes all subjects that it took
+/// then.
+fn check_filters(plan: &mut Plan, stream: &Stream, reader: &Reader, saved: &Saved) {
+    // A history has no filters, and a consumer that is gone gets its saved ones.
+    let Ok(then) = Facts::deserialize(&saved.native) else { return };
+    let Some(now) = reader.native.get::<Facts>() else { return };
+    // The position of another consumer promises none of that consumer's subjects.
+    if saved.address.name() != reader.address.name() {
+        return;
+    }
+    let goes_back = plan.changes().any(|step| !matches!(step.effect, Effect::Skips(_)));
+    if !goes_back || !is_filtered(&stream.config, &now.config) {
+        return;
+    }
+
+    let filters = now.config.filters();
+    let saved_filters = then.config.filters();
+    if saved_filters.iter().all(|subject| filters.iter().any(|filter| covers(filter, subject))) {
+        return;
+    }
+    let message = format!(
+        "the consumer's filter has changed from {} to {}, so it would not get the messages of the other subjects",
+        saved_filters.join(" "),
+        filters.join(" ")
+    );
+    let advice = "set the old filter again first; to go back with the new one, use `milepost group reset` with a sequence";
+    plan.hazards.push(Hazard::new(HazardKind::NotBroughtBack, message, advice));
 }
 
 /// Asks for consent to a rewind on a stream with gaps. The gaps may lie elsewhere, or be intended, as in a

@@ -94,6 +94,12 @@ impl Facts {
 
     /// Returns the most messages that the consumer can have given up after `max_deliver` attempts.
     pub(super) fn given_up_max(&self) -> u64 {
+        // With a single attempt nothing is delivered again, so a given-up message counts nowhere. An ordered
+        // consumer has that setting too, but acknowledges nothing, and so gives up on nothing.
+        if self.config.max_deliver == 1 && self.config.ack_policy != "none" {
+            return self.delivered.saturating_sub(self.num_ack_pending);
+        }
+
         // `num_redelivered` counts the given-up messages together with the open ones that were delivered
         // again. If it exceeds all open ones, some were given up, whatever `max_deliver` is by now.
         let may_have_given_up = self.config.max_deliver > 0 || self.num_redelivered > self.num_ack_pending;
@@ -114,6 +120,15 @@ fn done_above_floor_max(consumer: &Consumer) -> u64 {
         above_floor = above_floor.min(deliveries);
     }
     above_floor.saturating_sub(consumer.num_ack_pending)
+}
+
+/// Whether the consumer certainly has acknowledged none of its messages from `seq` on.
+pub(super) fn holds_all_from(consumer: &Consumer, seq: u64) -> bool {
+    if consumer.delivered.stream_seq < seq {
+        return true;
+    }
+    // One open message keeps the floor low, while all later ones may be done.
+    next_sequence(consumer) <= seq && done_above_floor_max(consumer) == 0
 }
 
 /// Returns the fewest messages above the floor that are done, or 0 if the server's numbers do not tell.

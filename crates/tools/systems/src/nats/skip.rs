@@ -69,7 +69,7 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, offset: Option<&str>) -> Resu
 
     let stream_info = api.stream(stream)?;
     if plan.recreates.is_some() {
-        keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info)?;
+        keepers::apply_consumer_limits(&mut plan, &reader.address, &stream_info, api.account())?;
     }
     limits::limit_undo(&mut plan, &stream_info);
     Ok(Plan { skip, ..plan })

@@ -6,21 +6,28 @@ use milepost_positions::{Problem, Reader, Target};
 
 use super::Lsn;
 use super::own_positions::{MAY_BE_APPLIED, may_have_own_position};
+use super::peek::check_room_for_copy;
 use super::requests::Database;
-use super::slots::Slot;
+use super::slots::{Look, Slot};
 
 /// A plan decodes at most this much of the WAL, and about this many changes.
 const WAL_BYTES_MAX: u64 = 256 << 20;
 const CHANGES_MAX: u32 = 100_000;
 
 /// Returns the notes that say what a move of the slot to `to` passes.
-pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, to: Lsn) -> Vec<String> {
+pub(super) fn notes(
+    database: &mut Database,
+    look: &Look,
+    reader: &Reader,
+    target: &Target,
+    to: Lsn,
+) -> Vec<String> {
     let Some(from) = Lsn::from_slot(reader) else { return Vec::new() };
     if from.distance(to).amount > WAL_BYTES_MAX {
         return vec!["the move passes too much WAL to count its transactions; `milepost group peek` shows the first ones".to_owned()];
     }
 
-    let mut notes = match count_passed(database, reader, target, to) {
+    let mut notes = match count_passed(database, look, reader, target, to) {
         Ok(notes) => notes,
         Err(problem) => {
             vec![format!("milepost could not count the transactions that the move passes: {problem}")]
@@ -34,10 +41,12 @@ pub(super) fn notes(database: &mut Database, reader: &Reader, target: &Target, t
 
 fn count_passed(
     database: &mut Database,
+    look: &Look,
     reader: &Reader,
     target: &Target,
     to: Lsn,
 ) -> Result<Vec<String>, Problem> {
+    check_room_for_copy(look)?;
     let slot = reader.address.name();
     let passed = database.count(slot, to, CHANGES_MAX)?;
     let bound = if passed.is_cut { "at least " } else { "" };

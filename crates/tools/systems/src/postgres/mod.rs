@@ -143,7 +143,7 @@ impl Adapter for Postgres {
 
         let (mut plan, way) = plan::plan(&look, reader, target)?;
         if let Way::Advance(to) = way {
-            plan.notes.splice(0..0, counts::notes(&mut self.database, reader, target, to));
+            plan.notes.splice(0..0, counts::notes(&mut self.database, &look, reader, target, to));
         }
         self.has_promised_options = look.replication_refusal.is_none();
 

@@ -4,7 +4,7 @@
 //! The undo takes the slot back only on the primary, so a standby still skips the changes. It logs `cannot
 //! synchronize local slot` until the reader has passed them.
 
-use milepost_positions::{Address, Reader, Target};
+use milepost_positions::{Address, Hazard, HazardKind, Reader, Target};
 use serde::Deserialize as _;
 
 use super::slots::{Look, Slot};
@@ -79,6 +79,19 @@ impl SlotOptions {
             ));
         }
         losses
+    }
+
+    /// Returns the hazard of an undo of a slot with `two_phase`. A copy does not remember which prepared
+    /// transactions the slot has sent.
+    pub(super) fn undo_hazard(&self) -> Option<Hazard> {
+        if !self.has_fixed_two_phase && !self.settable.contains(&"two_phase") {
+            return None;
+        }
+        Some(Hazard::new(
+            HazardKind::UncheckedRewind,
+            "the slot has two_phase, and its copy can send a transaction again that the reader has prepared already; a subscription then waits for its own prepared transaction, and gets no more rows",
+            "go on only if the reader holds no prepared transaction of this slot; on a subscriber, those are named pg_gid_… in pg_prepared_xacts",
+        ))
     }
 
     /// Returns what the plan of an undo says about the options.

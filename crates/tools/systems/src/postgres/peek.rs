@@ -4,7 +4,18 @@ use milepost_positions::{Excerpt, Problem, Progress, Reader, Record, Window};
 
 use super::own_positions::{MAY_BE_APPLIED, may_have_own_position};
 use super::requests::Database;
-use super::slots::{LANE, Slot};
+use super::slots::{LANE, Look, Slot};
+
+/// Fails if a temporary copy of a slot would take the last free slot, which a backup may need at any moment.
+pub(super) fn check_room_for_copy(look: &Look) -> Result<(), Problem> {
+    let slots_max = look.server.settings.max_replication_slots;
+    if slots_max.saturating_sub(look.slots.len()) > 1 {
+        return Ok(());
+    }
+    Err(Problem::other(format!(
+        "max_replication_slots ({slots_max}) leaves no slot for a temporary copy, because the last one stays free for backups"
+    )))
+}
 
 /// Decodes the first changes after the slot's position, without moving the slot.
 pub(super) fn peek(database: &mut Database, reader: &Reader, window: Window) -> Result<Excerpt, Problem> {
@@ -19,6 +30,7 @@ pub(super) fn peek(database: &mut Database, reader: &Reader, window: Window) -> 
         ));
     }
 
+    check_room_for_copy(&database.look()?)?;
     let changes = database
         .peek(reader.address.name(), window.after)
         .map_err(|problem| problem.about("cannot decode a temporary copy of the slot with test_decoding"))?;

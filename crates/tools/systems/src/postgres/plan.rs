@@ -98,7 +98,9 @@ fn plan_slot(look: &Look, reader: &Reader, target: &Target, to: Lsn) -> Result<(
     let keeper = keeper.map_err(|why| Problem::other(format!("{obstacle}; {why}")))?;
 
     let mut plan = plan_from_keeper(slot, keeper, step);
-    plan.notes.extend(SlotOptions::to_restore(look, reader, target).undo_notes(look, &reader.address));
+    let options = SlotOptions::to_restore(look, reader, target);
+    plan.notes.extend(options.undo_notes(look, &reader.address));
+    plan.hazards.extend(options.undo_hazard());
     Ok((plan, Way::FromKeeper(keeper.slot_name.clone())))
 }
 

@@ -321,6 +321,16 @@ fn an_undo_sets_the_options_that_the_server_can_set() {
 }
 
 #[test]
+fn the_undo_of_a_slot_with_two_phase_needs_consent() {
+    for (version, two_phase) in [(150_000, true), (180_000, true), (150_000, false)] {
+        let moved = json!({"confirmed_flush_lsn": "0/1921E88", "two_phase": two_phase});
+        let look = look(&json!({"version": version}), &[moved, json!({"slot_name": KEEPER})]);
+        let (plan, _) = planned(&look, &undo()).unwrap();
+        assert_eq!(plan.hazards.len(), usize::from(two_phase), "{plan:?}");
+    }
+}
+
+#[test]
 fn wal_that_no_lag_shows_is_found() {
     let server = json!({"end": "1/0"});
     assert_eq!(found(&server, json!({"database": null})), [("holds-storage", Severity::Warning)]);

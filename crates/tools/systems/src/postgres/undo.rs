@@ -77,6 +77,18 @@ pub(super) fn check_reader(
             let advice =
                 format!("set its own position back first: {}", (own.fix)(restored, "repeat this command"));
             plan.hazards.push(Hazard::new(HazardKind::NotBroughtBack, message, advice));
+        } else if own.lsn > restored && !plan.is_noop() && Lsn::from_slot(slot) != Some(skipped_to) {
+            // The slot has moved again, perhaps by a move that this log of operations lacks. So the reader
+            // may have got to its position without the changes before it.
+            let message = format!(
+                "the slot has moved again since the move, and {} is at {}; milepost cannot tell whether it has got all changes from {restored} up to there",
+                own.reader, own.lsn
+            );
+            let advice = format!(
+                "if it lacks some, set its own position back first: {}",
+                (own.fix)(restored, "repeat this command")
+            );
+            plan.hazards.push(Hazard::new(HazardKind::UncheckedRewind, message, advice));
         }
         return;
     }

@@ -3,11 +3,13 @@
 //! A *keeper* is a second reader that milepost makes at the old position, so that the system keeps the data
 //! for an undo. A *pipeline* is the addresses that a command names, with the settings that reach them.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use milepost_kafka_admin::counted;
 use milepost_positions::{
-    Activity, Adapter, Address, Cause, Effect, Effort, Plan, Position, Problem, Reader, Target, Undo, keeper,
+    Activity, Adapter, Address, Cause, Effect, Effort, Plan, Position, Problem, Reader, Saved, Target, Undo,
+    keeper,
 };
 
 use super::reader_move::{Move, only_reader};
@@ -15,6 +17,7 @@ use super::{ReaderChange, warnings};
 use crate::addresses::check_one;
 use crate::change::unread::only_back_note;
 use crate::change::{Options, keepers};
+use crate::log::{State, Subject};
 use crate::pipeline::{Pipeline, run_until_stopped};
 use crate::select::Lanes;
 use crate::{Error, Session};
@@ -187,11 +190,34 @@ fn add_skip_targets(session: &Session, wanted: &mut [(Address, Target)]) {
 
     let log = keepers::read_log(session, restores.iter().filter_map(|saved| saved.keeper.as_deref()));
     for saved in restores {
-        let Some((_, moved)) = saved.keeper.as_ref().and_then(|name| keepers::find_move(&log, name)) else {
-            continue;
-        };
+        let Some(keeper) = &saved.keeper else { continue };
+        let Some((operation, moved)) = keepers::find_move(&log, keeper) else { continue };
         saved.skipped_to =
             moved.lanes.iter().filter_map(|lane| Some((lane.lane.clone(), lane.skips_to.clone()?))).collect();
+
+        let later = log.operations.iter().filter(|later| later.time_ms > operation.time_ms);
+        for subject in later.flat_map(|later| &later.subjects) {
+            if subject.name == moved.name && subject.state != State::Unchanged {
+                lower_skip_targets(saved, subject);
+            }
+        }
+    }
+}
+
+/// Takes a later move into account that has skipped only a part of the same records. A reader beyond its
+/// target may have got there without these records.
+fn lower_skip_targets(saved: &mut Saved, later: &Subject) {
+    for lane in &later.lanes {
+        let Some(target) = &lane.skips_to else { continue };
+        let Some(restored) = saved.lane(&lane.lane) else { continue };
+        if target.compare(&restored.position) != Some(Ordering::Greater) {
+            continue;
+        }
+        if let Some(nearest) = saved.skipped_to.get_mut(&lane.lane)
+            && target.compare(nearest) == Some(Ordering::Less)
+        {
+            nearest.clone_from(target);
+        }
     }
 }
 

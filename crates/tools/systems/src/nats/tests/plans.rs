@@ -77,8 +77,14 @@ fn a_plan_heeds_the_limits_of_the_stream() {
         let stream = json!({ "config": super::merged(json!({ "retention": "interest" }), &config), "state": { "consumer_count": 1 } });
         let mut plan = planned(&stream, &done(3, &json!({ "config": { "deliver_policy": policy } })), to)?;
         let stream = serde_json::from_value(super::stream(&stream)).unwrap();
-        keepers::apply_consumer_limits(&mut plan, &Address::parse("nats://h/A/c").unwrap(), &stream)
-            .map(|()| plan)
+        let account = serde_json::from_value(json!({ "limits": { "max_consumers": -1 } })).unwrap();
+        keepers::apply_consumer_limits(
+            &mut plan,
+            &Address::parse("nats://h/A/c").unwrap(),
+            &stream,
+            Ok(account),
+        )
+        .map(|()| plan)
     };
     let most = |count: u64| json!({ "max_consumers": count });
     assert_eq!(fitted(most(3), "all", 8).unwrap().room.unwrap().free, 1);
