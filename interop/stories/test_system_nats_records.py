@@ -115,7 +115,8 @@ def test_the_undo_of_a_move_back_leaves_one_keeper(cli, js):
     assert not Suite(cli, consumer).keepers()
     js.api("CONSUMER.DELETE.ORDERS.other")
     wait_until(lambda: consumer.state()["first_seq"] > 1, "the server did not clean up")
-    assert "some of them may have been of that time" in cli.run("group", "reset", consumer.address, "@-1h", "--dry-run").ok()
+    by_time = cli.run("group", "reset", consumer.address, "@-1h", "--dry-run")
+    assert by_time.code == 1 and "some of them may have been of that time" in by_time.err, by_time
     check.judge(lambda: read_on(consumer, check))
 
 
@@ -146,6 +147,8 @@ def test_a_move_keeps_and_names_the_messages_that_were_given_up(cli, js):
     [plan] = moved["readers"]
     assert (plan["undo"], plan["steps"][0]["held"]["amount"]) == ("partial", 3), plan
     assert "had given up" in undone["staying_keeper"]["cost"], undone
+    released = cli.run("group", "delete", consumer.parent, "--all", "--yes")
+    assert released.code == 1 and "--accept last-copy" in released.err, released
 
 
 @pytest.mark.skipif(OLD is None, reason="no nats-server on this machine")

@@ -104,7 +104,7 @@ def test_an_advance_that_times_out_leaves_no_keeper_in_silence(cli, database, li
     if limit == "--timeout":
         # Without an answer, milepost cannot know that the move has failed.
         [release] = re.findall(r"the keeper stays.*release it: (.*)", ran.err)
-        cli.run(*printed(release)).ok()
+        cli.run(*printed(release), "--yes", "--accept=last-copy").ok()
     assert database.sql("select slot_name from pg_replication_slots") == "billing"
 
     def read_on():

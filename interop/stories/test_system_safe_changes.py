@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import shlex
 import signal
 import time
@@ -102,6 +103,78 @@ def test_a_move_keeps_what_was_given_up_after_a_single_attempt(cli: Cli, js: Cli
     said = change(cli, "reset", billing.address, "+1", "--accept=keeper").ok()
     assert "the undo is partial" in said and "from 1 on" in said, said
     assert billing.state()["messages"] == 3
+
+    [undo] = re.findall(r"^undo: milepost (.*)", said, re.MULTILINE)
+    cli.run(*shlex.split(undo), "--yes").ok()
+    assert billing.consume(1) == [6]
+    assert_needs(change(cli, "delete", billing.parent, "--all"), "last-copy")
+    assert billing.state()["first_seq"] == 1
+
+
+def test_a_keeper_of_subjects_that_have_left_the_filter_goes_only_with_consent(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing = Consumer(js, "ORDERS")
+    billing.publish(2, "ab")
+    change(cli, "reset", billing.address, "latest", "--accept=keeper").ok()
+    change(cli, "undo", billing.address).ok()
+    billing.declare(filter_subject="ORDERS.b")
+    assert billing.consume(1) == [2]
+    assert_needs(change(cli, "delete", billing.parent, "--all"), "last-copy")
+
+
+def test_a_restore_fails_if_a_work_queue_has_deleted_the_jobs_of_a_filter(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="workqueue")
+    billing = Consumer(js, "ORDERS", filter_subject="ORDERS.b")
+    Consumer(js, "ORDERS", "audit", filter_subject="ORDERS.a").publish(1, "a")
+    jobs = billing.publish(10, "b")
+    cli.run("group", "snapshot", "create", billing.address, "--name", "before").ok()
+    assert billing.consume(10) == jobs
+    wait_until(lambda: billing.state()["messages"] == 1, "the jobs stayed")
+    for command in (("snapshot", "restore", "before"), ("reset", billing.address, "snapshot:before")):
+        ran = change(cli, *command)
+        assert ran.code == 1 and "misses 10 messages" in ran.err, ran
+
+
+@pytest.mark.parametrize("retention", ["workqueue", "interest"])
+def test_an_undo_fails_after_the_purge_of_a_subject(cli: Cli, js: Client, retention: str) -> None:
+    js.stream("ORDERS", retention=retention)
+    billing = Consumer(js, "ORDERS")
+    billing.publish(10, "azzzzzzzza")
+    change(cli, "reset", billing.address, "latest", "--accept=keeper").ok()
+    js.api("STREAM.PURGE.ORDERS", {"filter": "ORDERS.z"})
+    ran = change(cli, "undo", billing.address)
+    assert ran.code == 1 and "misses 8 messages" in ran.err, ran
+    assert billing.consume(2) == [1, 10]
+
+
+@pytest.mark.parametrize("retention", ["limits", "workqueue", "interest"])
+def test_a_restore_notices_what_was_acknowledged_after_an_open_message(cli: Cli, js: Client, retention: str) -> None:
+    js.stream("ORDERS", retention=retention)
+    billing = Consumer(js, "ORDERS")
+    unread = billing.publish(10)
+    cli.run("group", "snapshot", "create", billing.address, "--name", "before").ok()
+    billing.consume(10, leave_open=(1,))
+    billing.declare(ack_wait=SECOND_NS // 10)
+    wait_until(lambda: "seems-idle" in cli.run("group", "describe", billing.address, "--format", "json").out, "it stayed active")
+    ran = change(cli, "snapshot", "restore", "before", "--accept=keeper")
+    if retention == "limits":
+        ran.ok()
+        billing.declare(ack_wait=PATIENCE_SECONDS * SECOND_NS)
+        assert billing.consume(10) == unread
+    else:
+        assert ran.code == 1 and "cannot go back" in ran.err and "9 messages" in ran.err, ran
+
+
+def test_a_rewind_into_deleted_messages_does_not_succeed(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", max_msgs=2)
+    billing = Consumer(js, "ORDERS")
+    assert billing.publish(2) == billing.consume(2)
+    unread = billing.publish(2)
+    for target in (("-5",), ("@-1h", "--only-back")):
+        ran = change(cli, "reset", billing.address, *target)
+        assert ran.code == 1 and "cannot go back" in ran.err, ran
+    assert billing.consume(2) == unread
+    assert_needs(change(cli, "reset", billing.address, "@-1h"), "unchecked-rewind")
 
 
 def test_a_keeper_leaves_the_last_consumer_of_the_account(cli: Cli, tmp_path: pathlib.Path) -> None:
@@ -296,6 +369,17 @@ def test_a_keeper_leaves_the_last_slot_to_a_backup(cli: Cli, database: Postgres)
         with standby_of(database) as standby:
             assert standby.sql("select count(*) from records", database="billing") == "2"
     assert rig.consume(1) == [2]
+
+
+@needs_postgres
+def test_an_unrelated_slot_at_the_position_of_a_keeper_is_no_second_copy(cli: Cli, database: Postgres) -> None:
+    rig = SlotRig(database.start(), "billing")
+    database.sql("select pg_copy_logical_replication_slot('billing', 'audit')", database="billing")
+    rig.produce(2)
+    change(cli, "reset", rig.address, "latest", "--accept=keeper").ok()
+    assert_needs(change(cli, "delete", rig.parent, "--all"), "last-copy")
+    change(cli, "undo", rig.address).ok()
+    assert rig.consume(2) == [1, 2]
 
 
 @needs_postgres

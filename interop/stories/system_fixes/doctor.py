@@ -51,8 +51,8 @@ class Doctor:
         """Runs a printed command of milepost, and confirms its plan."""
         return self.cli.run(*shlex.split(command)[1:], *flags, "--yes")
 
-    def decide(self, preview: str) -> None:
+    def decide(self, preview: str, *consent: str) -> None:
         """A move that is not safe to repeat is printed only as a dry run. The user reads its plan, and then makes it."""
         assert preview.endswith(" --dry-run"), preview
         self.cli.run(*shlex.split(preview)[1:]).ok()
-        self.run(preview.removesuffix(" --dry-run"), "--accept=keeper").ok()
+        self.run(preview.removesuffix(" --dry-run"), "--accept=keeper", *consent).ok()

@@ -59,7 +59,8 @@ def given_up(request: Request, retention: str) -> None:
         assert orders.doctor.warnings() == {}
         assert "whether they were finished" in orders.doctor.fix("unread-gap")
     else:
-        orders.doctor.decide(reset)
+        # An interest stream has gaps where it has deleted the finished messages.
+        orders.doctor.decide(reset, *(["--accept=unchecked-rewind"] if retention == "interest" else []))
     # The fix says that the finished messages come again if the stream still has them.
     orders.judge(consumer, replays=frozenset({1, 3, 5, 6}) if retention == "limits" else 0)
     if retention == "workqueue":

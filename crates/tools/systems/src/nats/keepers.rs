@@ -22,7 +22,7 @@ use super::answers::{
 use super::api::{Api, if_found};
 use super::capacity::{Capacity, MAX_MSGS_PER_SUBJECT};
 use super::limits;
-use super::reader::{Facts, Log, holds_all_from, lag, next_sequence, sequence_after};
+use super::reader::{Facts, Log, covers, holds_all_from, lag, next_sequence, sequence_after};
 
 /// A keeper is a warning, and then critical, when a stream that refuses messages at its limit is this full.
 const FULL_PERCENT_WARNING: u64 = 75;
@@ -30,6 +30,7 @@ const FULL_PERCENT_CRITICAL: u64 = 90;
 
 const CONSUMER_KEY: &str = "milepost.consumer";
 const UNTIL_KEY: &str = "milepost.until";
+const GIVEN_UP_KEY: &str = "milepost.given_up_before";
 
 /// The note in a keeper's metadata that a consumer has moved back, and needs the keeper.
 pub(super) struct Mark {
@@ -47,7 +48,8 @@ impl Mark {
     }
 
     pub(super) fn write(&self, config: &mut Value) {
-        config["metadata"] = json!({ CONSUMER_KEY: self.consumer, UNTIL_KEY: self.until.to_string() });
+        config["metadata"][CONSUMER_KEY] = json!(self.consumer);
+        config["metadata"][UNTIL_KEY] = json!(self.until.to_string());
     }
 
     /// Whether the consumer, whose next sequence is `next`, has acknowledged all its messages before the
@@ -104,6 +106,16 @@ pub(super) fn forgotten_given_up(facts: &Facts, log: &Log, to: u64) -> Option<Me
         return None;
     }
     Some(Measure::at_most(count_max, Unit::Messages))
+}
+
+/// Notes in a keeper's metadata that its messages before `before` may be given-up ones. After the move,
+/// nothing else shows that.
+pub(super) fn note_given_up(config: &mut Value, before: u64) {
+    config["metadata"][GIVEN_UP_KEY] = json!(before.to_string());
+}
+
+fn given_up_before(keeper: &Delivery) -> Option<u64> {
+    keeper.others.get("metadata")?.get(GIVEN_UP_KEY)?.as_str()?.parse().ok()
 }
 
 /// Returns the first sequence that the keeper of a move must hold.
@@ -317,17 +329,36 @@ pub(super) fn add_mark(api: &mut Api, stream: &str, keeper: &str, mut mark: Mark
     api.update(stream, keeper, &config)
 }
 
+/// Whether each of the subjects is covered by one of the filters.
+pub(super) fn covers_all(filters: &[&str], subjects: &[&str]) -> bool {
+    subjects.iter().all(|subject| filters.iter().any(|filter| covers(filter, subject)))
+}
+
 /// Returns the messages that the stream holds only for a keeper.
 pub(super) fn last_copy(api: &mut Api, stream: &str, name: &str) -> Result<Option<LastCopy>, Problem> {
     let keeper = api.consumer::<Consumer>(stream, name)?;
-    // The release itself checks whether a consumer that has moved back has read its messages.
-    if let Some(mark) = Mark::read(&keeper.config)
-        && if_found(api.consumer::<Consumer>(stream, &mark.consumer))?.is_some()
-    {
-        return Ok(None);
-    }
     let filters = keeper.config.filters();
     let Some(first) = api.message(stream, next_sequence(&keeper), &filters)? else { return Ok(None) };
+
+    // No undo delivers the given-up messages below the consumer's old position again.
+    if let Some(before) = given_up_before(&keeper.config)
+        && first.seq < before
+    {
+        let records = format!("the messages before {before} that the consumer had given up");
+        return Ok(Some(LastCopy { records, outlasts_undo: true }));
+    }
+
+    // The release itself checks whether a consumer that has moved back has read its messages. That proves
+    // nothing about subjects which have left the consumer's filter.
+    if let Some(mark) = Mark::read(&keeper.config)
+        && let Some(consumer) = if_found(api.consumer::<Consumer>(stream, &mark.consumer))?
+    {
+        if covers_all(&consumer.config.filters(), &filters) {
+            return Ok(None);
+        }
+        let records = format!("the messages that the filter of {} no longer takes", mark.consumer);
+        return Ok(Some(LastCopy { records, outlasts_undo: true }));
+    }
 
     // A consumer that cannot be listed does not count as holding the messages.
     let (consumers, _) = api.consumers(stream)?;

@@ -8,11 +8,11 @@ use milepost_positions::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::answers::{Consumer, Delivery, Retention, Stream, Time, starting_at};
+use super::answers::{Consumer, Delivery, Named as _, Retention, Stream, Time, starting_at};
 use super::api::Api;
 use super::keepers::{self, Mark};
 use super::plan::{self, Move};
-use super::reader::{ConsumerState, Facts, Log, covers, is_filtered, sequence_after};
+use super::reader::{ConsumerState, Facts, Log, is_filtered, sequence_after};
 use super::{limits, seek};
 
 /// Returns the names of the stream and of the consumer in an address.
@@ -58,7 +58,7 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
     if let Target::Saved(saved) = target {
         let facts = reader.native.get::<Facts>();
         let is_keeper_gone = keepers::plan_saved(api, &stream_info, facts.as_ref(), saved, &mut plan)?;
-        check_gaps(&mut plan, &stream_info, saved, is_keeper_gone);
+        check_gaps(api, &mut plan, &stream_info, saved, facts.as_ref(), is_keeper_gone)?;
         check_filters(&mut plan, &stream_info, reader, saved);
     } else {
         warn_of_gaps(&mut plan, &stream_info);
@@ -99,16 +99,38 @@ fn plan_existing(
     let is_restore = matches!(target, Target::Saved(saved) if !saved.is_before_skip);
     let to = if is_restore && asked == *from { asked } else { raise_to_oldest(log, asked, notes) };
 
+    // One open message keeps the position where it was, while the consumer acknowledges later ones.
+    let has_read_on =
+        saved_facts(target).is_some_and(|then| facts.done_above_floor_max > then.done_above_floor_max);
+    let is_restore = is_restore && !has_read_on;
+
     let lowest = lowest_reset(api, stream, &facts.config, log)?;
     let mut plan = Move { stream, log, facts, from: *from, to, lowest, is_restore }.plan()?;
+    if matches!(target, Target::Since(_)) && to == log.start() && to > 1 {
+        check_time_before_oldest(&mut plan, stream, *from, to);
+    }
 
     // A restore has a check of its own, which knows the consumer's first unread message.
-    if matches!(target, Target::Place(_)) && asked < to && asked < *from {
+    if matches!(target, Target::Place(_) | Target::Shift(_)) && asked < to && asked < *from {
         plan.unrestored.push(format!(
             "{stream} cannot go back to the message {asked}, only to {to}; the messages in between are gone"
         ));
     }
     Ok(plan)
+}
+
+/// Checks a move to a time before the oldest message. The stream does not tell the times of the messages that
+/// it has deleted.
+fn check_time_before_oldest(plan: &mut Plan, stream: &str, from: u64, oldest: u64) {
+    let gone = format!(
+        "the messages before {oldest} are gone, and some of them may have been of that time or later"
+    );
+    if oldest < from {
+        let advice = "go on only if the remaining messages are enough";
+        plan.hazards.push(Hazard::new(HazardKind::UncheckedRewind, gone, advice));
+    } else {
+        plan.unrestored.push(format!("{stream} cannot go back: {gone}"));
+    }
 }
 
 /// Plans to create a consumer that is gone. Only a snapshot has the configuration for that.
@@ -151,7 +173,14 @@ fn raise_to_oldest(log: &Log, next: u64, notes: &mut Vec<String>) -> u64 {
 
 /// Fails a restore after whose position messages may be missing. The stream counts its gaps, but does not
 /// tell where they are.
-fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: bool) {
+fn check_gaps(
+    api: &mut Api,
+    plan: &mut Plan,
+    stream: &Stream,
+    saved: &Saved,
+    present: Option<&Facts>,
+    is_keeper_gone: bool,
+) -> Result<(), Problem> {
     let log = Log::new(stream, &Delivery::default());
     let mut causes = limits::gap_settings(&stream.config);
     // Without the snapshot's keeper, an interest stream deletes the messages that only the keeper has held.
@@ -163,14 +192,9 @@ fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: b
     if log.retention == Retention::Interest && saved.keeper.is_none() && !saved.is_before_skip {
         causes.push("the retention interest".to_owned());
     }
-    // An interest stream or a work queue has a harmless gap for each message that all consumers have
-    // acknowledged.
-    if log.retention != Retention::Limits && causes.is_empty() {
-        return;
-    }
     // A move forward is not meant to bring anything back.
-    let step_back = plan.changes().find(|step| !matches!(step.effect, Effect::Skips(_)));
-    let Some(to) = step_back.and_then(|step| sequence_after(&step.to)) else { return };
+    let step_back = plan.steps.iter().find(|step| !matches!(step.effect, Effect::Skips(_)));
+    let Some(to) = step_back.and_then(|step| sequence_after(&step.to)) else { return Ok(()) };
 
     // The gaps that the stream had at the snapshot are no new loss. But if the stream's start has advanced
     // since, each sequence that was cut off may have been an old gap. With 10 gaps at the snapshot and 4
@@ -183,7 +207,16 @@ fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: b
     let new_gaps = log.gaps().saturating_sub(old_gaps);
     let missed_max = new_gaps.min(log.end().saturating_sub(to));
     if missed_max == 0 {
-        return;
+        return Ok(());
+    }
+
+    // An interest stream or a work queue also has a harmless gap for each message that only other consumers
+    // needed, so the consumer's own messages are counted. For a skip, the caller looks up the one message.
+    if log.retention != Retention::Limits && causes.is_empty() {
+        if saved.is_before_skip {
+            return Ok(());
+        }
+        return count_saved_messages(api, plan, stream, saved, present);
     }
 
     let cause = if causes.is_empty() { "a deletion".to_owned() } else { causes.join(" or ") };
@@ -191,6 +224,54 @@ fn check_gaps(plan: &mut Plan, stream: &Stream, saved: &Saved, is_keeper_gone: b
         "{cause} has removed messages from the middle of the stream, so the consumer cannot go back to all, and may miss {} from {to} on",
         Measure::at_most(missed_max, Unit::Messages)
     ));
+    Ok(())
+}
+
+/// Fails a restore if the stream has fewer of the consumer's unread messages than the snapshot has counted.
+/// What cannot be counted needs consent. `present` is the consumer, if it exists.
+fn count_saved_messages(
+    api: &mut Api,
+    plan: &mut Plan,
+    stream: &Stream,
+    saved: &Saved,
+    present: Option<&Facts>,
+) -> Result<(), Problem> {
+    let unchecked = |why: &str| {
+        let message = format!("the stream has gaps where it has deleted messages, and {why}");
+        Hazard::new(HazardKind::UncheckedRewind, message, "go on only if the remaining messages are enough")
+    };
+    let saved_log = saved.lanes.first().and_then(|lane| Log::deserialize(&lane.native).ok());
+    let (Ok(then), Some(saved_log)) = (Facts::deserialize(&saved.native), saved_log) else {
+        plan.hazards.push(unchecked("the saved position does not tell how many the consumer had to read"));
+        return Ok(());
+    };
+
+    // Without a filter, each sequence since the snapshot was a message for the consumer too.
+    let log = Log::new(stream, &then.config);
+    let until = if log.is_filtered { saved_log.end() } else { log.end() };
+    let first_undelivered = then.delivered.saturating_add(1);
+    let arrived = until.saturating_sub(saved_log.end().max(first_undelivered));
+    let undelivered = then.num_pending.saturating_add(arrived);
+    if undelivered.saturating_add(then.num_ack_pending) > seek::COUNTED_MAX as u64 {
+        plan.hazards.push(unchecked("the consumer's own messages are too many to count"));
+        return Ok(());
+    }
+
+    // The open messages are counted apart, because done ones lie between them.
+    let next = saved_next(saved, stream.name())?;
+    let filters = then.config.filters();
+    let mut lookup = |seq| api.message(stream.name(), seq, &filters);
+    let mut missing = seek::missing_between(next, first_undelivered, then.num_ack_pending, &mut lookup)?;
+    missing += seek::missing_between(first_undelivered, until, undelivered, &mut lookup)?;
+    if missing > 0 {
+        plan.unrestored.push(format!(
+            "the stream has deleted messages since the snapshot, so the consumer cannot go back to all, and misses {} from {next} on",
+            Measure::exact(missing, Unit::Messages)
+        ));
+    } else if log.retention == Retention::Workqueue && present.is_some_and(|now| now.delivered >= until) {
+        plan.hazards.push(unchecked("those that the consumer has acknowledged since the snapshot are gone"));
+    }
+    Ok(())
 }
 
 /// Refuses to take a consumer back to its snapshot if its filter no longer takes all subjects that it took
@@ -210,7 +291,7 @@ fn check_filters(plan: &mut Plan, stream: &Stream, reader: &Reader, saved: &Save
 
     let filters = now.config.filters();
     let saved_filters = then.config.filters();
-    if saved_filters.iter().all(|subject| filters.iter().any(|filter| covers(filter, subject))) {
+    if keepers::covers_all(&filters, &saved_filters) {
         return;
     }
     let message = format!(
@@ -259,21 +340,19 @@ fn resolve_target(
                 "invalid target {text:?}: expected the sequence of a message, from 1 on"
             ))
         }),
-        Target::Since(time) => {
-            let to = seek::since(log, *time, &mut |seq| api.message(stream, seq, &[">"]))?;
-            if to == log.start() && to > 1 {
-                notes.push(format!(
-                    "the messages before {to} are gone, and some of them may have been of that time or later"
-                ));
-            }
-            Ok(to)
-        }
+        Target::Since(time) => seek::since(log, *time, &mut |seq| api.message(stream, seq, &[">"])),
         Target::Shift(count) => {
             let filters = state.facts.config.filters();
             let shifted =
                 seek::shifted(log, state.next, *count, &mut |seq| api.message(stream, seq, &filters))?;
             if let Some(to) = shifted {
                 return Ok(to);
+            }
+
+            // The shift reaches into the deleted messages, so it means the last of them, or an earlier one.
+            if *count < 0 && log.start() > 1 {
+                let last_deleted = log.start() - 1;
+                return Ok(state.next.saturating_add_signed(*count).clamp(1, last_deleted));
             }
 
             let (edge, edge_name) =
@@ -315,6 +394,9 @@ pub(super) fn keep(api: &mut Api, reader: &Reader, plan: &Plan, name: &str) -> R
     let to = plan.changes().find_map(|step| sequence_after(&step.to)).unwrap_or(from);
 
     let mut config = keepers::config(name, &facts.config, keepers::start(&facts, &log, from, to));
+    if keepers::forgotten_given_up(&facts, &log, to).is_some() {
+        keepers::note_given_up(&mut config, from.min(to));
+    }
     if keepers::leaves_messages_unheld(&log, plan) {
         Mark { consumer: consumer.to_owned(), until: from }.write(&mut config);
     }

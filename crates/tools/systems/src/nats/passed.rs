@@ -155,10 +155,12 @@ fn warn_with_move_back(reader: &Reader, mut message: String) -> Option<Alarm> {
     }
     let operands = [&reader.address.to_string(), "earliest"];
     let mut alarm = Alarm::command(Severity::Warning, message, "group reset", &operands);
-    // Only an old server needs this consent, but a list of streams does not tell the version. The new
-    // consumer of a work queue has the same settings and jobs.
     if let Fix::Milepost(command) = &mut alarm.fix {
+        // Only an old server needs this consent, but a list of streams does not tell the version. The new
+        // consumer of a work queue has the same settings and jobs.
         command.flags.push(("--recreate", None));
+        // The finished jobs have left gaps, and the fix promises only the jobs that are still stored.
+        command.flags.push(("--accept", Some("unchecked-rewind".to_owned())));
     }
     Some(alarm)
 }

@@ -21,8 +21,8 @@ pub(super) struct Move<'a> {
     pub to: u64,
     /// The lowest sequence that the consumer's start policy allows.
     pub lowest: u64,
-    /// Whether the target is a saved position. A restore of the present position changes nothing, so done
-    /// messages stay done.
+    /// Whether the target is a saved position, with no fewer done messages than now. Such a restore of the
+    /// present position changes nothing, so done messages stay done.
     pub is_restore: bool,
 }
 
@@ -143,7 +143,9 @@ impl Move<'_> {
 
     /// Adds a keeper to a move on an interest stream, if the stream could delete messages after it.
     fn add_keeper(&self, plan: &mut Plan) {
-        plan.undo_needs_keeper = self.to < self.from;
+        let given_up = keepers::forgotten_given_up(self.facts, self.log, self.to);
+        // The undo is a move too, and may find given-up messages again.
+        plan.undo_needs_keeper = self.to < self.from || given_up.is_some();
         plan.reader_needs_keeper = keepers::leaves_messages_unheld(self.log, plan);
         if plan.reader_needs_keeper {
             plan.notes.push(keepers::describe_unheld(self.from));
@@ -152,7 +154,7 @@ impl Move<'_> {
             let keeper_start = keepers::start(self.facts, self.log, self.from, self.to);
             plan.keeper = Some(keepers::describe_cost(self.log, keeper_start));
         }
-        if let Some(given_up) = keepers::forgotten_given_up(self.facts, self.log, self.to) {
+        if let Some(given_up) = given_up {
             plan.limit_undo(format!(
                 "the consumer forgets {given_up} that it has given up, which then exist only as long as the keeper"
             ));

@@ -68,6 +68,19 @@ pub(super) fn shifted(
     Ok(None)
 }
 
+/// Returns how many of `expected` messages are missing in `from..until`. The caller keeps `expected` within
+/// [`COUNTED_MAX`].
+pub(super) fn missing_between(
+    from: u64,
+    until: u64,
+    expected: u64,
+    lookup: &mut Lookup<'_>,
+) -> Result<u64, Problem> {
+    let mut counter = Counter { lookup, lookups_left: COUNTED_MAX };
+    let found = counter.sequences_between(from, until, usize::try_from(expected).unwrap_or(usize::MAX))?;
+    Ok(expected.saturating_sub(found.len() as u64))
+}
+
 /// Finds messages one by one, and fails after [`COUNTED_MAX`] lookups.
 struct Counter<'a, 'b> {
     lookup: &'a mut Lookup<'b>,

@@ -124,13 +124,10 @@ pub(super) fn last_copy(keeper: &Reader, slots: &Listing, context: &Context) -> 
         }
     }
 
-    let others =
-        Vec::from_iter(slots.readers.iter().filter(|slot| keeper::creation_time(&slot.address).is_none()));
-    if others.iter().any(|slot| Lsn::from_slot(slot) == Some(kept)) {
-        return None;
-    }
+    // A slot at the keeper's position proves nothing, because it may belong to another reader.
+    let has_only_keepers = slots.readers.iter().all(|slot| keeper::creation_time(&slot.address).is_some());
     Some(LastCopy {
         records: format!("the changes that a move has passed after {kept}"),
-        outlasts_undo: others.is_empty(),
+        outlasts_undo: has_only_keepers,
     })
 }

@@ -233,7 +233,7 @@ fn release_unused(pipeline: &Pipeline, keeper: &Address, is_refused: bool) -> Re
     } else {
         pipeline.session.note(&format!(
             "the keeper stays, because the move may still take effect; if the position does not change, release it: {}",
-            keepers::command(keeper, pipeline)
+            keepers::command_that_asks(keeper, pipeline)
         ));
     }
     Ok(())
