@@ -312,7 +312,7 @@ def test_no_rewind_takes_an_offset_beyond_the_end_to_the_end(service):
     stop_at(service.server, service.name, service.name, [500, 0])
     run(service, "group reset NAME 5 --topic NAME:0 --only-back --yes").ok()
     for target in ("-10", f"@{int(time.time() * 1000)}"):
-        accepting(run(service, f"group reset NAME {target} --topic NAME:0 --yes"), "skips-records")
+        accepting(run(service, f"group reset NAME {target} --topic NAME:0 --yes"), "from-beyond-end")
     service.check.judge(lambda: service.run("earliest"))
 
 

@@ -115,7 +115,9 @@ impl Plan<'_> {
                     ((self.command == "reset" || may_end_replay) && !passed.is_empty())
                         || self.may_be_unread(place, passed)
                 }
-                "first-offset" => place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start),
+                "first-offset" | "from-beyond-end" => {
+                    place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start)
+                }
                 "no-offset" | "records-arrived" => {
                     place.usable(new).is_none() && names(warning, &place.ledger.topic, place.partition)
                 }
@@ -296,7 +298,7 @@ fn is_about(warning: &Value, place: &Place<'_>, rows: &[Move]) -> bool {
     let names_others = text(&warning["message"]).contains(" more partition");
     let fits = match text(&warning["code"]) {
         "no-offset" => !has_offset && is_named,
-        "first-offset" => has_offset && !had_offset && (is_named || names_others),
+        "first-offset" | "from-beyond-end" => has_offset && !had_offset && (is_named || names_others),
         _ if is_skip(warning) => has_offset && (is_named || (names_others && had_offset)),
         _ => false,
     };

@@ -224,7 +224,7 @@ fn returns_from_beyond_end(facts: &Facts<'_>) -> Option<Remark> {
     );
     // A number that was clamped to the end has not named the end.
     let is_clamped = plan.moves.iter().any(|planned| planned.is_late_return() && planned.clamped.is_some());
-    let code = if facts.names_loss && !is_clamped { Code::FirstOffset } else { Code::SkipsRecords };
+    let code = if facts.names_loss && !is_clamped { Code::FirstOffset } else { Code::FromBeyondEnd };
     Some(Remark::manual(code, message, "check that it has, or use `milepost group undo`"))
 }
 
