@@ -1,6 +1,7 @@
 """Subscriptions of a real Pulsar, which wants a login. Its ledgers have four entries, and its retention is 0."""
 
 import json
+import os
 import pathlib
 import random
 import re
@@ -18,7 +19,7 @@ from harness.cli import Cli, Running
 from harness.patience import wait_until
 from harness.record_check import RecordCheck, UpTo, said
 from harness.systems.conformance import Suite, conform
-from harness.systems.pulsar import CERTIFICATES, Client, Pulsar, Subscription, relay, started, token
+from harness.systems.pulsar import CERTIFICATES, Client, Pulsar, Subscription, install_command_line, relay, started, token
 from harness.systems.sequences import ROUNDS, cases
 
 # One in this many random sequences restarts the broker, which is slow. The others unload the topic.
@@ -283,9 +284,9 @@ def logins_work_and_stay_secret(cli: Cli, server: Pulsar, client: Client) -> Non
     seen = run_json(cli, "group", "describe", trusting, "--profile", "app")
     assert "retention" in seen["unseen"][0]["error"] and not seen["errors"], seen
     moved = run_json(cli, "group", "reset", trusting, "latest", "--profile", "app", "--yes", "--accept=keeper")
-    # This role cannot read the TTL, so only the user can know that the entries stay.
-    assert "--accept unchecked-rewind" in cli.run(*shlex.split(moved["undo"])[1:]).err
-    undone = run_printed(cli, moved["undo"] + " --accept unchecked-rewind")
+    # This role cannot read the TTL, which would have taken the same entries without the move.
+    assert "--accept unchecked-rewind" in cli.run("group", "undo", trusting, "--profile", "app", "--yes").err
+    undone = run_printed(cli, moved["undo"])
     assert moved["readers"][0]["keeper"] and moved["readers"][0]["undo"] == "partial", moved
     rig.judge()
     stored = b"".join(path.read_bytes() for path in profiles.parent.rglob("*") if path.is_file() and path != profiles)
@@ -453,14 +454,14 @@ def a_skip_stops_no_producer_and_its_undo_prints_the_copy(cli: Cli, server: Puls
     ran = cli.run("group", "undo", rig.address, "--yes")
     assert ran.code == 1 and findings(cli, rig.parent) == {}, ran
 
-    # The broker's jars lack pulsar-client, so a script notes its arguments and its input.
-    program = folder / "pulsar-client"
-    program.write_text('#!/bin/sh\necho "$(cat) $*"\n')
-    program.chmod(0o755)
+    install_command_line(folder)
     [command] = re.findall(r"its subject or topic: (.*)", ran.err)
-    sent = subprocess.run(shlex.split(command), env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True, check=True)
-    start = f"--url=http://127.0.0.1:{server.port} produce --files=/dev/stdin"
-    assert sent.stdout.splitlines() == [f"{n} {start} --key=ü{n} --properties=Trace=é{n} persistent://{rig.topic}" for n in (101, 102)]
+    login = ["--auth-plugin=org.apache.pulsar.client.impl.auth.AuthenticationToken", f"--auth-params=token:{token('admin')}"]
+    rig.consume(rig.backlog())
+    subprocess.run([*shlex.split(command), *login], env={"PATH": f"{folder}:{os.environ['PATH']}", "LC_ALL": "C.UTF-8"}, check=True)
+    with rig.reading():
+        assert client.call("receive_labelled", 2) == [[number, f"ü{number}", {"Trace": f"é{number}"}] for number in (101, 102)]
+        wait_until(lambda: rig.backlog() == 0, "the acknowledgements did not arrive")
     rig.judge(skips=frozenset({101, 102}))
 
 

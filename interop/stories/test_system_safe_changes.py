@@ -44,6 +44,12 @@ def assert_needs(ran: Ran, code: str) -> None:
     assert ran.code == 1 and f"--accept {code}" in ran.err, ran
 
 
+def offered(refused: Ran) -> list[str]:
+    """The arguments of the command that a refusal for consent prints."""
+    [command] = re.findall(r"to go on anyway, run: milepost (.*)", refused.err)
+    return shlex.split(command)
+
+
 @pytest.mark.parametrize("discard", ["old", "new"])
 @pytest.mark.parametrize("way", ["skip", "reset"])
 def test_passing_one_message_harms_no_consumer_and_no_producer(cli: Cli, js: Client, way: str, discard: str) -> None:
@@ -297,6 +303,55 @@ def test_the_operations_of_an_earlier_release_show_no_password(cli: Cli, tmp_pat
     assert "hunter2" not in shown and shown.count("mongodb://app:***@db") == 3, shown
 
 
+def test_the_printed_undo_of_a_rewind_runs_after_a_skip_was_undone(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS")
+    billing = Consumer(js, "ORDERS")
+    unread = billing.publish(5)
+    skipped = change(cli, "reset", billing.address, "latest", "--format", "json").json()
+    undone = cli.run(*shlex.split(skipped["undo"])[1:], "--format", "json").json()
+    assert_needs(cli.run(*shlex.split(undone["undo"])[1:]), "skips-records")
+    assert billing.consume(5) == unread
+
+    rewound = change(cli, "reset", billing.address, "-2", "--format", "json").json()
+    cli.run(*shlex.split(rewound["undo"])[1:]).ok()
+    assert billing.publish(1) == billing.consume(1)
+
+
+def test_the_refusal_of_an_undo_that_would_skip_prints_a_command_that_runs(cli: Cli, js: Client) -> None:
+    js.stream("ORDERS", retention="interest")
+    billing = Consumer(js, "ORDERS")
+    billing.publish(5)
+    skipped = change(cli, "reset", billing.address, "latest", "--accept=keeper", "--format", "json").json()
+    undone = cli.run(*shlex.split(skipped["undo"])[1:], "--format", "json").json()
+    refused = cli.run(*shlex.split(undone["undo"])[1:])
+    assert billing.info()["num_pending"] == 5, refused
+    cli.run(*offered(refused)).ok()
+    assert billing.publish(1) == billing.consume(1)
+
+
+@pytest.mark.parametrize("config", [{"retention": "interest"}, {"max_msgs_per_subject": 1}])
+def test_an_interrupted_rewind_over_gaps_is_finished_as_printed(cli: Cli, tmp_path: pathlib.Path, config: dict[str, object]) -> None:
+    limited = {"user": "limited", "password": "x", "permissions": {"publish": {"deny": "$JS.API.CONSUMER.RESET.ORDERS.shipping"}}}
+    users = [{"user": "ops", "password": "x"}, limited]
+    with Server(current(), tmp_path, authorization={"users": users}) as server, Client(server, user="ops", password="x") as js:
+        js.stream("ORDERS", **config)
+        consumers = [Consumer(js, "ORDERS", name) for name in ("billing", "shipping")]
+        audit = Consumer(js, "ORDERS", "audit", filter_subjects=["ORDERS.a", "ORDERS.c"])
+        for subject in "abbc":
+            published = audit.publish(1, subject)
+            assert [consumer.consume(1) for consumer in consumers] == [published] * 2
+        kept = [1, 4] if "retention" in config else [1, 3, 4]
+        wait_until(lambda: audit.state()["messages"] == len(kept), "the stream has no gap")
+
+        cli.environment.update(NATS_USER="limited", NATS_PASSWORD="x")
+        addresses = [consumer.address for consumer in consumers]
+        ran = change(cli, "reset", *addresses, "1", "--accept=keeper,unchecked-rewind", "--format", "json")
+        assert ran.code != 0 and "the move is incomplete" in ran.err, ran
+        cli.environment["NATS_USER"] = "ops"
+        cli.run(*shlex.split(json.loads(ran.out)["finish"])[1:]).ok()
+        assert [consumer.consume(len(kept)) for consumer in consumers] == [kept] * 2
+
+
 def test_a_rewind_by_time_that_skips_needs_consent(cli: Cli, js: Client) -> None:
     js.stream("ORDERS")
     billing = Consumer(js, "ORDERS")
@@ -355,6 +410,48 @@ def test_the_recorder_reports_what_a_consumer_has_passed_between_two_polls(cli: 
     assert set(losses) == {full.address, purged.address, queue.address}, found
     for consumer, count in ((full, 15), (purged, 30), (queue, 9)):
         assert f"at least {count} messages" in losses[consumer.address], losses
+
+
+def test_the_history_of_a_work_queue_tells_finished_jobs_from_lost_ones(cli: Cli, js: Client) -> None:
+    streams: dict[str, dict[str, object]] = {
+        "AGAIN": {"max_msgs": 12, "max_bytes": 10**6},
+        "CREATED": {"max_msgs_per_subject": 100},
+        "WIDENED": {},
+        "LOST": {"max_msgs_per_subject": 1},
+    }
+    for name, config in streams.items():
+        js.stream(name, retention="workqueue", **config)
+    again, created, lost = (Consumer(js, name) for name in ("AGAIN", "CREATED", "LOST"))
+    widened = Consumer(js, "WIDENED", filter_subject="WIDENED.z")
+    other = Consumer(js, "WIDENED", "other", filter_subject="WIDENED.a")
+    assert other.publish(10) == other.consume(10)
+    js.api("CONSUMER.DELETE.WIDENED.other")
+    widened.declare()
+    for consumer in (again, created):
+        assert consumer.publish(10) == consumer.consume(10, leave_open=(1,))
+    js.api("CONSUMER.RESET.AGAIN.billing", {"seq": 1})
+    js.api("CONSUMER.DELETE.CREATED.billing")
+    created.declare()
+    recorder = cli.start("record", js.address, "--poll-interval", "1", "--sample-interval", "1")
+
+    def wait_for_poll(position: int, consumer: Consumer) -> None:
+        wait_until(lambda: f"after {position}" in cli.run("group", "history", consumer.address).out, "the recorder did not go on", 0.2)
+
+    wait_for_poll(0, lost)
+    lost.publish(10)
+    assert again.consume(1) == [1]
+    wait_for_poll(1, again)
+    consumers = (again, created, widened)
+    assert [consumer.publish(1) for consumer in consumers] == [[11]] * 3
+    assert [again.consume(1), created.consume(2), widened.consume(1), lost.consume(1)] == [[11], [1, 11], [11], [10]]
+    for consumer in consumers:
+        wait_for_poll(11, consumer)
+    wait_for_poll(10, lost)
+    assert recorder.stop().code == 0
+
+    found = json.loads(cli.run("doctor", js.address, "--format", "json").out)["findings"]
+    [loss] = [finding for finding in found if finding["rule"] == "skipped-records"]
+    assert loss["group"] == lost.address and "at least 9 messages" in loss["says"], found
 
 
 @needs_postgres
@@ -436,9 +533,11 @@ def test_an_undo_needs_consent_if_it_cannot_see_the_subscription(cli: Cli, datab
     address = copy.address.replace("milepost@", "mover@")
     copy.catch_up()
     copy.insert(2)
-    change(cli, "reset", address, "latest", "--accept=keeper").ok()
+    moved = change(cli, "reset", address, "latest", "--accept=keeper", "--format", "json").json()
     assert_needs(change(cli, "undo", address), "unchecked-rewind")
-    change(cli, "undo", address, "--accept=unchecked-rewind").ok()
+    refused = cli.run(*shlex.split(moved["undo"])[1:])
+    assert_needs(refused, "unchecked-rewind")
+    cli.run(*offered(refused)).ok()
     assert copy.catch_up() == [2, 3, 4]
 
 

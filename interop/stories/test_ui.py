@@ -556,6 +556,23 @@ def test_a_move_that_recreates_a_reader_needs_its_own_consent(own: Cli, tmp_path
             apply(page)
 
 
+def test_a_move_that_needs_a_keeper_can_go_without_an_undo(own: Cli, tmp_path: pathlib.Path) -> None:
+    with nats.Server(nats.current(), tmp_path) as server, nats.Client(server) as client:
+        client.stream("ORDERS", retention="interest")
+        billing = nats.Consumer(client, "ORDERS")
+        billing.produce(5)
+        with chromium() as browser, tab(browser) as page:
+            page.goto(serve(own, "--allow-changes", server.address) + "/plan?name=ORDERS/billing&to=latest")
+            expect(page.get_by_role("checkbox")).to_have_count(1)
+            page.get_by_role("link", name="Plan it without a keeper or an undo").click()
+            expect(page.locator("main")).to_contain_text("nothing can take this change back")
+            expect(page.locator("main")).to_contain_text("--no-snapshot --irreversible")
+            apply(page)
+            expect(page.get_by_role("link", name="Undo", exact=True)).to_have_count(0)
+        assert billing.state()["consumer_count"] == 1
+        assert billing.publish(1) == billing.consume(1)
+
+
 def test_a_dead_broker_greys_only_its_own_groups(page: Page, pytestconfig: pytest.Config, tmp_path: pathlib.Path) -> None:
     with contextlib.ExitStack() as ends:
         brokers = Brokers(pytestconfig, str(tmp_path))

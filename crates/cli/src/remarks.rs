@@ -13,6 +13,9 @@ pub(crate) fn sentence(remark: &Remark) -> String {
         }
         Remedy::OnlyBack => "--only-back leaves such partitions alone".to_owned(),
         Remedy::Irreversible => "add --irreversible to allow it".to_owned(),
+        Remedy::NoSnapshot => {
+            "to move without one, and without an undo, use --no-snapshot --irreversible".to_owned()
+        }
         Remedy::Recreate => "add --recreate to allow that".to_owned(),
         Remedy::BeginAt => {
             "add --begin-at earliest to read them, however old, or --begin-at latest to read only new ones"

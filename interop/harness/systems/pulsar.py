@@ -7,6 +7,7 @@ import http.client
 import http.server
 import json
 import pathlib
+import shlex
 import signal
 import subprocess
 import sys
@@ -62,6 +63,16 @@ def client_python() -> pathlib.Path:
         subprocess.run([folder / "bin" / "python", "-m", "pip", "install", "--quiet", "--no-deps", *CLIENT], check=True)
 
     return install.once("pulsar-client", " ".join(CLIENT), make) / "bin" / "python"
+
+
+def install_command_line(folder: pathlib.Path) -> None:
+    """Puts the program `pulsar-client` into the folder. Like Pulsar's own script, it starts the tool with a file of settings."""
+    settings = folder / "client.conf"
+    settings.touch()
+    tool = [*install.JAVA, "-cp", install.class_path("pulsar-tools"), "org.apache.pulsar.client.cli.PulsarClientTool", str(settings)]
+    program = folder / "pulsar-client"
+    program.write_text(f'#!/bin/sh\nexec {shlex.join(tool)} "$@"\n')
+    program.chmod(0o755)
 
 
 class Pulsar:

@@ -75,6 +75,13 @@ class Client:
                 self.consumer.acknowledge(message)
         return numbers
 
+    def receive_labelled(self, count: int) -> list[tuple[int, str, dict[str, str]]]:
+        """Returns the number, the key and the properties of each message."""
+        messages = [self.consumer.receive(TIMEOUT_MS) for _ in range(count)]
+        for message in messages:
+            self.consumer.acknowledge(message)
+        return [(int(message.data()), message.partition_key(), message.properties()) for message in messages]
+
     def drain(self, topic: str, subscription: str, count: int) -> list[int]:
         """Reads as the only consumer of the subscription."""
         self.consumer = self.client.subscribe(topic, subscription, consumer_type=pulsar.ConsumerType.Exclusive)

@@ -30,6 +30,8 @@ pub enum Remedy {
     SkipNonEmpty,
     /// Accept that there is no undo.
     Irreversible,
+    /// Move without a keeper, and so without a snapshot or an undo.
+    NoSnapshot,
     /// Accept that the reader is created again.
     Recreate,
     /// Say where the partitions without an offset begin.
@@ -60,6 +62,7 @@ impl Remedy {
             Self::OnlyBack => "only-back",
             Self::SkipNonEmpty => "skip-non-empty",
             Self::Irreversible => "irreversible",
+            Self::NoSnapshot => "no-snapshot",
             Self::Recreate => "recreate",
             Self::BeginAt => "begin-at",
             Self::WaitForMembers => "wait-for-members",

@@ -33,6 +33,10 @@ pub struct Saved {
     /// a later move. It is not stored here, but taken from the log of operations for a restore.
     #[serde(skip)]
     pub skipped_to: BTreeMap<String, Position>,
+    /// Whether these are the targets of an interrupted move. The reader's own fields then describe the reader
+    /// before that move, and not at these positions. It is not stored here, but told by the snapshot's name.
+    #[serde(skip)]
+    pub is_target: bool,
     /// The reader's own fields. A history has none.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub native: Value,
@@ -95,6 +99,7 @@ impl Saved {
             is_before_skip: false,
             keeper: None,
             skipped_to: BTreeMap::new(),
+            is_target: false,
             native: Value::Null,
         }
     }

@@ -20,6 +20,8 @@ pub struct ChangeRequest {
     pub lane: Option<String>,
     /// Whether the change may be impossible to undo, or may recreate the reader.
     pub force: bool,
+    /// Whether a reader outside Kafka moves without a keeper, and so without a snapshot or an undo.
+    pub no_undo: bool,
     /// Whether a Kafka group moves while its consumers run.
     pub live: bool,
     /// Whether the change leaves alone the lanes in which it would skip records.

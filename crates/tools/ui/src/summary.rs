@@ -17,6 +17,9 @@ pub(crate) struct Summary {
     pub(crate) error: Option<String>,
     /// Whether somebody may have moved the group between the plan and the click.
     is_outdated: bool,
+    /// Whether a lane outside Kafka may have moved.
+    #[serde(default)]
+    may_have_moved: bool,
     /// The worst reason for which the new positions may not hold.
     pub(crate) doubt: Option<Doubt>,
     /// For the deletion of a Kafka group: how many offsets go with it.
@@ -183,19 +186,22 @@ impl Summary {
                 let deletable = plan.groups.iter().find(|group| group.problem.is_none());
                 summary.deleted_offsets = deletable.and_then(|group| group.offsets);
             }
-            Some(Document::Moves(moves)) => summary.rows = moves.steps().map(step_row).collect(),
+            Some(Document::Moves(moves)) => {
+                summary.rows = moves.steps().map(step_row).collect();
+                let mut results = moves.steps().filter_map(|step| step.result);
+                summary.may_have_moved = results.any(|result| result != ReadBack::Unmoved);
+            }
             _ => {}
         }
         summary
     }
 
     pub(crate) const fn end(&self) -> End {
-        match (&self.error, &self.undo) {
-            (None, _) => End::Applied,
-            // A failed change that has an undo may have moved some positions.
-            (Some(_), Some(_)) => End::Incomplete,
-            (Some(_), None) => End::NotApplied,
+        if self.error.is_none() {
+            return End::Applied;
         }
+        // A failed change that has an undo may have moved some positions too.
+        if self.may_have_moved || self.undo.is_some() { End::Incomplete } else { End::NotApplied }
     }
 
     /// Returns the error, if the plan was refused as outdated.

@@ -110,17 +110,27 @@ fn remove_moves_without_records(cluster: &mut Cluster, moves: &mut Vec<Forward<'
 
 /// Whether a reader has come to the target of a move by itself: the first logged operation that names this
 /// position has moved the reader away from it. An undo does not count, because it goes back for missed
-/// records.
+/// records. Nor does a skip that has been undone.
 pub(super) fn was_reached_by_reader(log: &Log, reader: &str, planned: &LaneChange) -> bool {
+    let mut changes = Vec::new();
     for operation in &log.operations {
         let subjects = operation.subjects.iter();
-        let changed = subjects.filter(|subject| subject.name == reader && subject.state != State::Unchanged);
-        for logged in changed.flat_map(|subject| &subject.lanes).filter(|logged| logged.lane == planned.lane)
+        for subject in subjects.filter(|subject| subject.name == reader && subject.state != State::Unchanged)
         {
-            if logged.from == planned.to {
-                return !operation.is_undo();
-            }
-            if logged.to == planned.to && logged.skips_to.is_some() {
+            let logged = subject.lanes.iter().filter(|logged| logged.lane == planned.lane);
+            changes.extend(logged.map(|logged| (operation, logged)));
+        }
+    }
+
+    for (index, (operation, logged)) in changes.iter().enumerate() {
+        if logged.from == planned.to && !operation.is_undo() {
+            return true;
+        }
+        if logged.to == planned.to && logged.skips_to.is_some() {
+            let next = changes.get(index + 1).map(|(next, _)| *next);
+            let is_undone = next
+                .is_some_and(|next| next.undoes.as_ref() == Some(&operation.id) && next.state == State::Done);
+            if !is_undone {
                 return false;
             }
         }

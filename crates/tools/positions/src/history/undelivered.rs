@@ -8,7 +8,7 @@
 
 use super::Loss;
 use crate::rules::shared::RECORDED_LOSS;
-use crate::{Delivered, Lane, Measure, Place, Reader, Tally, Unit};
+use crate::{Delivered, Lane, Measure, Place, PositionStatus, Quality, Reader, Tally, Unit};
 
 /// What one look has shown of a reader's deliveries.
 struct Look {
@@ -18,6 +18,10 @@ struct Look {
     delivered: Delivered,
     /// The number of the last record before the oldest one.
     deleted_until: u64,
+    /// The number of the newest record.
+    written_until: u64,
+    /// Whether this look alone cannot tell if the deleted records ahead of the reader were unread.
+    is_in_doubt: bool,
 }
 
 impl Look {
@@ -28,6 +32,11 @@ impl Look {
             source: lane.source.clone(),
             delivered: lane.delivered?,
             deleted_until: lane.start.get().and_then(Place::number)?.saturating_sub(1),
+            written_until: lane.end.get().and_then(Place::number)?.saturating_sub(1),
+            is_in_doubt: match &lane.standing {
+                PositionStatus::BelowStart(Some(lost)) => lost.quality == Quality::AtMost,
+                standing => *standing == PositionStatus::Unchecked,
+            },
         })
     }
 
@@ -42,8 +51,8 @@ impl Look {
 #[derive(Default)]
 pub(super) struct Undelivered {
     previous: Option<Look>,
-    /// The records up to this number count no more. The reader has had them before a move back, or a look has
-    /// shown them below the start, which is a finding of its own.
+    /// The records up to this number count no more. The reader has had them before a move back, a look has
+    /// shown them below the start, which is a finding of its own, or no look has seen them go.
     counted_until: u64,
     /// The records missed in the looks that have each shown such a loss, up to the last look.
     missed: u64,
@@ -65,8 +74,18 @@ impl Undelivered {
             *self = Self::default();
         }
 
+        // A move restarts the count of deliveries, and the records that it passes are not lost to a limit.
+        let previous = previous.filter(|previous| previous.delivered.count <= now.delivered.count);
+
         let missed = previous.as_ref().map_or(0, |previous| self.missed_between(previous, &now));
-        self.counted_until = self.counted_until.max(now.delivered.last).max(now.deleted_until);
+        self.counted_until = self.counted_until.max(now.delivered.last);
+        if previous.is_none() || !now.is_in_doubt {
+            self.counted_until = self.counted_until.max(now.deleted_until);
+        }
+        // The gaps that a new or moved reader finds may be finished records, and can be anywhere.
+        if previous.is_none() && !now.tally.is_dense {
+            self.counted_until = self.counted_until.max(now.written_until);
+        }
         self.previous = Some(now);
         if missed == 0 {
             self.missed = 0;
@@ -77,8 +96,9 @@ impl Undelivered {
             self.since_ms = previous?.time_ms;
         }
         self.missed = self.missed.saturating_add(missed);
+        // A reader that is moved and reads on between two looks can have the very numbers of a purge.
         let message = format!(
-            "it has passed {} of {} without a delivery, because a limit, a purge or a deletion had removed them",
+            "unless it was moved just then, it has missed {} of {}, which a limit, a purge or a deletion had removed",
             Measure::at_least(self.missed, Unit::Messages),
             lane.name
         );
@@ -86,8 +106,7 @@ impl Undelivered {
     }
 
     fn missed_between(&self, previous: &Look, now: &Look) -> u64 {
-        // A move restarts the count of deliveries, and the records that it passes are not lost to a limit.
-        let Some(deliveries) = now.delivered.count.checked_sub(previous.delivered.count) else { return 0 };
+        let deliveries = now.delivered.count.saturating_sub(previous.delivered.count);
         let passed = now.delivered.last.saturating_sub(self.counted_until);
         let undelivered = passed.saturating_sub(deliveries);
         if !now.tally.is_dense {

@@ -49,7 +49,15 @@ pub(super) fn plan(api: &mut Api, reader: &Reader, target: &Target) -> Result<Pl
 
     // These notes are about the target, and come after all others.
     let mut notes = Vec::new();
-    let mut plan = match ConsumerState::from_reader(reader) {
+    let state = ConsumerState::from_reader(reader);
+    // The rest of an interrupted move is planned and checked like a move to its sequence.
+    let target = match target {
+        Target::Saved(saved) if saved.is_target && state.is_some() => {
+            &Target::Place(saved_next(saved, stream)?.to_string())
+        }
+        _ => target,
+    };
+    let mut plan = match state {
         Some(state) => plan_existing(api, stream, &state, target, &mut notes)?,
         None => plan_missing(api, stream, target, &mut notes)?,
     };

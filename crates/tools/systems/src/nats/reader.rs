@@ -490,8 +490,8 @@ fn position_status(
         return PositionStatus::Within;
     }
     if !log.is_filtered && !limits::has_deleted_only_superseded(stream, now) {
-        if log.retention == Retention::Workqueue && facts.delivered > 0 {
-            return status_before_gone_jobs(stream, consumer, facts, missing, now);
+        if log.retention == Retention::Workqueue {
+            return status_before_gone_jobs(stream, consumer, facts, missing);
         }
         return PositionStatus::BelowStart(Some(Measure::exact(missing, Unit::Messages)));
     }
@@ -507,14 +507,13 @@ fn position_status(
     PositionStatus::Unchecked
 }
 
-/// Judges a work queue's consumer whose next `missing` jobs are gone. After a move back, they are gone
-/// because it had finished them.
+/// Judges a work queue's consumer whose next `missing` jobs are gone. After a move back or a change of its
+/// filter, they are gone because they are finished.
 fn status_before_gone_jobs(
     stream: &Stream,
     consumer: &Consumer,
     facts: &Facts,
     missing: u64,
-    now: Timestamp,
 ) -> PositionStatus {
     // A move back restarts the count of deliveries. That leaves no trace if it goes to the stream's very
     // first job.
@@ -523,9 +522,8 @@ fn status_before_gone_jobs(
         return PositionStatus::Unchecked;
     }
 
-    let has_deleting_limit =
-        limits::may_have_deleted_oldest(stream, now) || !limits::gap_settings(&stream.config).is_empty();
-    if seems_moved || !has_deleting_limit {
+    // Only a full queue shows that its limit has deleted jobs.
+    if seems_moved || !limits::is_deleting_for_size(stream) {
         return PositionStatus::BelowStart(Some(Measure::at_most(missing, Unit::Messages)));
     }
     PositionStatus::BelowStart(Some(Measure::exact(missing, Unit::Messages)))

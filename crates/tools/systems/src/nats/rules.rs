@@ -199,8 +199,8 @@ fn reads_whole_queue(lane: &Lane) -> bool {
 
 fn gone_jobs(lane: &Lane, severity: Severity) -> Alarm {
     let message = format!(
-        "the position is {}, and the next jobs of {} are gone: either they were finished before a move back, or a \
-         limit or a purge has deleted them unread",
+        "the position is {}, and the next jobs of {} are gone: either they were finished before a move back or a \
+         change of its filter, or a limit or a purge has deleted them unread",
         lane.position, lane.name
     );
     let fix =

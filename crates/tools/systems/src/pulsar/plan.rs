@@ -130,6 +130,8 @@ pub(super) fn check_ttl(
 
 /// Adds to a plan what the TTL, replication and the creation of cursors mean for the move and its undo.
 pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
+    plan.undo_has_unchecked_limit = topic.policies.is_err();
+
     // The TTL can take away again the entries that a move brings back.
     if *target != Target::Latest && plan.changes().any(brings_entries_back) {
         match topic.policies.as_ref().map(|policies| policies.message_ttl_seconds) {

@@ -279,9 +279,15 @@ fn deletion_request(subject: &Subject, asked: &ChangeRequest) -> Result<Request,
 
 /// Translates the flags and the lane that the person asks for into options of `ops`.
 fn ops_options(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Result<Options, Problem> {
+    if asked.no_undo && subject.is_group() {
+        return Err(Problem::new(
+            "a Kafka group needs no keeper, so it always gets an undo; leave out no_undo",
+        ));
+    }
     let mut options = Options {
         only_back: asked.only_back,
-        consent: Consent { irreversible: asked.force, recreate: asked.force },
+        no_snapshot: asked.no_undo,
+        consent: Consent { irreversible: asked.force || asked.no_undo, recreate: asked.force },
         ..Options::default()
     };
 
@@ -359,8 +365,14 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> 
     if let Some(conditions) = &asked.if_at {
         flags += &quote::flag("--if-at", conditions);
     }
+    if asked.no_undo {
+        flags += " --no-snapshot";
+    }
+    if asked.no_undo || asked.force {
+        flags += " --irreversible";
+    }
     if asked.force {
-        flags += " --irreversible --recreate";
+        flags += " --recreate";
     }
     if asked.live {
         flags += " --live";

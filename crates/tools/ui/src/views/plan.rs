@@ -72,7 +72,9 @@ fn what_applying_does(frame: &Frame<'_>, terms: &Terms, planned: &Planned<'_>) -
     let is_final_deletion =
         request.delete.is_some() && change.warnings.iter().any(|warning| warning.code == Code::NoUndo);
     html! {
-        @if id.is_some() && request.is_live() {
+        @if id.is_some() && request.no_undo {
+            "milepost saves no snapshot and makes no keeper, so nothing can take this change back."
+        } @else if id.is_some() && request.is_live() {
             "milepost pauses the consumers, saves a snapshot, resets the offsets and watches the group. That takes up to a minute."
         } @else if id.is_some() && !is_final_deletion {
             "milepost saves a snapshot first, and refuses the plan if a " (terms.position) " has moved since."
@@ -102,6 +104,9 @@ fn remedies(
             Remedy::Live => add("Plan a live reset", ChangeRequest { live: true, ..same }),
             Remedy::Irreversible | Remedy::Recreate => {
                 add("Accept that, and plan again", ChangeRequest { force: true, ..same });
+            }
+            Remedy::NoSnapshot => {
+                add("Plan it without a keeper or an undo", ChangeRequest { no_undo: true, ..same });
             }
             Remedy::OnlyBack => {
                 let label = format!("{} only back", cluster.terms().move_label);

@@ -40,7 +40,10 @@ pub(super) fn plan(
             let (change, passes) = plan_for_groups(&session, &snapshot, &names, options)?;
             return into_prepared(&session, name, options, change, passes);
         }
-        Chosen::Readers(readers) => {
+        Chosen::Readers(mut readers) => {
+            for saved in &mut readers {
+                saved.is_target = log::is_targets_name(name);
+            }
             let addresses: Vec<Address> = readers.iter().map(|saved| saved.address.clone()).collect();
             let pipeline = Pipeline::with(session, addresses.clone())?;
             for saved in readers.iter().filter(|saved| saved.is_before_skip) {

@@ -6,7 +6,7 @@
 
 use milepost_positions::{Address, Hazard, HazardKind, Plan, mask_passwords};
 
-use crate::{Code, Remark};
+use crate::{Code, Remark, Remedy};
 
 /// Returns the warnings and refusals of a plan, after `--no-snapshot` has taken its keeper.
 pub(super) fn for_plan(address: &Address, plan: &Plan) -> Vec<Remark> {
@@ -15,12 +15,12 @@ pub(super) fn for_plan(address: &Address, plan: &Plan) -> Vec<Remark> {
     if plan.keeper.is_some() {
         let message =
             format!("{address}: the move needs a keeper, which makes the system retain all new data");
-        let advice = if plan.reader_needs_keeper {
-            "release it as soon as the reader has caught up"
+        let remedy = if plan.reader_needs_keeper {
+            Remedy::Manual("release it as soon as the reader has caught up".to_owned())
         } else {
-            "to move without one, and without an undo, use --no-snapshot --irreversible"
+            Remedy::NoSnapshot
         };
-        remarks.push(Remark::manual(Code::Keeper, message, advice));
+        remarks.push(Remark::new(Code::Keeper, message, remedy));
     } else if plan.reader_needs_keeper {
         let message =
             format!("{address}: without a keeper, the system can delete the records before they come again");
