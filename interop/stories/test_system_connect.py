@@ -139,14 +139,21 @@ def debezium_starts_over_under_a_new_name(cli: Cli, old: Debezium) -> None:
     other_slot = Connector(old.worker, "other-slot", "unused", old.config | {"slot.name": "other"})
     ran = cli.run("group", "copy", old.address, other_slot.address, "--yes")
     assert ran.code == 1 and "--accept uncertain-copy" in ran.err and other_slot.offsets() == [], ran
+    for name, setting in (("other-database", "database.dbname"), ("other-publication", "publication.name")):
+        other = Connector(old.worker, name, "unused", old.config | {setting: "other"})
+        ran = cli.run("group", "copy", old.address, other.address, "--yes", "--accept=unchecked-rewind")
+        assert ran.code == 1 and "--accept uncertain-copy" in ran.err and other.offsets() == [], ran
 
     new = Connector(old.worker, "successor", old.topic, old.config)
+    ran = cli.run("group", "copy", old.address, new.address, "--yes")
+    assert ran.code == 1 and "--accept unchecked-rewind" in ran.err and new.offsets() == [], ran
     cli.run("group", "copy", old.address, f"{new.address}?postgres=milepost@127.0.0.1:{old.database.port}", "--yes").ok()
     old.path = new.path
     old.resume()
     assert old.rows(1) == [3]
     old.stop()
     cli.run("group", "delete-offsets", new.address, "--yes").ok()
+    assert "--accept unchecked-rewind" in cli.run("group", "undo", new.address, "--yes").err
     old.resume()
     assert old.rows(3) == [1, 2, 3]
 

@@ -191,6 +191,66 @@ def the_wrong_stream_needs_consent(cli: Cli, moto: Moto) -> None:
     assert app.consume(1) == [3]
 
 
+def assert_needs(cli: Cli, code: str, app: Application, *arguments: str) -> None:
+    before = app.rows()
+    ran = cli.run(*arguments)
+    assert ran.code == 1 and f"--accept {code}" in ran.err and app.rows() == before, ran
+
+
+def a_lease_at_a_policy_loses_no_record_unasked(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "policy").with_table()
+    moto.age(app.name, 30)
+    app.produce(1)
+    moto.age(app.name, 3)
+    app.produce(1)
+    reset = ("group", "reset", app.address, "--yes", "--format", "json")
+    app.write(shard(0), "AT_TIMESTAMP")
+    assert_needs(cli, "skips-records", app, *reset, "@-1h")
+    assert_needs(cli, "unchecked-rewind", app, *shlex.split(cli.run(*reset, "latest").json()["undo"])[1:])
+    assert_needs(cli, "unchecked-rewind", app, *reset, "@-48h", "--only-back")
+
+    app.write(shard(0), "LATEST")
+    assert_needs(cli, "skips-records", app, *shlex.split(cli.run(*reset, "@-5h", "--only-back").json()["undo"])[1:])
+
+
+def an_undo_fails_if_the_records_of_a_shard_without_a_lease_have_expired(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "expired", shards=2).with_table()
+    moto.age(app.name, 100)
+    app.produce(1)
+    moto.age(app.name, 20)
+    app.produce(1)
+    moto.call("dynamodb", "DeleteItem", TableName=app.name, Key={"leaseKey": {"S": shard(0)}})
+    moved = cli.run("group", "reset", app.address, "latest", "--yes", "--format", "json").json()
+    moto.age(app.name, 5)
+    ran = cli.run(*shlex.split(moved["undo"])[1:])
+    assert ran.code == 1 and "has expired" in ran.err and checkpoints(app)[0][0] == "TRIM_HORIZON", ran
+
+
+def a_rewind_during_a_merge_names_the_finished_parent(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "merged", shards=2).with_table()
+    app.put(b"a")
+    last = app.put(b"b", LAST_HASH_KEY)
+    moto.call("kinesis", "MergeShards", StreamName=app.name, ShardToMerge=shard(0), AdjacentShardToMerge=shard(1))
+    app.write(shard(0), "SHARD_END")
+    app.write(shard(1), last)
+    ran = cli.run("group", "reset", app.address, "@-1h", "--only-back", "--yes")
+    assert ran.code == 1 and f"{shard(0)} has records since that time" in ran.err, ran
+
+
+def a_lease_without_a_checkpoint_shows_the_wrong_stream(cli: Cli, moto: Moto) -> None:
+    app, other = Application(moto, "narrow").with_table(), Application(moto, "wide", shards=3)
+    other.produce(1)
+    assert_needs(cli, "other-source", app, "group", "reset", app.address.replace("stream=narrow", "stream=wide"), "latest", "--yes")
+
+
+def test_a_move_promises_no_record_that_it_cannot_bring(cli: Cli) -> None:
+    with running_moto(cli) as moto:
+        a_lease_at_a_policy_loses_no_record_unasked(cli, moto)
+        an_undo_fails_if_the_records_of_a_shard_without_a_lease_have_expired(cli, moto)
+        a_rewind_during_a_merge_names_the_finished_parent(cli, moto)
+        a_lease_without_a_checkpoint_shows_the_wrong_stream(cli, moto)
+
+
 def test_a_move_covers_every_shard_of_the_right_stream(cli: Cli) -> None:
     with running_moto(cli) as moto:
         a_rewind_covers_a_lease_at_latest(cli, moto)

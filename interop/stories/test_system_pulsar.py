@@ -544,3 +544,81 @@ def test_a_change_harms_nobody_and_brings_its_records_back(cli: Cli, shared: tup
     a_restore_covers_newer_partitions(cli, *shared)
     a_rewind_beyond_the_ttl_is_refused(cli, *shared)
     a_rewind_keeps_scheduled_messages(cli, *shared)
+
+
+def a_rewind_stays_within_the_backlog_quota(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "within")
+    server.admin("POST", f"namespaces/{rig.namespace}/retention", {"retentionTimeInMinutes": 600, "retentionSizeInMB": -1})
+    cli.run("group", "snapshot", "create", rig.address, "--name", "empty").ok()
+    rig.produce(30)
+    rig.consume(30)
+    too_old = time.time() + 1.1
+    wait_until(lambda: time.time() > too_old)
+    for kind, limit in (("message_age", {"limitTime": 1}), ("destination_storage", {"limitSize": 500})):
+        quota = f"namespaces/{rig.namespace}/backlogQuota?backlogQuotaType={kind}"
+        for policy, harm in (("producer_exception", "stop the topic's producers"), ("consumer_backlog_eviction", "soon skip again")):
+            server.admin("POST", quota, {**limit, "policy": policy})
+            for command in (["reset", rig.address, "earliest", "--yes"], ["snapshot", "restore", "empty", "--dry-run"]):
+                ran = cli.run("group", *command)
+                assert ran.code == 1 and harm in ran.err and rig.backlog() == 0, ran
+        if kind == "message_age":
+            server.admin("DELETE", quota)
+    cli.run("group", "reset", rig.address, "-2", "--yes").ok()
+    rig.judge(replays=frozenset({29, 30}), has_retention=True)
+
+
+def a_rewind_to_deleted_entries_needs_consent(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "trimmed")
+    rig.produce(10)
+    rig.consume(10)
+    rig.trim_to(9)
+    ran = cli.run("group", "reset", rig.address, "@-1h", "--only-back", "--yes")
+    assert ran.code == 1 and "--accept unchecked-rewind" in ran.err and rig.backlog() == 0, ran
+
+
+def no_move_ends_within_a_chunked_message(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "chunks")
+    client.call("produce_with", rig.topic, 1, {}, 6_000_000)
+    ran = cli.run("group", "reset", rig.address, "+1", "--yes", "--accept=keeper")
+    assert ran.code == 1 and "within a chunked message" in ran.err, ran
+    assert client.call("drain", rig.topic, "billing", 1) == [1]
+
+
+def no_message_of_a_compacted_topic_is_skipped_unasked(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "compacted")
+    numbers = list(range(1, 11))
+    for number in numbers:
+        rig.places[number] = client.call("produce_with", rig.topic, number, {"partition_key": str(number)})
+    server.admin("PUT", f"persistent/{rig.topic}/compaction")
+    wait_until(lambda: server.admin("GET", f"persistent/{rig.topic}/compaction")["status"] == "SUCCESS", "the compaction did not end", 0.2)
+    rig.consume(10)
+    rig.trim_to(9)
+    assert client.call("read_compacted", rig.topic, "table", 10) == numbers
+
+    address = server.address(f"{rig.topic}/table")
+    for command in (["skip", address, "--offset", rig.places[9]], ["reset", address, "+1", "--accept=keeper"]):
+        ran = cli.run("group", *command, "--yes")
+        assert ran.code == 1 and "readCompacted" in ran.err, ran
+    assert client.call("read_compacted", rig.topic, "table", 10) == numbers
+
+
+def no_script_publishes_another_message(cli: Cli, server: Pulsar, client: Client) -> None:
+    cases: list[dict[str, Any]] = [{"properties": {"signature": "YQ=="}}, {"event_timestamp": 1_700_000_000_000}, {"ordering_key": "a"}]
+    for index, options in enumerate(cases):
+        rig = Subscription(server, client, f"unsendable-{index}")
+        place = client.call("produce_with", rig.topic, 100, options)
+        cli.run("group", "skip", rig.address, "--offset", place, "--yes").ok()
+        rig.produce(5)
+        rig.consume(5)
+        rig.trim_to(4)
+        ran = cli.run("group", "undo", rig.address, "--yes")
+        assert ran.code == 1 and "with your own producer" in ran.err and "sh -e" not in ran.err, ran
+
+
+def test_a_move_promises_no_message_that_it_cannot_bring(cli: Cli, shared: tuple[Pulsar, Client]) -> None:
+    cli.environment["PULSAR_TOKEN"] = token("admin")
+    a_rewind_stays_within_the_backlog_quota(cli, *shared)
+    a_rewind_to_deleted_entries_needs_consent(cli, *shared)
+    no_move_ends_within_a_chunked_message(cli, *shared)
+    no_message_of_a_compacted_topic_is_skipped_unasked(cli, *shared)
+    no_script_publishes_another_message(cli, *shared)

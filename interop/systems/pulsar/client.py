@@ -49,6 +49,20 @@ class Client:
         producer.flush()
         producer.close()
 
+    def produce_with(self, topic: str, number: int, options: dict[str, Any], padding: int = 0) -> str:
+        """One message with these options of `send`. A large padding makes chunks of it. Returns its place."""
+        producer = self.client.create_producer(topic, chunking_enabled=True)
+        sent = producer.send(str(number).encode() + b" " * padding, **options)
+        producer.close()
+        return f"{sent.ledger_id()}:{sent.entry_id()}"
+
+    def read_compacted(self, topic: str, subscription: str, count: int) -> list[int]:
+        """Reads from the start of the compacted topic, and acknowledges nothing."""
+        self.consumer = self.client.subscribe(topic, subscription, is_read_compacted=True, initial_position=pulsar.InitialPosition.Earliest)
+        numbers = [int(self.consumer.receive(TIMEOUT_MS).data()) for _ in range(count)]
+        self.close()
+        return numbers
+
     def delay(self, topic: str, hours: int) -> None:
         producer = self.client.create_producer(topic)
         producer.send(b"0", deliver_after=datetime.timedelta(hours=hours))

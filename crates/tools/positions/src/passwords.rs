@@ -9,6 +9,8 @@ use std::ops::Range;
 pub(crate) const MASK: &str = "***";
 /// The names of the options and fields whose values are masked. A longer name that ends in one counts too.
 const PASSWORD_NAMES: [&str; 3] = ["password", "passwd", "pwd"];
+/// The text before the user, after the user and after the password: in Oracle's URLs, and in an encoded URL.
+const OTHER_LOGINS: [[&str; 3]; 2] = [["jdbc:oracle:", "/", "@"], ["%3a%2f%2f", "%3a", "%40"]];
 
 /// Returns the text with `***` in place of each password: in the login of a URL, in an option such as
 /// `password=…`, and in a field of JSON such as `"password":"…"`. JSON stays valid.
@@ -19,6 +21,7 @@ pub fn mask_passwords(text: &str) -> String {
 
 pub(crate) fn mask_with(text: &str, mask: &str) -> String {
     let mut passwords = passwords_in_logins(text);
+    passwords.extend(passwords_in_other_logins(text));
     passwords.extend(named_passwords(text));
     passwords.sort_by_key(|password| password.start);
 
@@ -42,14 +45,42 @@ fn passwords_in_logins(text: &str) -> Vec<Range<usize>> {
         let url = value_at(&text[start..], &[' ', '\n']);
         let authority = url.split(['/', '?']).next().unwrap_or_default();
 
-        // A password with a slash ends the authority early. What follows its colon is then no port.
-        let is_port = |port: &str| port.ends_with(']') || port.parse::<u16>().is_ok();
-        let is_cut_short = authority.rsplit_once(':').is_some_and(|(_, rest)| !is_port(rest));
-        let login_end = authority.rfind('@').or_else(|| url.rfind('@').filter(|_| is_cut_short));
+        // A password with a slash or a space ends the authority early. What follows its colon is then no port,
+        // or the path has the `@`.
+        let after_colon =
+            authority.rsplit_once(':').map(|(_, rest)| rest).filter(|rest| !rest.ends_with(']'));
+        let mut login_end = authority.rfind('@');
+        if login_end.is_none()
+            && let Some(after_colon) = after_colon
+        {
+            login_end = if after_colon.parse::<u16>().is_ok() {
+                url.split('?').next().unwrap_or_default().rfind('@')
+            } else {
+                url.rfind('@').or_else(|| value_at(&text[start..], &['\n']).find('@'))
+            };
+        }
         if let Some(login_end) = login_end
-            && let Some(colon) = url[..login_end].find(':')
+            && let Some(colon) = text[start..start + login_end].find(':')
         {
             passwords.push(start + colon + 1..start + login_end);
+        }
+    }
+    passwords
+}
+
+/// Finds the password of each login in one of the [`OTHER_LOGINS`].
+fn passwords_in_other_logins(text: &str) -> Vec<Range<usize>> {
+    let lowercase = text.to_ascii_lowercase();
+    let mut passwords = Vec::new();
+    for [before_user, after_user, after_password] in OTHER_LOGINS {
+        for (index, _) in lowercase.match_indices(before_user) {
+            let start = index + before_user.len();
+            let url = value_at(&lowercase[start..], &['\n']);
+            if let Some(end) = url.rfind(after_password)
+                && let Some(user_end) = url[..end].find(after_user)
+            {
+                passwords.push(start + user_end + after_user.len()..start + end);
+            }
         }
     }
     passwords
@@ -60,18 +91,49 @@ fn named_passwords(text: &str) -> Vec<Range<usize>> {
     let lowercase = text.to_ascii_lowercase();
     let mut passwords = Vec::new();
     for (index, name) in PASSWORD_NAMES.iter().flat_map(|name| lowercase.match_indices(name)) {
-        let rest = &text[index + name.len()..];
-        let (value, ends): (&str, &[char]) = if let Some(value) = rest.strip_prefix('=') {
-            (value, &['&', ';', ' ', '\n'])
-        } else if let Some(value) = rest.strip_prefix("\":\"") {
-            (value, &[])
-        } else {
-            continue;
-        };
+        let rest = &lowercase[index + name.len()..];
+        let Some(value) = after_separator(rest) else { continue };
         let start = text.len() - value.len();
-        passwords.push(start..start + value_at(value, ends).len());
+        let password = password_in(value);
+        passwords.push(start + password.start..start + password.end);
     }
     passwords
+}
+
+/// Takes the text after a name, and returns it from the value on. In JSON, only a string counts as a value.
+fn after_separator(text: &str) -> Option<&str> {
+    if let Some(value) = text.trim_start().strip_prefix('=').or_else(|| text.strip_prefix("%3d")) {
+        let value = value.trim_start();
+        // This quote ends the string of JSON that has the option.
+        return if value.starts_with('"') { None } else { Some(value) };
+    }
+    for quote in ["\"", "\\\"", "'"] {
+        if let Some(rest) = text.strip_prefix(quote) {
+            let value = rest.trim_start().strip_prefix(':')?.trim_start();
+            return if value.starts_with(quote) { Some(value) } else { None };
+        }
+    }
+    None
+}
+
+/// Returns where the password is in a text that begins with a value, which may be in quotes or braces.
+fn password_in(text: &str) -> Range<usize> {
+    if let Some(string) = text.strip_prefix('"') {
+        return 1..1 + value_at(string, &[]).len();
+    }
+    for (opening, closing) in [("\\\"", "\\\""), ("'", "'"), ("{", "}")] {
+        let Some(rest) = text.strip_prefix(opening) else { continue };
+        let rest = value_at(rest, &[]);
+        // A backslash or a repetition makes the closing character a part of the password.
+        let is_end = |index: &usize| {
+            let is_repeated =
+                rest[..*index].ends_with(closing) || rest[*index + closing.len()..].starts_with(closing);
+            !is_repeated && !rest[..*index].ends_with('\\')
+        };
+        let length = rest.match_indices(closing).map(|(index, _)| index).find(is_end).unwrap_or(rest.len());
+        return opening.len()..opening.len() + length;
+    }
+    0..value_at(text, &['&', ';', '\n']).len()
 }
 
 /// Returns the beginning of the text, up to one of `ends` or to the quote that ends a string of JSON.
@@ -98,6 +160,15 @@ mod tests {
             ("jdbc:x://db:1/s?user=a&Password=hünter&ssl=1", "jdbc:x://db:1/s?user=a&Password=***&ssl=1"),
             (r#"{"db.password":"a b\"c","pwd":7}"#, r#"{"db.password":"***","pwd":7}"#),
             ("x://u:pwd=a@db", "x://u:***"),
+            ("jdbc:oracle:thin:scott/a/b@db:1521/x", "jdbc:oracle:thin:scott/***@db:1521/x"),
+            ("a=1;password={a;}}b};c=2", "a=1;password={***};c=2"),
+            ("password='a b' user=u", "password='***' user=u"),
+            ("Password = a b;c=2", "Password = ***;c=2"),
+            (r#"{"a":"{\"password\": \"b\\\"c\"}"}"#, r#"{"a":"{\"password\": \"***\"}"}"#),
+            (r#"{"a":"pwd=","b":"pwd={c"}"#, r#"{"a":"pwd=","b":"pwd={***"}"#),
+            ("mongodb://app:1234/a@db/x", "mongodb://app:***@db/x"),
+            ("sftp://u:a b@h/x", "sftp://u:***@h/x"),
+            ("x%3A%2F%2Fu%3Aa%40db", "x%3A%2F%2Fu%3A***%40db"),
         ] {
             assert_eq!(mask_passwords(text), masked);
             assert_eq!(mask_passwords(masked), masked);

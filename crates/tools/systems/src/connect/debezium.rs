@@ -332,6 +332,10 @@ fn limit_step(
     }
 
     // A connector without an offset gets one from a copy or a restore.
+    if from.is_none() && slot.is_none() {
+        let message = "if the connector's slot was dropped or has passed this offset, changes are missing, and the task may fail";
+        hazards.push(Hazard::new(HazardKind::UncheckedRewind, message, &how_to_check));
+    }
     if from.is_none()
         && let Some(slot) = slot
         && to.highest < slot.confirmed

@@ -132,6 +132,13 @@ fn compare_connectors(plan: &mut Plan, facts: &Facts, source: &Facts) {
         }
         (Some(slot), Some(source_slot)) if is_same_slot(slot, source_slot) => {
             plan.notes.push("both connectors name the same slot, so only one of them can run".to_owned());
+            if slot.database != source_slot.database || slot.publication != source_slot.publication {
+                plan.hazards.push(Hazard::new(
+                    HazardKind::UncertainCopy,
+                    "the connectors differ in their database or publication, so the task may fail or miss changes",
+                    "check its database.dbname, plugin.name and publication.name",
+                ));
+            }
         }
         (Some(_), _) => plan.hazards.push(Hazard::new(
             HazardKind::UncertainCopy,

@@ -82,8 +82,14 @@ mod tests {
         let (start, mut last) = (Instant::now(), None);
         let mut at = |seconds, counter, owner: Option<&str>| {
             let owner = owner.map(str::to_owned);
-            let lease =
-                Lease { key: "a".to_owned(), position: Position::Never, counter, owner, pending: None };
+            let lease = Lease {
+                key: "a".to_owned(),
+                position: Position::Never,
+                counter,
+                owner,
+                pending: None,
+                hash_keys: None,
+            };
             let time = start + Duration::from_secs(seconds);
             judge(&mut last, &[lease], time..time, Duration::from_secs(10)).name()
         };

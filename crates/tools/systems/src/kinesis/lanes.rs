@@ -143,6 +143,19 @@ impl LaneState {
         self.stream.as_ref()?.shards.get(&self.shard_id)
     }
 
+    /// Whether the lease was made for a shard with another range of keys, and so for another stream.
+    pub(super) fn has_other_hash_keys(&self) -> bool {
+        let Some(Lease { hash_keys: Some(leased), .. }) = &self.lease else { return false };
+        self.shard().and_then(|shard| shard.hash_keys.as_ref()).is_some_and(|keys| keys != leased)
+    }
+
+    /// Returns the time before which records have expired, or `None` if the stream is younger.
+    pub(super) fn expired_until(&self, now: Timestamp) -> Option<Timestamp> {
+        let stream = self.stream.as_ref()?;
+        let until = now.plus_ms(-i64::try_from(stream.retention_ms).ok()?);
+        if stream.created < until { Some(until) } else { None }
+    }
+
     /// Returns what tells the stream from an earlier stream of the same name.
     pub(super) fn source(&self) -> Option<String> {
         self.stream.as_ref().map(|stream| format!("{}@{}", stream.arn, stream.created.0))

@@ -34,8 +34,8 @@ struct Destination {
     distance: Option<Measure>,
     note: Option<String>,
     gap: Option<Gap>,
-    /// Whether the shard has no lease, and may have records before the position.
-    passes_unleased_records: bool,
+    /// Whether the application has read nothing in the shard, which may have records before the position.
+    passes_unread_records: bool,
 }
 
 /// What Kinesis has deleted after a saved position.
@@ -45,11 +45,13 @@ enum Gap {
     Certain,
     /// The record of the checkpoint, and perhaps later ones.
     Possible,
+    /// Any records between a time and the start of the retention.
+    BeforeRetention,
 }
 
 impl Destination {
     const fn new(position: Position) -> Self {
-        Self { position, distance: None, note: None, gap: None, passes_unleased_records: false }
+        Self { position, distance: None, note: None, gap: None, passes_unread_records: false }
     }
 }
 
@@ -82,10 +84,13 @@ impl<'a> Planner<'a> {
         let chosen: BTreeSet<&str> = reader.lanes.iter().map(|lane| lane.name.as_str()).collect();
         let mut plan = Plan::new(Vec::new(), Undo::Exact);
         let mut moving = Vec::new();
+        // A lane that waits for one parent stays, but its other parent may be finished.
+        let mut unfinished = Vec::new();
         for lane in self.lanes {
             if !chosen.contains(lane.name.as_str()) || *lane.position() == Position::Finished {
                 continue;
             }
+            unfinished.push(lane);
             match self.reason_to_stay(lane)? {
                 Some(why) => plan.notes.push(format!("{} stays as it is: {why}", lane.name)),
                 None => moving.push(lane),
@@ -93,8 +98,11 @@ impl<'a> Planner<'a> {
         }
 
         self.check_target(target, &moving)?;
+        if let Target::Since(time) = target {
+            self.check_time(&unfinished, *time)?;
+        }
         if *target == Target::Earliest
-            && let Some((name, _)) = self.finished_ancestors(&moving).last_key_value()
+            && let Some((name, _)) = self.finished_ancestors(&unfinished).last_key_value()
         {
             plan.notes.push(format!(
                 "the records of {name} and of other finished shards from before a reshard do not come again"
@@ -163,9 +171,6 @@ impl<'a> Planner<'a> {
         if matches!(target, Target::Place(_)) && moving.len() > 1 {
             return Err(Problem::invalid("a sequence number belongs to one shard; choose that with --lane"));
         }
-        if let Target::Since(time) = target {
-            self.check_time(moving, *time)?;
-        }
         Ok(())
     }
 
@@ -178,9 +183,18 @@ impl<'a> Planner<'a> {
             if matches!(step.from, Position::Policy(Start::Latest, _)) {
                 step.effect = Effect::Replays(None);
             } else if matches!(step.to, Position::Policy(Start::Latest, _))
-                || destination.passes_unleased_records
+                || destination.passes_unread_records
             {
                 step.effect = Effect::Skips(None);
+            }
+
+            // Unlike a checkpoint, `LATEST` is no place that the application has reached before.
+            if matches!(step.to, Position::Policy(Start::Latest, _)) {
+                plan.hazards.push(Hazard::new(
+                    HazardKind::SkipsRecords,
+                    format!("at LATEST, {} skips all that arrives until the application starts", lane.name),
+                    "to skip only the present records, reset to latest",
+                ));
             }
 
             // The sequence numbers of two streams have no order, so the move has no direction.
@@ -227,6 +241,11 @@ impl<'a> Planner<'a> {
                 format!("the saved record of {} is gone, and Kinesis does not tell whether later ones are", lane.name),
                 "KCL goes on at the oldest record; get any earlier ones from their origin",
             )),
+            Some(Gap::BeforeRetention) => plan.hazards.push(Hazard::new(
+                HazardKind::UncheckedRewind,
+                format!("the target in {} may lie before the retention, whose older records are gone", lane.name),
+                "go on only if the remaining records are enough",
+            )),
             None => {}
         }
         plan.steps.push(step);
@@ -258,13 +277,13 @@ impl<'a> Planner<'a> {
     }
 
     /// Refuses a time since which a finished shard has records, because these records would not come again.
-    fn check_time(&self, moving: &[&'a LaneState], time: Timestamp) -> Result<(), Problem> {
+    fn check_time(&self, lanes: &[&'a LaneState], time: Timestamp) -> Result<(), Problem> {
         // No record can have arrived since a time in the future.
         if time >= self.now {
             return Ok(());
         }
 
-        let finished = Vec::from_iter(self.finished_ancestors(moving));
+        let finished = Vec::from_iter(self.finished_ancestors(lanes));
         let results = in_parallel(&finished, |(name, shard)| {
             let mut search = self.new_search(shard.descendant, shard.id);
             if search.record_since(time)?.is_some() {
@@ -326,11 +345,13 @@ impl<'a> Planner<'a> {
                 Some(saved) if saved.position == Position::Finished => {
                     self.destination_at_end(lane, &mut search)
                 }
-                Some(saved) if saved.position != Position::Never => {
-                    self.saved_destination(lane, saved, &mut search)
-                }
                 // The shard had no lease at the snapshot, so all its records were unread.
-                _ => Ok(Destination::new(checkpoint::trim_horizon())),
+                Some(saved) if saved.position == Position::Never => {
+                    let at_start = SavedLane { position: checkpoint::trim_horizon(), ..saved.clone() };
+                    self.saved_destination(lane, &at_start, &mut search)
+                }
+                Some(saved) => self.saved_destination(lane, saved, &mut search),
+                None => Ok(Destination::new(checkpoint::trim_horizon())),
             },
             Target::File(_) => unreachable!("the plan has refused it"),
         }
@@ -338,7 +359,7 @@ impl<'a> Planner<'a> {
 
     /// Whether the lane's checkpoint is known to be from another stream.
     fn has_foreign_checkpoint(&self, lane: &LaneState) -> bool {
-        matches!(lane.status(self.now), PositionStatus::Invalid(_))
+        matches!(lane.status(self.now), PositionStatus::Invalid(_)) || lane.has_other_hash_keys()
     }
 
     /// Returns the lane's checkpoint, if it is a place from which the shard can be read.
@@ -419,10 +440,14 @@ impl<'a> Planner<'a> {
             None => self.destination_at_end(lane, search)?,
         };
 
-        // The application has read nothing in a shard without a lease, so it skips all older records.
-        if *lane.position() == Position::Never {
+        if lane.expired_until(self.now).is_some_and(|until| time < until) {
+            destination.gap = Some(Gap::BeforeRetention);
+        }
+
+        // The application has read nothing without a lease or at `AT_TIMESTAMP`, so it skips older records.
+        if matches!(lane.position(), Position::Never | Position::Policy(Start::Elsewhere, _)) {
             let mut from_start = self.new_search(lane, &lane.shard_id);
-            destination.passes_unleased_records = match probe(&mut from_start.cursor, None, None)?.next {
+            destination.passes_unread_records = match probe(&mut from_start.cursor, None, None)?.next {
                 Next::Message(_, arrival) => arrival < time,
                 Next::Nothing => false,
                 Next::NotReached(_) => true,
@@ -488,6 +513,12 @@ impl<'a> Planner<'a> {
         let boundary = Boundary::from_position(saved);
         if boundary.is_none() {
             destination.note = Some(format!("{saved} is a policy, which KCL applies anew when it starts"));
+            // Only the application knows the time of `AT_TIMESTAMP`.
+            if matches!(saved, Position::Policy(Start::Elsewhere, _))
+                && lane.expired_until(self.now).is_some()
+            {
+                destination.gap = Some(Gap::BeforeRetention);
+            }
             if !matches!(saved, Position::Policy(Start::Earliest, _)) {
                 return Ok(destination);
             }

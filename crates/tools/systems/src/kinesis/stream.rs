@@ -61,7 +61,7 @@ pub(super) struct Shard {
 }
 
 /// The range of the keys whose records go to a shard.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct HashKeys {
     #[serde(rename = "StartingHashKey")]
     pub(super) first: String,

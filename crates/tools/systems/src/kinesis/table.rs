@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::api::{Call, Service, ask};
 use super::checkpoint;
-use super::stream::Shard;
+use super::stream::{HashKeys, Shard};
 
 /// The most pages of one answer. A page has 100 names, or a megabyte of rows.
 const PAGES_MAX: usize = 100;
@@ -22,6 +22,8 @@ pub(super) struct Lease {
     pub(super) owner: Option<String>,
     /// A checkpoint that the application has prepared, but not made.
     pub(super) pending: Option<String>,
+    /// The keys of the shard. Old versions of KCL do not store them.
+    pub(super) hash_keys: Option<HashKeys>,
 }
 
 impl Lease {
@@ -42,6 +44,9 @@ impl Lease {
             ),
             owner: text("leaseOwner").map(str::to_owned),
             pending: text("pendingCheckpoint").map(str::to_owned),
+            hash_keys: text("startingHashKey")
+                .zip(text("endingHashKey"))
+                .map(|(first, last)| HashKeys { first: first.to_owned(), last: last.to_owned() }),
         })
     }
 }
@@ -173,6 +178,7 @@ pub(super) fn write_checkpoint(
         counter: lease.counter.saturating_add(1),
         owner: None,
         pending: None,
+        hash_keys: lease.hash_keys.clone(),
     };
     update(service, table, &request, &written)
 }
@@ -223,7 +229,14 @@ pub(super) fn create_lease(
         service,
         table,
         &request,
-        &Lease { key: key.to_owned(), position, counter: 0, owner: None, pending: None },
+        &Lease {
+            key: key.to_owned(),
+            position,
+            counter: 0,
+            owner: None,
+            pending: None,
+            hash_keys: shard.hash_keys.clone(),
+        },
     )
 }
 

@@ -56,6 +56,13 @@ pub(super) struct Consumer {
 pub(super) struct InternalStats {
     pub(super) last_confirmed_entry: String,
     pub(super) ledgers: Vec<Ledger>,
+    /// The bytes in the open ledger, which `ledgers` lists as empty.
+    #[serde(default)]
+    pub(super) current_ledger_size: i64,
+    /// How many entries the partition has got since the broker loaded it.
+    #[serde(default)]
+    pub(super) entries_added_counter: i64,
+    pub(super) compacted_ledger: Option<CompactedLedger>,
     /// The cursors by the names of their subscriptions, which are encoded as in an HTML form.
     pub(super) cursors: BTreeMap<String, Cursor>,
 }
@@ -65,6 +72,14 @@ pub(super) struct InternalStats {
 pub(super) struct Ledger {
     pub(super) ledger_id: u64,
     pub(super) entries: u64,
+    #[serde(default)]
+    pub(super) size: i64,
+}
+
+/// The ledger with the latest message of each key. It has -1 entries before the first compaction.
+#[derive(Debug, Deserialize)]
+pub(super) struct CompactedLedger {
+    pub(super) entries: i64,
 }
 
 #[derive(Debug, Deserialize)]

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use milepost_http::Response;
 use milepost_model::Timestamp;
 use milepost_positions::{Progress, Record};
@@ -15,7 +17,14 @@ use super::ledgers::Boundary;
 const PROPERTY: u64 = 1;
 const KEY: u64 = 2;
 const PAYLOAD_SIZE: u64 = 3;
+const EVENT_TIME: u64 = 5;
+const KEY_IS_BASE64: u64 = 6;
+const ORDERING_KEY: u64 = 7;
 const NULL_VALUE: u64 = 9;
+/// The headers in which Pulsar tells these fields of a message outside a batch.
+const EVENT_TIME_HEADER: &str = "x-pulsar-event-time";
+const KEY_IS_BASE64_HEADER: &str = "x-pulsar-partition-key-b64-encoded";
+const ORDERING_KEY_HEADER: &str = "x-pulsar-base64-ordering-key";
 /// A batch with more messages than this is not split. Clients put 1,000 messages into a batch by default.
 const BATCH_MESSAGES_MAX: u64 = 100_000;
 /// The prefixes of the headers without which a payload cannot be decoded.
@@ -60,6 +69,11 @@ impl Entry {
         self.number("x-pulsar-num-chunks-from-msg").is_some_and(|chunks| chunks > 1)
     }
 
+    /// Returns how many chunks of the same message come before the entry, if it is a chunk.
+    pub(super) fn chunk_index(&self) -> Option<u64> {
+        self.number("x-pulsar-chunk-id")
+    }
+
     /// Returns the messages of the entry. A batch that cannot be split, such as an encrypted batch, is one
     /// record.
     pub(super) fn records(&self, lane: &str, at: Boundary, progress: Progress) -> Vec<Record> {
@@ -86,6 +100,10 @@ impl Entry {
             record.headers.extend(properties);
             // Older versions of Pulsar send a header for each property.
             record.headers.extend(self.headers_with(&["x-pulsar-property-"]));
+            record.headers.extend(self.headers_with(&[EVENT_TIME_HEADER, ORDERING_KEY_HEADER]));
+            if self.0.header(KEY_IS_BASE64_HEADER) == Some("true") {
+                record.headers.extend(self.headers_with(&[KEY_IS_BASE64_HEADER]));
+            }
         } else {
             // The batch or the properties could not be decoded, so the record keeps all that Pulsar says
             // about the entry.
@@ -131,6 +149,15 @@ fn read_message(rest: &mut &[u8], template: &Record) -> Option<Record> {
                 record.headers.push((name.text()?, value.text()?));
             }
             (KEY, key) => record.key = Some(key.text()?),
+            (EVENT_TIME, Value::Number(ms @ 1..)) => {
+                record.headers.push((EVENT_TIME_HEADER.to_owned(), ms.to_string()));
+            }
+            (KEY_IS_BASE64, Value::Number(1)) => {
+                record.headers.push((KEY_IS_BASE64_HEADER.to_owned(), "true".to_owned()));
+            }
+            (ORDERING_KEY, Value::Bytes(key)) => {
+                record.headers.push((ORDERING_KEY_HEADER.to_owned(), BASE64.encode(key)));
+            }
             (PAYLOAD_SIZE, Value::Number(size)) => payload_size = Some(size),
             (NULL_VALUE, Value::Number(flag)) => is_null = flag != 0,
             _ => {}

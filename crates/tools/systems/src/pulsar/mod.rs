@@ -5,6 +5,7 @@ mod answers;
 mod entry;
 mod keepers;
 mod ledgers;
+mod limits;
 mod look;
 mod peek;
 mod plan;
@@ -19,13 +20,14 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Adapter, Address, Effort, Excerpt, LastCopy, Listing, Plan, Position, Problem, Reader, Target, Window,
-    keeper,
+    Adapter, Address, Effort, Excerpt, LastCopy, Listing, Measure, Plan, Position, Problem, Reader, Target,
+    Unit, Window, keeper,
 };
 use serde::Deserialize as _;
 
-use self::admin::Admin;
+use self::admin::{Admin, none_if_not_found};
 use self::ledgers::Boundary;
+use self::limits::Limit;
 use self::look::SettingsCache;
 use self::readers::{ReaderFacts, Topic};
 use self::topic_name::TopicName;
@@ -111,18 +113,41 @@ impl Pulsar {
         Ok(firsts)
     }
 
-    /// Checks the entries that a plan brings back against the topic's TTL, if that is known.
-    fn check_ttl(&self, plan: &mut Plan, target: &Target, topic: &Topic) -> Result<(), Problem> {
-        let Some(seconds) = topic.policies.as_ref().ok().and_then(|policies| policies.message_ttl_seconds)
-        else {
-            return Ok(());
-        };
-        let ttl_ms = i64::try_from(seconds.saturating_mul(1000)).unwrap_or(i64::MAX);
-        let goes_back =
-            |lane: &str| plan.changes().any(|step| step.lane == lane && plan::brings_entries_back(step));
-        let first_unexpired =
-            self.first_entries_since(topic, self.context.now().plus_ms(-ttl_ms), goes_back)?;
-        plan::check_ttl(plan, target, topic, seconds, &first_unexpired)
+    /// Checks the entries that a plan brings back against the topic's TTL and quotas, if those are known.
+    fn check_limits(&self, plan: &mut Plan, target: &Target, topic: &Topic) -> Result<(), Problem> {
+        let Ok(policies) = &topic.policies else { return Ok(()) };
+        for limit in Limit::for_age(policies) {
+            let age_ms = i64::try_from(limit.value.saturating_mul(1000)).unwrap_or(i64::MAX);
+            let goes_back =
+                |lane: &str| plan.changes().any(|step| step.lane == lane && plan::brings_entries_back(step));
+            let first_younger =
+                self.first_entries_since(topic, self.context.now().plus_ms(-age_ms), goes_back)?;
+            limits::check_age(plan, target, topic, &limit, &first_younger)?;
+        }
+        match &policies.quota_bytes {
+            Some(quota) => limits::check_size(plan, target, topic, quota),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a plan that ends within a chunked message. A consumer drops the chunks of an incomplete one.
+    fn check_chunks(&self, plan: &Plan, topic: &Topic) -> Result<(), Problem> {
+        for step in plan.changes() {
+            let Some(to) = Boundary::from_position(&step.to) else { continue };
+            if !skip::is_entry(topic.ledgers(&step.lane)?, to) {
+                continue;
+            }
+            let entry = none_if_not_found(self.admin.entry(&topic.name.sibling(&step.lane), to))?;
+            if let Some(before @ 1..) = entry.and_then(|entry| entry.chunk_index()) {
+                return Err(Problem::other(format!(
+                    "the entry {to} of {} is within a chunked message, which the consumer would not get; \
+                     go to its first chunk, at least {} earlier, or past its last",
+                    step.lane,
+                    Measure::exact(before, Unit::Entries)
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Checks whether the topic's limit of subscriptions leaves room for the keeper of a plan, and adjusts
@@ -183,7 +208,10 @@ impl Adapter for Pulsar {
         };
 
         let mut plan = plan::plan(reader, target, &topic, &first_since)?;
-        self.check_ttl(&mut plan, target, &topic)?;
+        self.check_limits(&mut plan, target, &topic)?;
+        if matches!(target, Target::Shift(_) | Target::Place(_)) {
+            self.check_chunks(&plan, &topic)?;
+        }
         self.apply_subscription_limit(plan, &topic)
     }
 

@@ -15,9 +15,9 @@ use milepost_positions::{
 };
 use serde::Deserialize as _;
 
-use super::keepers;
 use super::ledgers::{Boundary, Ledgers};
 use super::readers::{LaneFacts, ReaderFacts, Topic};
+use super::{keepers, limits};
 
 /// Plans a move. For a [`Target::Since`], `first_since` has the first entry of that time or later in each
 /// lane that has entries.
@@ -74,7 +74,19 @@ pub(super) fn plan(
     let goes_back = plan.changes().any(|step| matches!(step.effect, Effect::Replays(_)));
     plan.undo_needs_keeper = goes_back && !topic.retains_all();
     add_notes(&mut plan, reader, target, topic);
+    limits::check_compaction(&mut plan, target, topic);
 
+    let has_deleted =
+        |lane: &&&str| topic.partition(lane).is_ok_and(|partition| partition.has_deleted_entries);
+    if let Some(lane) = lanes_without_older_entry.iter().find(has_deleted) {
+        plan.hazards.push(Hazard::new(
+            HazardKind::UncheckedRewind,
+            format!(
+                "the oldest entries of {lane} are gone, and some of them may have been of that time or later"
+            ),
+            "go on only if the remaining entries are enough",
+        ));
+    }
     if let [first, others @ ..] = &lanes_without_older_entry[..] {
         let more =
             if others.is_empty() { String::new() } else { format!(" and {} more partitions", others.len()) };
@@ -89,43 +101,6 @@ pub(super) fn plan(
 /// if it passes older entries.
 pub(super) fn brings_entries_back(step: &Step) -> bool {
     step.from == Position::Never || matches!(step.effect, Effect::Replays(_) | Effect::Changes)
-}
-
-/// Fails a plan that brings back entries which the TTL has passed, because Pulsar skips them again at its
-/// next check. `first_unexpired` has the first younger entry of each lane that the plan takes back.
-pub(super) fn check_ttl(
-    plan: &mut Plan,
-    target: &Target,
-    topic: &Topic,
-    ttl_seconds: u64,
-    first_unexpired: &BTreeMap<String, Boundary>,
-) -> Result<(), Problem> {
-    let mut expired = 0;
-    for step in plan.changes() {
-        let Some(first) = first_unexpired.get(&step.lane) else { continue };
-        let Some(to) = Boundary::from_position(&step.to) else { continue };
-        let ledgers = topic.ledgers(&step.lane)?;
-        expired += ledgers.index(*first).saturating_sub(ledgers.index(to));
-    }
-    if expired == 0 {
-        return Ok(());
-    }
-
-    let message = format!(
-        "the subscription cannot go back to {} older than messageTTL ({ttl_seconds}s), which Pulsar would soon skip again",
-        entries(expired)
-    );
-    // A restore has no other target to choose, so it brings back the younger entries.
-    if matches!(target, Target::Saved(_)) {
-        plan.unrestored.push(format!("{message}; raise messageTTL, and restore again"));
-    } else {
-        plan.hazards.push(Hazard::new(
-            HazardKind::NotBroughtBack,
-            message,
-            "raise messageTTL, or choose a later time",
-        ));
-    }
-    Ok(())
 }
 
 /// Adds to a plan what the TTL, replication and the creation of cursors mean for the move and its undo.

@@ -51,8 +51,12 @@ impl Topic {
 
     /// Returns the ledgers of a partition. It fails if the partition is gone, or could not be read.
     pub(super) fn ledgers(&self, lane: &str) -> Result<&Ledgers, Problem> {
+        Ok(&self.partition(lane)?.ledgers)
+    }
+
+    pub(super) fn partition(&self, lane: &str) -> Result<&Partition, Problem> {
         match self.partitions.iter().find(|(name, _)| name == lane) {
-            Some((_, Ok(partition))) => Ok(&partition.ledgers),
+            Some((_, Ok(partition))) => Ok(partition),
             Some((_, Err(problem))) => Err(problem.clone()),
             None => Err(Problem::other(format!("{} no longer has the partition {lane}", self.name))),
         }
@@ -87,6 +91,12 @@ pub(super) struct Partition {
     pub(super) is_written: bool,
     /// Whether the partition has Pulsar's own subscription, which keeps each message until it is compacted.
     pub(super) is_compacted: bool,
+    /// Whether a compaction has copied messages, which then outlast the ledgers.
+    pub(super) has_compacted_ledger: bool,
+    /// Whether Pulsar is known to have deleted entries. The evidence ends when the broker unloads the topic.
+    pub(super) has_deleted_entries: bool,
+    /// The size of each ledger, by its id.
+    pub(super) ledger_bytes: BTreeMap<u64, u64>,
     /// Whether the subscriptions tell the age of their backlog.
     pub(super) has_ages: bool,
     /// The messages in the backlog of the one subscription that the address names, if they were counted.
@@ -111,6 +121,15 @@ impl Partition {
             .ok_or_else(|| unknown_notation("lastConfirmedEntry"))?;
         let listed_ledgers =
             internal.ledgers.iter().map(|ledger| (ledger.ledger_id, ledger.entries)).collect();
+        let ledgers = Ledgers::new(listed_ledgers, end);
+
+        let mut ledger_bytes: BTreeMap<u64, u64> =
+            internal.ledgers.iter().map(|ledger| (ledger.ledger_id, non_negative(ledger.size))).collect();
+        if let Some(open) = ledger_bytes.values_mut().next_back()
+            && *open == 0
+        {
+            *open = non_negative(internal.current_ledger_size);
+        }
 
         let mut subscriptions = stats.subscriptions;
         let is_compacted = subscriptions.contains_key(COMPACTION);
@@ -133,7 +152,10 @@ impl Partition {
         subscriptions.retain(|name, _| cursors.contains_key(name));
 
         Ok(Self {
-            ledgers: Ledgers::new(listed_ledgers, end),
+            has_compacted_ledger: internal.compacted_ledger.is_some_and(|ledger| ledger.entries > 0),
+            has_deleted_entries: non_negative(internal.entries_added_counter) > ledgers.entry_count(),
+            ledger_bytes,
+            ledgers,
             subscriptions,
             cursors,
             source: positive(stats.topic_creation_time_stamp).map(|time| format!("created at {time}")),
@@ -143,6 +165,18 @@ impl Partition {
             messages: None,
             unseen: None,
         })
+    }
+
+    /// Estimates the bytes from an index on as Pulsar does for its quota, by the average size in each ledger.
+    pub(super) fn bytes_from(&self, index: u64) -> u64 {
+        let mut bytes: u64 = 0;
+        for (&ledger, size) in &self.ledger_bytes {
+            let start = self.ledgers.index(Boundary { ledger, next: 0 });
+            let end = self.ledgers.index(Boundary { ledger, next: u64::MAX });
+            let ahead = end.saturating_sub(start.max(index));
+            bytes = bytes.saturating_add(size.saturating_mul(ahead).checked_div(end - start).unwrap_or(0));
+        }
+        bytes
     }
 
     /// Whether any cursor has acknowledged entries after its position.

@@ -9,11 +9,11 @@ use milepost_positions::{
 };
 
 use super::admin::Admin;
-use super::keepers;
 use super::ledgers::{Boundary, Ledgers};
 use super::peek::Backlog;
 use super::plan::{add_notes, come_again};
 use super::readers::Topic;
+use super::{keepers, limits};
 
 /// Plans the skip of the entry at `offset`, or else of the first open entry in the only partition that has
 /// one.
@@ -30,6 +30,12 @@ pub(super) fn plan(
         Some(wanted) => backlog_with_open_entry(backlogs, wanted)?,
         None => only_open_backlog(backlogs)?,
     };
+
+    if let Some(doubt) = limits::compaction_doubt(topic, &lane.name, &lane.position) {
+        return Err(Problem::other(format!(
+            "{doubt}, and a skip would pass them all; let the consumer acknowledge the failing message"
+        )));
+    }
 
     let at = ledgers.boundary(first_open);
     let entry = admin.entry(&topic.name.sibling(&lane.name), at)?;
@@ -79,6 +85,13 @@ pub(super) fn plan(
 
     let progress = if scheduled.is_some() { Progress::Scheduled } else { Progress::Next };
     let records = entry.records(&lane.name, at, progress);
+    if entry.batch_size().is_none()
+        && records.iter().any(|record| record.key.is_some() || !record.headers.is_empty())
+    {
+        plan.notes.push(
+            "in the saved key and properties, Pulsar leaves out any character beyond ISO 8859-1".to_owned(),
+        );
+    }
     plan.skip = Some(Skip { offset: at.to_string(), records, method: SkipMethod::Move });
     Ok(plan)
 }
@@ -134,7 +147,7 @@ pub(super) fn has_entry(ledgers: &Ledgers, offset: &str) -> Result<bool, Problem
     Ok(is_entry(ledgers, parse_offset(offset)?))
 }
 
-fn is_entry(ledgers: &Ledgers, at: Boundary) -> bool {
+pub(super) fn is_entry(ledgers: &Ledgers, at: Boundary) -> bool {
     let index = ledgers.index(at);
     index < ledgers.entry_count() && ledgers.boundary(index) == at
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use milepost_positions::{Address, Problem};
+use milepost_positions::{Address, Problem, Progress};
 use milepost_properties::input;
 use serde::Deserialize;
 
@@ -66,8 +66,11 @@ pub(super) fn plan(pipeline: &Pipeline, offset: Option<&str>, options: &Options)
     }
 
     let messages: Vec<Message> = change.skipped().map(Message::from).collect();
-    let republication = to_publish(&pipeline.addresses[0], &messages);
-    passed.republication = Some(Republication { is_only_way: change.is_irreversible(), ..republication });
+    let address = &pipeline.addresses[0];
+    if is_nats(address) || change.skipped().all(suits_pulsar_client) {
+        let republication = to_publish(address, &messages);
+        passed.republication = Some(Republication { is_only_way: change.is_irreversible(), ..republication });
+    }
 
     let mut prepared = Prepared::new(&pipeline.session, options, Kind::Skip, change);
     prepared.passed = Some(passed);
@@ -95,14 +98,21 @@ pub(super) fn check_undo(pipeline: &Pipeline, address: &Address, skip_id: &str) 
         return Ok(());
     }
 
-    let refusal =
+    let mut refusal =
         format!("{address}: nothing was changed, because the skipped message {} is deleted", message.offset);
+    if !is_nats(address) && (message.key.is_some() || !message.headers.is_empty()) {
+        refusal.push_str(", and the key and properties of its copy may lack characters beyond ISO 8859-1");
+    }
     let resend = snapshot.with_extension(RESEND_EXTENSION);
     let remedy = match input::read(&resend, BYTES_MAX as u64) {
         Ok(payload) => {
             message.payload = payload;
             to_publish(address, &[message]).advice(&resend)
         }
+        Err(error) if error.kind() == ErrorKind::NotFound => format!(
+            "no command can publish it unchanged, so publish the copy in {} with your own producer",
+            records.display()
+        ),
         Err(error) => format!("{} has a copy ({}: {error})", records.display(), resend.display()),
     };
     Err(Error::Refused(Remark::manual(Code::NotBroughtBack, refusal, remedy)))
@@ -121,8 +131,26 @@ fn read_first_message(path: &Path) -> Result<Option<Message>, Error> {
         .map_err(|error| unreadable(error.to_string()))
 }
 
+fn is_nats(address: &Address) -> bool {
+    address.scheme.starts_with("nats")
+}
+
+/// Whether `pulsar-client` can publish the very same message. It splits properties at `=` and `,`, and sends
+/// no time, schema version or ordering key.
+fn suits_pulsar_client(record: &milepost_positions::Record) -> bool {
+    let is_plain = |text: &str| !text.is_empty() && !text.contains(['=', ',']);
+    let can_be_sent = |(key, value): &(String, String)| {
+        if key.starts_with(PULSAR_HEADER_PREFIX) {
+            value.is_empty()
+        } else {
+            is_plain(key) && is_plain(value)
+        }
+    };
+    record.value.is_some() && record.progress != Progress::Scheduled && record.headers.iter().all(can_be_sent)
+}
+
 fn to_publish(address: &Address, messages: &[Message]) -> Republication {
-    if address.scheme.starts_with("nats")
+    if is_nats(address)
         && let [message] = messages
     {
         let command = format!("{} <", nats_command(address, message));
