@@ -45,8 +45,8 @@ fn passwords_in_logins(text: &str) -> Vec<Range<usize>> {
         let url = value_at(&text[start..], &[' ', '\n']);
         let authority = url.split(['/', '?']).next().unwrap_or_default();
 
-        // A password with a slash or a space ends the authority early. What follows its colon is then no port,
-        // or the path has the `@`.
+        // A password with a slash or a space ends the authority early. What follows its colon is then no
+        // port, or the path has the `@`.
         let after_colon =
             authority.rsplit_once(':').map(|(_, rest)| rest).filter(|rest| !rest.ends_with(']'));
         let mut login_end = authority.rfind('@');
@@ -55,6 +55,9 @@ fn passwords_in_logins(text: &str) -> Vec<Range<usize>> {
         {
             login_end = if after_colon.parse::<u16>().is_ok() {
                 url.split('?').next().unwrap_or_default().rfind('@')
+            } else if after_colon.is_empty() || after_colon.ends_with([',', ';', ')', '`']) {
+                // A sentence goes on after the address, and its `@` is none of the address.
+                url.rfind('@')
             } else {
                 url.rfind('@').or_else(|| value_at(&text[start..], &['\n']).find('@'))
             };
@@ -179,6 +182,9 @@ mod tests {
     fn an_address_without_a_password_stays() {
         for text in ["connect+http://a:1,b:2/shop?postgres=app@db:5432", "x://app@db:1", "x://[::1]/a@b"] {
             assert_eq!(mask_passwords(text), text);
+        }
+        for sentence in ["x://db:1: add USER@HOST", "x://db:1, or @-1h", "x://db:1 or @-1h"] {
+            assert_eq!(mask_passwords(sentence), sentence);
         }
     }
 }
