@@ -79,7 +79,7 @@ def a_password_is_masked_and_restored_whole(cli: Cli, worker: Worker) -> None:
     exporter = cli.start("exporter", address, "--listen", "127.0.0.1:0")
     metrics = f"http://{exporter.line().split('listen=')[1]}/metrics"
     page = cli.start("ui", address, "--listen", "0", "--interval", "0.5")
-    view = f"{page.line().split('ui=')[1]}/reader?name=secret"
+    view = page.line().split("ui=")[1].partition("/?token=")[0] + "/reader?name=secret"
     shown = [wait_until(lambda: scraped(metrics)), wait_until(lambda: "app:***" in (text := scraped(view) or "") and text)]
     assert [one for one in (*shown, *ran, exporter.stop(), page.stop()) if "hunter2" in str(one)] == []
 

@@ -578,7 +578,7 @@ def a_rewind_to_deleted_entries_needs_consent(cli: Cli, server: Pulsar, client: 
 
 def no_move_ends_within_a_chunked_message(cli: Cli, server: Pulsar, client: Client) -> None:
     rig = Subscription(server, client, "chunks")
-    client.call("produce_with", rig.topic, 1, {}, 6_000_000)
+    client.call("produce_with", rig.topic, 1, {}, 250_000)
     ran = cli.run("group", "reset", rig.address, "+1", "--yes", "--accept=keeper")
     assert ran.code == 1 and "within a chunked message" in ran.err, ran
     assert client.call("drain", rig.topic, "billing", 1) == [1]

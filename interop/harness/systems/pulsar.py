@@ -43,6 +43,7 @@ SETTINGS = {
     "journalMaxGroupWaitMSec": "1",
     "brokerDeleteInactiveTopicsEnabled": "false",
     "managedLedgerMaxUnackedRangesToPersist": "5",
+    "maxMessageSize": "100000",
     # Each partition has many ledgers, whose ids have gaps, and a trim deletes soon.
     "managedLedgerMaxEntriesPerLedger": "4",
     "managedLedgerMinLedgerRolloverTimeMinutes": "0",
