@@ -140,7 +140,7 @@ def debezium_starts_over_under_a_new_name(cli: Cli, old: Debezium) -> None:
     ran = cli.run("group", "copy", old.address, other_slot.address, "--yes")
     assert ran.code == 1 and "--accept uncertain-copy" in ran.err and other_slot.offsets() == [], ran
     for name, setting in (("other-database", "database.dbname"), ("other-publication", "publication.name")):
-        other = Connector(old.worker, name, "unused", old.config | {setting: "other"})
+        other = Connector(old.worker, name, "unused", old.config | {setting: "postgres"})
         ran = cli.run("group", "copy", old.address, other.address, "--yes", "--accept=unchecked-rewind")
         assert ran.code == 1 and "--accept uncertain-copy" in ran.err and other.offsets() == [], ran
 
