@@ -12,7 +12,7 @@ use crate::acknowledgement::{AcknowledgedRange, Acknowledgement};
 use crate::event::EventKind;
 use crate::position::Place;
 use crate::reader::History;
-use crate::timeline::{Evidence, SKIP_LASTS_MS, Skip};
+use crate::timeline::{Certainty, SKIP_LASTS_MS, Skip};
 
 impl History {
     /// The acknowledgements of a group that cover this time. Confirmed plans are not among them.
@@ -59,7 +59,7 @@ fn covers(range: &AcknowledgedRange, skip: &Skip<'_>) -> bool {
 /// does not tell whether the consumer had fetched those offsets. So they are no second loss, but raise the
 /// upper bound of the loss that the plan has shown.
 fn join_continued_losses(skips: &mut [Skip<'_>], shown: &[Skip<'_>]) {
-    for skip in skips.iter_mut().filter(|skip| skip.is_deleted && skip.evidence == Evidence::Possible) {
+    for skip in skips.iter_mut().filter(|skip| skip.is_deleted && skip.evidence == Certainty::Possible) {
         let has_resumed = skip.event.move_in(skip.place).is_some_and(|moved| moved.resumed.is_some());
         let earlier = shown.iter().find(|loss| loss.is_deleted && loss.offsets.end == skip.offsets.start);
         if has_resumed && let Some(loss) = earlier {
@@ -74,8 +74,8 @@ fn join_rows_of_resets(skips: &mut Vec<Skip<'_>>) {
     skips.dedup_by(|later, earlier| {
         let are_resets = later.event.kind == EventKind::Reset && earlier.event.kind == EventKind::Reset;
         let continues_row = are_resets
-            && later.evidence == Evidence::Possible
-            && earlier.evidence == Evidence::Possible
+            && later.evidence == Certainty::Possible
+            && earlier.evidence == Certainty::Possible
             && later.offsets.start == earlier.offsets.end;
         if continues_row {
             earlier.offsets.end = later.offsets.end;

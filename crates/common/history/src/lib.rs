@@ -53,7 +53,7 @@ pub use recorder::{Cause, Context, NoContext, Poll, PolledGroup, Recorder, Resto
 pub use subscription::{Subscription, Topics};
 pub use tier::Tier;
 pub use timeline::{
-    Answer, Change, Claim, Client, Coverage, Doubt, Epoch, Evidence, Facts, Fate, LaterChance, PlainUndo,
+    Answer, Certainty, Change, Claim, Client, Coverage, Doubt, Epoch, Facts, Fate, LaterChance, PlainUndo,
     Presence, Present, Ranges, SKIP_LASTS_MS, Skip, Source, Step, Timeline, Timelines, Track, Unknown,
     Verdict, claim,
 };

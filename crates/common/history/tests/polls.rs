@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_history::{
-    Event, Evidence, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup, Position,
+    Certainty, Event, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup, Position,
     Query, Reader, Recorder, Settings,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
@@ -98,7 +98,7 @@ impl Polls {
     }
 }
 
-fn claims(history: &History) -> Vec<(i64, i64, Evidence)> {
+fn claims(history: &History) -> Vec<(i64, i64, Certainty)> {
     let skips = history.unconfirmed_skips(Timestamp(0));
     skips.iter().map(|skip| (skip.offsets.start.0, skip.offsets.end.0, skip.evidence)).collect()
 }
@@ -119,7 +119,7 @@ fn a_member_that_stays_proves_that_no_tool_has_committed() {
 #[test]
 fn the_size_of_an_advance_changes_no_claim() {
     for offset in [31, 9_000] {
-        for (epoch, expected) in [(EPOCH, vec![]), (None, vec![(30, offset, Evidence::Unverified)])] {
+        for (epoch, expected) in [(EPOCH, vec![]), (None, vec![(30, offset, Certainty::Unverified)])] {
             let mut polls = Polls::reading(epoch);
             polls.poll(&["b"], offset);
             assert_eq!(claims(&polls.history()), expected);
@@ -129,7 +129,7 @@ fn the_size_of_an_advance_changes_no_claim() {
 
 #[test]
 fn polls_that_have_found_nothing_new_still_count_as_close() {
-    for (pause_ms, evidence) in [(3_000, Evidence::Possible), (3_001, Evidence::Unverified)] {
+    for (pause_ms, evidence) in [(3_000, Certainty::Possible), (3_001, Certainty::Unverified)] {
         let mut polls = Polls::reading(None);
         polls.poll(&[], 30);
         polls.now = polls.now.plus_ms(600_000);
@@ -195,7 +195,7 @@ fn an_undone_operation_does_not_excuse_a_reset_by_another_tool() {
     polls.operate(30, 100);
     polls.operate(100, 30);
     polls.poll(&[], 110);
-    assert_eq!(claims(&polls.history()), [(30, 110, Evidence::Unverified)]);
+    assert_eq!(claims(&polls.history()), [(30, 110, Certainty::Unverified)]);
 }
 
 #[test]
@@ -210,7 +210,7 @@ fn two_operations_between_two_polls_leave_no_event_of_another_tool() {
 
 #[test]
 fn the_finding_returns_if_a_doubtful_commit_overwrites_an_undo() {
-    for (epoch, expected) in [(EPOCH, None), (None, Some((30, 100, Evidence::Possible)))] {
+    for (epoch, expected) in [(EPOCH, None), (None, Some((30, 100, Certainty::Possible)))] {
         let mut polls = Polls::after_undo();
         polls.epoch = epoch;
         polls.poll(&["b"], 105);

@@ -1,6 +1,6 @@
 //! Events outlast the compaction of their records.
 
-use milepost_history::Evidence::{self, Certain, Possible};
+use milepost_history::Certainty::{self, Certain, Possible};
 use milepost_history::{EventKind, FormatError, History, Query, Reader, Recorder, Remembered};
 use milepost_model::Offset;
 
@@ -31,7 +31,7 @@ fn history(rig: &mut Rig, earlier: &Remembered) -> History {
     read_anew(rig, Some(earlier)).finish()
 }
 
-fn skips(rig: &mut Rig, earlier: &Remembered) -> Vec<(Offset, Offset, Evidence)> {
+fn skips(rig: &mut Rig, earlier: &Remembered) -> Vec<(Offset, Offset, Certainty)> {
     let history = history(rig, earlier);
     history.skips(rig.now).iter().map(|skip| (skip.offsets.start, skip.offsets.end, skip.evidence)).collect()
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use milepost_history::{
-    Event, Evidence, Fate, History, LogEnds, Members, Move, NoContext, OwnChange, Position, Query, Reader,
+    Certainty, Event, Fate, History, LogEnds, Members, Move, NoContext, OwnChange, Position, Query, Reader,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
@@ -328,7 +328,7 @@ impl Sequence {
                 .iter()
                 .skip_while(|action| **action != Action::ResetWithEpoch)
                 .any(|action| *action == Action::Job);
-        for skip in findings.iter().filter(|skip| skip.evidence == Evidence::Certain && !is_guess_wrong) {
+        for skip in findings.iter().filter(|skip| skip.evidence == Certainty::Certain && !is_guess_wrong) {
             let mut offsets = skip.offsets.start.0..skip.offsets.end.0;
             let is_true = if skip.is_bound { offsets.any(is_unread) } else { offsets.all(is_unread) };
             if !is_true {
@@ -343,7 +343,8 @@ impl Sequence {
         let hides_commit = |index: usize| self.actions[index] == Action::MarkerDeleted && !is_seen(index - 1);
         let has_hidden_commit = (1..self.actions.len()).any(hides_commit);
         let is_healthy = self.actions.iter().copied().all(is_healthy) && !has_short_run && !has_hidden_commit;
-        if is_healthy && let Some(skip) = findings.iter().find(|skip| skip.evidence != Evidence::Unverified) {
+        if is_healthy && let Some(skip) = findings.iter().find(|skip| skip.evidence != Certainty::Unverified)
+        {
             return Err(format!("a healthy group has a finding about {:?}", skip.offsets));
         }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use milepost_history::Evidence::{self, Certain, Possible};
+use milepost_history::Certainty::{self, Certain, Possible};
 use milepost_history::{
     Actor, Context, Event, EventKind, Fate, LogEnds, Move, Place, Position, Query, Reader,
 };
@@ -10,7 +10,7 @@ use milepost_model::{Offset, PartitionIndex, Timestamp, TransactionEnd};
 
 use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, place};
 
-fn skips(rig: &mut Rig) -> Vec<(i64, i64, Evidence)> {
+fn skips(rig: &mut Rig) -> Vec<(i64, i64, Certainty)> {
     let history = rig.history();
     history
         .skips(rig.now)
@@ -151,7 +151,7 @@ fn a_day_of_ordinary_load_gives_no_false_alarm() {
         }
         rig.wait(MINUTE_MS);
     }
-    let alarms = |rig: &mut Rig| skips(rig).iter().filter(|skip| skip.2 != Evidence::Unverified).count();
+    let alarms = |rig: &mut Rig| skips(rig).iter().filter(|skip| skip.2 != Certainty::Unverified).count();
     assert_eq!(alarms(&mut rig), 0);
     rig.wait(2 * HOUR_MS);
     rig.commit("assigns-since-noon", &[(0, 3_000_000)]);

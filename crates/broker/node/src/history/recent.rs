@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use milepost_history::{
-    AcknowledgedRange, Acknowledgement, Event, EventKind, Evidence, Move, Place, Position, Query, Reader,
+    AcknowledgedRange, Acknowledgement, Certainty, Event, EventKind, Move, Place, Position, Query, Reader,
     SKIP_LASTS_MS,
 };
 use milepost_metrics::Skipped;
@@ -57,7 +57,7 @@ struct Skips {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SkipKey {
     topic: Arc<str>,
-    evidence: Evidence,
+    evidence: Certainty,
     time: Timestamp,
 }
 
@@ -206,7 +206,7 @@ impl Recent {
         let skipped = sums.into_iter().map(|((topic, evidence), records)| Skipped {
             group: Arc::clone(name),
             topic: Arc::clone(topic),
-            is_certain: evidence == Evidence::Certain,
+            is_certain: evidence == Certainty::Certain,
             records,
         });
         Some((Arc::clone(name), skipped.collect()))
@@ -277,7 +277,7 @@ fn find_skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Ackno
     let mut open = Skips::default();
     for skip in history.unconfirmed_skips(Timestamp(0)) {
         // Ordinary use looks the same as an unverified skip, so such a skip changes no metric (ADR 62).
-        if skip.evidence == Evidence::Unverified {
+        if skip.evidence == Certainty::Unverified {
             continue;
         }
         let key = SkipKey { topic: Arc::clone(&skip.place.topic), evidence: skip.evidence, time: skip.time };

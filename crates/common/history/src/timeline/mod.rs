@@ -36,7 +36,7 @@ use fold::Fold;
 
 pub use advances::Doubt;
 pub use claim::{Change, Claim, Client, Epoch, Facts, PlainUndo, Presence, Source, Verdict, claim};
-pub use ranges::{Evidence, Fate, LaterChance, Ranges, Skip};
+pub use ranges::{Certainty, Fate, LaterChance, Ranges, Skip};
 pub use step::Step;
 pub use track::{Answer, Coverage, Present, Track, Unknown};
 

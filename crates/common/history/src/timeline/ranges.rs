@@ -11,7 +11,7 @@ use crate::position::Place;
 
 /// How sure a skip is, from the most to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Evidence {
+pub enum Certainty {
     /// The group skipped offsets.
     Certain,
     /// Something unusual happened, but a consumer may have read them all.
@@ -32,7 +32,7 @@ pub struct Skip<'a> {
     /// When the group passed over the offsets.
     pub time: Timestamp,
     /// How sure the skip is.
-    pub evidence: Evidence,
+    pub evidence: Certainty,
     /// Whether the offsets are only an upper bound, because the group may have read some of them.
     pub is_bound: bool,
     /// Whether the cause is that retention deleted the records. An overtaking can also cause a skip of the
@@ -60,9 +60,9 @@ impl<'a> Skip<'a> {
     #[must_use]
     pub fn claimed(step: &Step<'a>, offsets: Range<Offset>, verdict: Verdict) -> Option<Self> {
         let evidence = match verdict {
-            Verdict::Acknowledged | Verdict::Skipped => Evidence::Certain,
-            Verdict::MayHaveSkipped => Evidence::Possible,
-            Verdict::NotChecked => Evidence::Unverified,
+            Verdict::Acknowledged | Verdict::Skipped => Certainty::Certain,
+            Verdict::MayHaveSkipped => Certainty::Possible,
+            Verdict::NotChecked => Certainty::Unverified,
             Verdict::Read | Verdict::NonePassed => return None,
         };
         Some(Self {
@@ -71,7 +71,7 @@ impl<'a> Skip<'a> {
             offsets,
             time: step.event.time,
             evidence,
-            is_bound: evidence != Evidence::Certain || !step.event.is_exact,
+            is_bound: evidence != Certainty::Certain || !step.event.is_exact,
             is_deleted: false,
             later_chance: None,
             is_acknowledged: verdict == Verdict::Acknowledged,
@@ -80,8 +80,8 @@ impl<'a> Skip<'a> {
 
     /// Makes the skip an upper bound, and at most a possible one.
     pub(super) fn doubt(&mut self, chance: LaterChance) {
-        if self.evidence == Evidence::Certain {
-            self.evidence = Evidence::Possible;
+        if self.evidence == Certainty::Certain {
+            self.evidence = Certainty::Possible;
             self.later_chance = Some(chance);
         }
         self.is_bound = true;
@@ -119,7 +119,7 @@ pub enum Fate {
     /// The group is known to have begun after it.
     BeforeBeginning,
     /// A step has passed it, which is or may be a skip.
-    Passed(Evidence),
+    Passed(Certainty),
     /// The group has never come to it.
     Ahead,
 }
@@ -134,7 +134,7 @@ impl Fate {
     /// Whether there is evidence that the group still needs the record.
     #[must_use]
     pub fn is_missed(self) -> bool {
-        matches!(self, Self::Passed(Evidence::Certain | Evidence::Possible) | Self::Ahead)
+        matches!(self, Self::Passed(Certainty::Certain | Certainty::Possible) | Self::Ahead)
     }
 
     /// Whether the history begins too late to say anything about the offset.
@@ -299,15 +299,15 @@ fn passed_again<'a>(old: Option<&Skip<'a>>, new: Option<&Skip<'a>>) -> Option<Sk
     let new = new?;
 
     // A step that is not checked proves no reading, so the finding of the earlier skip returns.
-    let had_finding = old.evidence != Evidence::Unverified && !old.is_acknowledged;
-    let is_overwritten = had_finding && new.evidence == Evidence::Unverified;
+    let had_finding = old.evidence != Certainty::Unverified && !old.is_acknowledged;
+    let is_overwritten = had_finding && new.evidence == Certainty::Unverified;
     let mut skip = if is_overwritten {
         Skip { later_chance: Some(LaterChance::PassedAgain), ..old.clone() }
     } else {
         new.clone()
     };
     // The group may have read the offsets in either of the two steps.
-    if old.is_bound || new.evidence != Evidence::Certain {
+    if old.is_bound || new.evidence != Certainty::Certain {
         skip.doubt(LaterChance::PassedAgain);
     }
     Some(skip)

@@ -8,7 +8,7 @@ use milepost_model::{Offset, Timestamp, TopicId};
 
 use super::Timeline;
 use super::advances::{Advances, Doubt, Sample, Witnesses};
-use super::ranges::{Evidence, Fate, Skip};
+use super::ranges::{Certainty, Fate, Skip};
 use crate::position::{LogEnds, Place};
 use crate::reader::{History, LogPoint};
 
@@ -248,9 +248,9 @@ impl<'a> Track<'a> {
         // If the skip is only an upper bound, the group may have read any single record in it.
         let is_unread = !skip.is_bound && !self.may_have_gone_back(skip.time);
         match skip.evidence {
-            Evidence::Certain if is_unread => Answer::Skipped(skip.clone()),
-            Evidence::Certain | Evidence::Possible => Answer::MayHaveBeenSkipped(skip.clone()),
-            Evidence::Unverified => Answer::Unknown(Unknown::Step(skip.clone())),
+            Certainty::Certain if is_unread => Answer::Skipped(skip.clone()),
+            Certainty::Certain | Certainty::Possible => Answer::MayHaveBeenSkipped(skip.clone()),
+            Certainty::Unverified => Answer::Unknown(Unknown::Step(skip.clone())),
         }
     }
 
@@ -262,7 +262,7 @@ impl<'a> Track<'a> {
     }
 
     fn answer_of_loss(&self, offset: Offset, loss: &Skip<'a>) -> Answer<'a> {
-        if loss.evidence == Evidence::Unverified {
+        if loss.evidence == Certainty::Unverified {
             return Answer::Unknown(Unknown::Step(loss.clone()));
         }
         // A loss grows after its event, so that has only the time of its first record.

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{
-    Event, EventKind, Evidence, Fate, History, Members, Move, Position, SKIP_LASTS_MS, Step, Timeline,
+    Certainty, Event, EventKind, Fate, History, Members, Move, Position, SKIP_LASTS_MS, Step, Timeline,
     Timelines,
 };
 use milepost_model::Offset;
@@ -164,7 +164,7 @@ impl Part<'_> {
         let passed = target..step.to.unwrap_or(target);
         let is_skipped_again = timeline.skips().iter().any(|skip| {
             let overlaps = skip.offsets.start.max(passed.start) < skip.offsets.end.min(passed.end);
-            overlaps && !skip.is_deleted && skip.evidence != Evidence::Unverified
+            overlaps && !skip.is_deleted && skip.evidence != Certainty::Unverified
         });
         if self.has_skipped(target) || is_skipped_again {
             return true;

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_doctor::{GroupFacts, Log, SkipFacts};
-use milepost_history::{Delivery, EventKind, Evidence, LaterChance, Members, Skip};
+use milepost_history::{Certainty, Delivery, EventKind, LaterChance, Members, Skip};
 use milepost_model::Offset;
 
 use super::words;
@@ -53,7 +53,7 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
         topic: skip.place.topic.to_string(),
         partition: skip.place.partition,
         offsets: skip.offsets.clone(),
-        is_certain: skip.evidence == Evidence::Certain,
+        is_certain: skip.evidence == Certainty::Certain,
         is_bound: skip.is_bound,
         records_left: None,
         is_overtaken: skip.is_deleted,

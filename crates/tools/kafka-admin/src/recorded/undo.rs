@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{Event, Evidence, Fate, Ranges, Step, Timeline, Timelines};
+use milepost_history::{Certainty, Event, Fate, Ranges, Step, Timeline, Timelines};
 use milepost_model::Offset;
 
 use super::scope::{self, is_same_change};
@@ -56,7 +56,7 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
                 let unread = ranges.select(&(planned.new.offset..end), |fate| !fate.is_read());
                 let read = ranges.select(&(planned.new.offset..end), Fate::is_read);
                 effects.replays.push(replay_in_words(&planned.partition, &unread, &read));
-                let is_unchecked = |fate| fate == Fate::Passed(Evidence::Unverified);
+                let is_unchecked = |fate| fate == Fate::Passed(Certainty::Unverified);
                 unchecked_count += count(&ranges.select(&(planned.new.offset..end), is_unchecked));
                 brought_back.extend(unread);
                 repeated.extend(read);
@@ -78,7 +78,7 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
         unknown_count += risks.too_early_count;
         effects.skips.extend(risks.warning);
         let is_skipped =
-            |fate: Fate| fate.is_missed() || (is_undo && fate == Fate::Passed(Evidence::Unverified));
+            |fate: Fate| fate.is_missed() || (is_undo && fate == Fate::Passed(Certainty::Unverified));
         let skipped = ranges.select(&passed, is_skipped);
         let undone = timeline.steps.iter().rfind(|step| is_same_change(step, chosen));
         effects.count_skipped_again(undone, planned, &skipped);
@@ -177,7 +177,7 @@ pub fn way_back(timeline: &Timeline<'_>, event: &Event) -> Range<Offset> {
 pub fn repeats<'a>(timelines: impl IntoIterator<Item = &'a Timeline<'a>>, event: &Event) -> u64 {
     let mut repeated = Vec::new();
     for timeline in timelines {
-        let is_unread = |fate| matches!(fate, Fate::Passed(Evidence::Certain) | Fate::Ahead);
+        let is_unread = |fate| matches!(fate, Fate::Passed(Certainty::Certain) | Fate::Ahead);
         repeated.extend(timeline.ranges().select(&way_back(timeline, event), |fate| !is_unread(fate)));
     }
     count(&repeated)

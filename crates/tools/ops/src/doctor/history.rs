@@ -6,7 +6,7 @@ use std::ops::Range;
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
 use milepost_doctor::{AddedPartition, GroupFacts, GroupKind, Log, PartitionFacts, Position};
-use milepost_history::{EventKind, Evidence, Fate, Gap, GapReason, Place, SKIP_LASTS_MS, Skip, Step};
+use milepost_history::{Certainty, EventKind, Fate, Gap, GapReason, Place, SKIP_LASTS_MS, Skip, Step};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, few, shown_name};
@@ -110,7 +110,7 @@ pub(super) fn note_skips(
     checkup.facts.cluster.is_disk_full = found.is_disk_full;
 
     let (mut unverified, verified): (Vec<_>, Vec<_>) =
-        skips.into_iter().partition(|skip| skip.evidence == Evidence::Unverified);
+        skips.into_iter().partition(|skip| skip.evidence == Certainty::Unverified);
     // The finding `uncertain-start` says more about the first commit in a new partition.
     let added: BTreeSet<_> =
         added.iter().map(|added| (&*added.group, &*added.topic, added.partition)).collect();

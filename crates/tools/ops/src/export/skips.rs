@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use milepost_client::Cluster;
 use milepost_doctor::{Blindness, Facts};
-use milepost_history::Evidence;
+use milepost_history::Certainty;
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::recorded::uncommitted;
 use milepost_metrics::Skipped;
@@ -75,11 +75,11 @@ impl Skips {
         }
 
         let mut totals = SkipTotals::default();
-        for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {
+        for skip in skips.iter().filter(|skip| skip.evidence != Certainty::Unverified) {
             totals.add(
                 &skip.event.group,
                 &skip.place.topic,
-                skip.evidence == Evidence::Certain,
+                skip.evidence == Certainty::Certain,
                 skip.count(),
             );
         }

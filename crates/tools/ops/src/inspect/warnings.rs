@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use milepost_client::Cluster;
 use milepost_doctor::{Finding, Severity, over_time};
-use milepost_history::Evidence;
+use milepost_history::Certainty;
 use milepost_kafka_admin::recorded::uncommitted;
 use milepost_kafka_admin::{counted, shown_name};
 
@@ -61,7 +61,7 @@ fn read_skips(session: &Session, cluster: &mut Cluster, groups: &[&str]) -> Resu
     let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
     for skip in found.unconfirmed_skips(session.clock.now())? {
         let count = skip.offsets.end.0 - skip.offsets.start.0;
-        if skip.evidence != Evidence::Unverified {
+        if skip.evidence != Certainty::Unverified {
             *counts.entry(&skip.event.group).or_default() += count;
         }
     }

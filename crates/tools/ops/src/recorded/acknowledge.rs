@@ -11,7 +11,7 @@ use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
 use milepost_doctor::{AddedPartition, OverwrittenFacts, RemovedFacts};
 use milepost_history::{
-    AcknowledgedRange, Acknowledgement, ChunkHeader, EventId, Evidence, History, Place, Skip, Tier,
+    AcknowledgedRange, Acknowledgement, Certainty, ChunkHeader, EventId, History, Place, Skip, Tier,
 };
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::history::offsets_log;
@@ -41,7 +41,7 @@ impl Accepted {
         Self {
             range: AcknowledgedRange { place: (*place).clone(), from: Some(offsets.start), to: offsets.end },
             time: skip.time,
-            is_unverified: skip.evidence == Evidence::Unverified,
+            is_unverified: skip.evidence == Certainty::Unverified,
             sentence: format!(
                 "offsets {} to {} of {place}, passed with {}",
                 offsets.start,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use milepost_client::Cluster;
-use milepost_history::Evidence;
+use milepost_history::Certainty;
 use milepost_kafka_admin::recorded::removed::needless_replays;
 
 use super::{Wanted, load_recorded};
@@ -35,7 +35,7 @@ impl SkipNews {
 
         let mut hashes: BTreeMap<String, u64> = BTreeMap::new();
         let skips = found.history.unconfirmed_skips(session.clock.now());
-        for skip in skips.iter().filter(|skip| skip.evidence != Evidence::Unverified) {
+        for skip in skips.iter().filter(|skip| skip.evidence != Certainty::Unverified) {
             let hash = hashes.entry(skip.event.group.to_string()).or_default();
             let text = format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence);
             *hash = stable_hash([text.as_str()]);

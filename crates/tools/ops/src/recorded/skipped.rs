@@ -9,7 +9,7 @@ use std::io::Read;
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{EventId, EventKind, Evidence, SKIP_LASTS_MS, Skip, Timeline, Verdict};
+use milepost_history::{Certainty, EventId, EventKind, SKIP_LASTS_MS, Skip, Timeline, Verdict};
 use milepost_kafka_admin::recorded::{skips, words};
 use milepost_kafka_admin::{TopicFilter, collect, counted, gather, is_selected, same_topic, shown_name};
 use milepost_model::{Offset, Timestamp};
@@ -79,7 +79,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     // A move without evidence may be ordinary use. It is chosen only if milepost made it or the user names
     // it.
     let may_be_chosen = |skip: &Skip<'_>| {
-        skip.evidence != Evidence::Unverified || skip.event.is_ours() || query.event == Some(skip.event.id())
+        skip.evidence != Certainty::Unverified || skip.event.is_ours() || query.event == Some(skip.event.id())
     };
     let mut candidates = all.clone();
     candidates.retain(may_be_chosen);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use milepost_client::Cluster;
-use milepost_history::{Acknowledgement, EventKind, Evidence, GapReason, History, Tier, Took};
+use milepost_history::{Acknowledgement, Certainty, EventKind, GapReason, History, Tier, Took};
 use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
@@ -255,7 +255,7 @@ fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp)
     let ids_with_skips: BTreeSet<String> = history
         .skips(now)
         .iter()
-        .filter(|skip| skip.evidence != Evidence::Unverified)
+        .filter(|skip| skip.evidence != Certainty::Unverified)
         .map(|skip| skip.event.id().to_string())
         .collect();
 

@@ -21,7 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{Event, EventId, EventKind, Evidence, Step};
+use milepost_history::{Certainty, Event, EventId, EventKind, Step};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::recorded::choice;
@@ -361,7 +361,7 @@ fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) ->
     let mut open = history.unconfirmed_skips(session.clock.now());
     open.retain(|skip| {
         let is_brought_back = targets.get(skip.place).is_some_and(|target| *target <= skip.offsets.start);
-        skip.evidence != Evidence::Unverified
+        skip.evidence != Certainty::Unverified
             && !skip.is_deleted
             && skip.event.id() != last.event.id()
             && options.takes(skip.place)

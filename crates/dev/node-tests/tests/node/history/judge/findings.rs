@@ -1,7 +1,7 @@
 //! Gives the skips of one partition to the rules of `doctor`, and judges their words.
 
 use milepost_doctor::{self as doctor, Facts, GroupFacts, PartitionFacts, Position, Severity, SkipFacts};
-use milepost_history::{Evidence, Skip};
+use milepost_history::{Certainty, Skip};
 use milepost_kafka_admin::recorded::skips::facts;
 use milepost_model::Offset;
 
@@ -25,7 +25,7 @@ pub(super) fn untruth(skip: &Skip<'_>, lane: &Lane, log: &Log) -> Option<String>
         commits: None,
     };
     let skips = Vec::from_iter(
-        (skip.evidence != Evidence::Unverified).then(|| SkipFacts { records_left, ..facts(skip) }),
+        (skip.evidence != Certainty::Unverified).then(|| SkipFacts { records_left, ..facts(skip) }),
     );
     let groups = vec![GroupFacts { partitions: vec![partition_facts], skips, ..GroupFacts::default() }];
     let found = doctor::examine(&Facts { groups, ..Facts::default() })

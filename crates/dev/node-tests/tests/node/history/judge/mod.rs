@@ -11,7 +11,7 @@ mod world;
 
 use std::collections::BTreeMap;
 
-use milepost_history::{Delivery, EventKind, Evidence, History, Skip};
+use milepost_history::{Certainty, Delivery, EventKind, History, Skip};
 use milepost_model::{Offset, Timestamp};
 
 use consumer::{Cause, Consumer, Miss, Style};
@@ -121,7 +121,7 @@ fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) ->
                     consumer.group, consumer.habits
                 ))
             };
-            for skip in skips.iter().filter(|skip| skip.evidence == Evidence::Certain) {
+            for skip in skips.iter().filter(|skip| skip.evidence == Certainty::Certain) {
                 let processed = lane.processed.range(skip.offsets.start.0..skip.offsets.end.0).count() as u64;
                 if processed == skip.count() || (processed > 0 && !skip.is_bound) {
                     return failed(format!(
