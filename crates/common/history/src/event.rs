@@ -414,7 +414,7 @@ pub struct Gap {
     pub reason: GapReason,
     /// The start of the gap; `None` if it covers all time before its end.
     pub from: Option<Timestamp>,
-    /// The end of the gap.
+    /// The end of the gap. For [`GapReason::NoisyGroup`] it may be still to come; see [`Gap::end_at`].
     pub until: Timestamp,
     /// If set, the gap concerns only the groups in this partition of `__consumer_offsets`.
     pub source: Option<PartitionIndex>,
@@ -462,6 +462,14 @@ impl Gap {
     #[must_use]
     pub fn overlaps(&self, from: Timestamp, until: Timestamp) -> bool {
         from <= self.until && self.from.is_none_or(|start| start <= until)
+    }
+
+    /// The end of the gap as it is shown at the time `now`. A gap that still lasts ends at the present, but
+    /// not before its start, which another clock has given.
+    #[must_use]
+    pub fn end_at(&self, now: Timestamp) -> Timestamp {
+        let present = self.from.map_or(now, |from| from.max(now));
+        self.until.min(present)
     }
 
     /// Extends the gap so that it also covers the time from `from` to `until`. Without `from`, that time has

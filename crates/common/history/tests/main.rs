@@ -8,6 +8,7 @@ mod looks;
 mod losses;
 mod pending;
 mod polls;
+mod quotas;
 mod rebalances;
 mod remembered;
 mod rig;

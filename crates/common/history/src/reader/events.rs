@@ -130,6 +130,9 @@ pub(super) fn join(events: Vec<Event>) -> Vec<Event> {
 /// Adds a later part to an event. The moves stay sorted by partition, because lookups search them by
 /// bisection.
 fn append_part(whole: &mut Event, mut part: Event) {
+    if part.kind == EventKind::Deletion {
+        whole.kind = EventKind::Deletion;
+    }
     whole.is_exact &= part.is_exact;
     whole.is_group_gone = part.is_group_gone;
     whole.operation = whole.operation.max(part.operation);
@@ -144,8 +147,8 @@ fn move_in_mut<'a>(event: &'a mut Event, place: &Place) -> Option<&'a mut Move> 
 
 /// Whether `later` has further partitions of the same action as `earlier`.
 fn is_later_part(earlier: &Event, later: &Event) -> bool {
-    let is_alike =
-        earlier.kind == later.kind && earlier.actor == later.actor && earlier.members == later.members;
+    let is_same_kind = earlier.kind == later.kind || are_parts_of_deletion(earlier, later);
+    let is_alike = is_same_kind && earlier.actor == later.actor && earlier.members == later.members;
     if !is_alike || earlier.moves.is_empty() || later.time > earlier.time.plus_ms(PARTS_WITHIN_MS) {
         return false;
     }
@@ -161,6 +164,14 @@ fn is_later_part(earlier: &Event, later: &Event) -> bool {
 
     // One action changes each partition once, so a repeated partition shows a second action.
     later.moves.iter().all(|moved| earlier.index_of_move(&moved.place).is_none())
+}
+
+/// Whether two removals are parts of one deletion, although their kinds differ. A recorder that has to guess
+/// the kind calls a part a deletion only if it leaves no offset in its topics.
+fn are_parts_of_deletion(earlier: &Event, later: &Event) -> bool {
+    let may_be_deletion = |event: &Event| matches!(event.kind, EventKind::Deletion | EventKind::Removal);
+    let may_be_split = later.time == earlier.time || earlier.moves.len() >= LARGE_MOVES;
+    may_be_deletion(earlier) && may_be_deletion(later) && may_be_split
 }
 
 /// Stores each commit of `event` as [`Move::resumed`] in the earlier event that had left its partition

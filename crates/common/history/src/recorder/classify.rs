@@ -385,7 +385,7 @@ impl Applier<'_> {
         let is_by_consumer = matches!(kind, EventKind::Rewind | EventKind::Overtaken | EventKind::Jump)
             || (kind == EventKind::Start && event.moves.iter().all(|moved| moved.before.is_some()));
         let quota = if is_by_consumer { group.quotas.consumers() } else { &mut group.quotas.general };
-        if self.outbox.push_event(&event, quota) {
+        if self.outbox.push_event(&event, quota, group.series.slot_count()) {
             self.context.on_event(&event);
         }
         if kind == EventKind::Reset || kind.is_removal() {

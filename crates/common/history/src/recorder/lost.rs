@@ -33,7 +33,7 @@ impl Recorder {
     /// Writes an event of which only the driver knows. It does not count against the quota of its group.
     pub fn mark_event(&mut self, event: &Event) {
         self.outbox.now = event.time;
-        self.outbox.push_event(event, &mut Quota::default());
+        self.outbox.push_event(event, &mut Quota::default(), event.moves.len());
     }
 }
 

@@ -86,6 +86,9 @@ pub struct Settings {
     /// Whether the driver gets the positions by polling ([`Recorder::observe`]), and not from
     /// `__consumer_offsets`.
     pub is_polling: bool,
+    /// Whether the events of each group have a quota. A recorder that stores nothing can do without, and then
+    /// finds the events that the quota of another recorder has dropped.
+    pub has_quotas: bool,
     /// The log of samples that gets the rebalances; `None` records none. A stored history has them in the
     /// coarse log, where they cannot push events out.
     pub rebalance_tier: Option<Tier>,
@@ -112,6 +115,7 @@ impl Settings {
             memory_bytes_max: 512 << 20,
             writes_heartbeats: false,
             is_polling: false,
+            has_quotas: true,
             rebalance_tier: None,
             only_groups: None,
             seed,
@@ -415,7 +419,8 @@ impl Recorder {
 
     /// Writes an event that no record has caused, within the quota for the consumers of its group.
     fn write_consumer_event(&mut self, group_index: usize, event: &Event, context: &mut dyn Context) {
-        if self.outbox.push_event(event, self.groups.at(group_index).quotas.consumers()) {
+        let group = self.groups.at(group_index);
+        if self.outbox.push_event(event, group.quotas.consumers(), group.series.slot_count()) {
             context.on_event(event);
         }
     }

@@ -37,6 +37,7 @@ pub(super) struct Outbox {
     /// looks back from the newest coarse chunk, so a cursor must follow soon.
     pub(super) needs_coarse_cursor: bool,
     last_coarse_cursor: Timestamp,
+    has_quotas: bool,
     rebalance_tier: Tier,
     cluster_id: String,
     /// The random number with which this recorder marks its chunks.
@@ -66,6 +67,7 @@ impl Outbox {
             has_open_rebalances: false,
             needs_coarse_cursor: false,
             last_coarse_cursor: Timestamp::default(),
+            has_quotas: settings.has_quotas,
             rebalance_tier: settings.rebalance_tier.unwrap_or(Tier::Coarse),
             cluster_id: settings.cluster_id.clone(),
             writer: KeyedHash::new(settings.seed).hash_one("writer") as u32,
@@ -117,9 +119,14 @@ impl Outbox {
     }
 
     /// Adds an event, or a gap if its group has used its quota. Returns whether it added the event.
-    pub(super) fn push_event(&mut self, event: &Event, quota: &mut Quota) -> bool {
+    /// `offset_count` is the number of offsets that the group has after the event.
+    ///
+    /// The gap is written once, for the whole time in which the quota will refuse events. So neither a crash
+    /// nor a reader can meet a dropped event that no gap covers. [`Gap::end_at`] gives the end to show.
+    pub(super) fn push_event(&mut self, event: &Event, quota: &mut Quota, offset_count: usize) -> bool {
         let time = event.time;
-        match quota.admit(time) {
+        let verdict = if self.has_quotas { quota.admit(time) } else { Verdict::Allowed };
+        match verdict {
             Verdict::Allowed => {}
             Verdict::StillBlocked => return false,
             Verdict::BlocksUntil(until) => {
@@ -137,7 +144,7 @@ impl Outbox {
 
         let bytes =
             self.push(Tier::Events, Kind::Event, &event.group, |_, body| events::encode_event(event, body));
-        quota.charge(bytes + event.group.len(), time);
+        quota.charge_event(event, bytes + event.group.len(), offset_count);
         true
     }
 

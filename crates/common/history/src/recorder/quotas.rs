@@ -1,12 +1,16 @@
 //! How many bytes of events each group may write, so that a noisy one does not push the others out of the
-//! history.
+//! history. The quota grows with the group's offsets, so that one large change does not count as noise.
 
 use milepost_model::Timestamp;
 
+use crate::event::Event;
 use crate::tier::{DAY_MS, HOUR_MS};
 
-/// The events of a group may take this many bytes each day, about 3,000 rewinds. That is 23 MB in 90 days.
+/// The events of any group may take this many bytes each day, about 3,000 rewinds. That is 23 MB in 90 days.
 const BYTES_PER_DAY: i64 = 256 << 10;
+/// A group may change each of its offsets this often in a day, however many bytes that takes. That leaves
+/// room for its first commits, and for twenty resets and a deletion with their undos.
+const CHANGES_PER_OFFSET_AND_DAY: i64 = 48;
 /// A group may use the quota of this many days at once.
 const BURST_MS: i64 = 4 * DAY_MS;
 
@@ -43,11 +47,11 @@ impl Quotas {
     }
 }
 
-/// The bytes of events that a group has used, kept as a debt that shrinks by [`BYTES_PER_DAY`]. A group may
-/// write while it owes no more than it pays off in [`BURST_MS`].
+/// What a group has used, kept as a debt that time pays off. A group may write while it owes no more than it
+/// pays off in [`BURST_MS`].
 #[derive(Debug, Default)]
 pub(super) struct Quota {
-    /// The time of the last event.
+    /// The time of the last event that was written, or that began a gap.
     used: Timestamp,
     /// When the debt will be paid off.
     paid_at: Timestamp,
@@ -60,7 +64,7 @@ crate::save_fields!(Quota { used, paid_at, blocked_until });
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Verdict {
     Allowed,
-    /// This is the first event that the quota refuses. It will refuse all events until this time.
+    /// The quota refuses the event, which no gap covers yet. It will refuse all events until this time.
     BlocksUntil(Timestamp),
     StillBlocked,
 }
@@ -72,17 +76,20 @@ impl Quota {
         if time.plus_ms(HOUR_MS) < self.used {
             *self = Self::default();
         }
-        self.used = time;
+        // An event from before the start of the gap needs a gap of its own.
+        if (self.used..self.blocked_until).contains(&time) {
+            return Verdict::StillBlocked;
+        }
 
-        if time < self.blocked_until {
-            Verdict::StillBlocked
-        } else if self.has_room(time) {
-            Verdict::Allowed
-        } else {
+        self.used = time;
+        if time >= self.blocked_until {
+            if self.has_room(time) {
+                return Verdict::Allowed;
+            }
             // The block lasts an hour longer than necessary, so that the gaps are few.
             self.blocked_until = self.paid_at.plus_ms(HOUR_MS - BURST_MS);
-            Verdict::BlocksUntil(self.blocked_until)
         }
+        Verdict::BlocksUntil(self.blocked_until)
     }
 
     pub(super) fn has_room(&self, time: Timestamp) -> bool {
@@ -99,7 +106,23 @@ impl Quota {
 
     /// Adds the bytes of an entry that was written at this time to the debt.
     pub(super) fn charge(&mut self, bytes: usize, time: Timestamp) {
-        let time_to_pay_ms = bytes as i64 * DAY_MS / BYTES_PER_DAY;
-        self.paid_at = self.paid_at.max(time).plus_ms(time_to_pay_ms);
+        self.add_debt(time_to_pay_ms(bytes), time);
     }
+
+    /// Adds an event to the debt: by its bytes, or by its share of the group's offsets if that costs less.
+    /// `offset_count` is the number of offsets that the group has after the event.
+    pub(super) fn charge_event(&mut self, event: &Event, bytes: usize, offset_count: usize) {
+        let removed_count = event.moves.iter().filter(|moved| moved.after.is_none()).count();
+        let width = (offset_count + removed_count).max(event.moves.len()).max(1);
+        let by_share_ms = event.moves.len() as i64 * DAY_MS / (width as i64 * CHANGES_PER_OFFSET_AND_DAY);
+        self.add_debt(by_share_ms.min(time_to_pay_ms(bytes)), event.time);
+    }
+
+    fn add_debt(&mut self, debt_ms: i64, time: Timestamp) {
+        self.paid_at = self.paid_at.max(time).plus_ms(debt_ms);
+    }
+}
+
+fn time_to_pay_ms(bytes: usize) -> i64 {
+    bytes as i64 * DAY_MS / BYTES_PER_DAY
 }

@@ -104,9 +104,10 @@ impl Recorder {
             stop.moves.retain(Move::is_forward);
         }
         // A job that stops every minute must leave room for its jumps and rewinds.
-        let quota = self.groups.at(index).quotas.consumers();
+        let group = self.groups.at(index);
+        let quota = group.quotas.consumers();
         if !stop.moves.is_empty() && quota.is_half_free(poll.time) {
-            self.outbox.push_event(&stop, quota);
+            self.outbox.push_event(&stop, quota, group.series.slot_count());
         }
     }
 
