@@ -69,4 +69,5 @@ mod trace;
 mod ui;
 mod unanswered;
 mod unanswered_writes;
+mod whole_events;
 mod wrong_setups;

@@ -111,6 +111,7 @@ codes! {
     Uninitialised, "uninitialised", Consent, "A reader of the topic cannot be started at the beginning of the new partitions.";
     HiddenOffsets, "hidden-offsets", Consent, "A deletion also takes the offsets of topics that you may not describe, which no snapshot saves.";
     LaterChange, "later-change", Consent, "An undo also takes back a later change.";
+    IncompleteEvent, "incomplete-event", Consent, "The history may have only a part of the event, so an undo may leave partitions out.";
     RepeatsChange, "repeats-change", Consent, "An undo takes back an undo, and so makes an earlier change again.";
     Keeper, "keeper", Consent, "The move makes a keeper, so the system retains all new data until you release it.";
     LastCopy, "last-copy", Consent, "The system may delete the last copy of records that a reader has not read.";

@@ -51,6 +51,9 @@ pub struct Prepared {
     pub(super) finishes: Vec<Operation>,
     /// For an undo: another event, whose skipped records the undo does not bring back.
     pub open_skip: Option<EventId>,
+    /// For an undo that may leave partitions out: the error with which it ends, even if it writes all that it
+    /// has planned.
+    pub(super) shortfall: Option<String>,
     /// Whether the timeline has no skipped range among the offsets that the plan passes.
     pub(super) skips_nothing: bool,
     /// Whether the plan goes forward only to where the readers were before, and no history shows that they
@@ -100,6 +103,7 @@ impl Prepared {
             undoes: None,
             passed: None,
             open_skip: None,
+            shortfall: None,
             skips_nothing: false,
             is_return: false,
             read_count: 0,
@@ -250,13 +254,16 @@ impl Prepared {
 
     /// The errors that a dry run shares with the change: what the plan leaves out, and then the refusals.
     pub fn errors(&self) -> Vec<Error> {
-        self.steps.shortfalls().into_iter().chain(self.refusals().into_iter().map(Error::Refused)).collect()
+        let mut errors = self.steps.shortfalls();
+        errors.extend(self.shortfall.clone().map(Error::Failed));
+        errors.extend(self.refusals().into_iter().map(Error::Refused));
+        errors
     }
 
     /// Returns a note that there is nothing to write, if the reason is that the positions are already as
     /// requested.
     pub fn noop_note(&self) -> Option<&'static str> {
-        if !self.is_noop() || !self.refused.is_empty() {
+        if !self.is_noop() || !self.refused.is_empty() || self.shortfall.is_some() {
             return None;
         }
         match self.steps.document(&Report::default()) {
@@ -299,6 +306,8 @@ impl Prepared {
         self.steps.conclude(state, &mut report);
         if state == State::Unchanged {
             report.undo = None;
+        } else {
+            report.errors.extend(self.shortfall.take().map(Error::Failed));
         }
 
         // A successful undo completes the earlier attempts at it, so the next undo does not take it up again.

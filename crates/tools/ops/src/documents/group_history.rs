@@ -171,7 +171,7 @@ impl GroupHistory {
         omitted: usize,
         causes: &Causes,
         steps: &[Step],
-        gaps: &[&history::Gap],
+        gaps: &[history::Gap],
     ) -> Self {
         let history = &found.history;
         let samples = history.groups().flat_map(|group| history.points_of(group));
@@ -179,7 +179,7 @@ impl GroupHistory {
         let begins = first_sample_times.chain(history.oldest).min();
 
         let step = |step: &Step| Progress { time_ms: step.time.0, consumed: step.consumed, lag: step.lag };
-        let gap = |gap: &&history::Gap| Gap {
+        let gap = |gap: &history::Gap| Gap {
             from_ms: gap.from.map(|from| from.0),
             until_ms: gap.until.0,
             group: gap.group.as_deref().map(str::to_owned),

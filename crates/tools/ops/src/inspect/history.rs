@@ -1,6 +1,6 @@
 //! The events and the progress of a Kafka group, or the recent events of all.
 
-use milepost_history::EventKind;
+use milepost_history::{EventKind, Gap};
 use milepost_kafka_admin::recorded::progress;
 use milepost_kafka_admin::target::write_time;
 use milepost_kafka_admin::{GroupFacts, counted, gather};
@@ -118,6 +118,8 @@ fn document(
         gaps.retain(|gap| gap.until >= since);
     }
 
+    let shown_gap = |gap: &Gap| Gap { until: gap.end_at(now), ..gap.clone() };
+    let gaps: Vec<_> = gaps.into_iter().map(shown_gap).collect();
     let omitted = events.len().saturating_sub(query.limit);
     GroupHistory::new(query.group.as_deref(), found, &events[omitted..], omitted, causes, &steps, &gaps)
 }

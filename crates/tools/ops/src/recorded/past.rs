@@ -128,7 +128,7 @@ pub(crate) fn note_gap_after(session: &Session, history: &History, group: &str, 
     let Some(gap) = later_gaps.last() else { return };
 
     let group = shown_name(group);
-    let until = write_time(gap.until);
+    let until = write_time(gap.end_at(session.clock.now()));
     session.note(&format!("{group}: the history has a gap until {until}; {}", words::gap(gap)));
 }
 

@@ -281,7 +281,7 @@ fn group_events(history: &History, causes: &Causes, group: &str, now: Timestamp)
     }
 
     let mut events = fold_overtakings(&newest_first);
-    events.extend(history.gaps_of(group).map(gap_as_event));
+    events.extend(history.gaps_of(group).map(|gap| gap_as_event(gap, now)));
     events.extend(history.acknowledged_at(group, Timestamp(0)).map(acknowledgement_as_event));
     events.sort_by_key(|event| event.time_ms);
     // An acknowledgement of many partitions is stored in parts.
@@ -297,8 +297,8 @@ fn acknowledgement_as_event(acknowledgement: &Acknowledgement) -> Event {
     Event { time_ms: acknowledgement.time.0, kind: ACKNOWLEDGED, message, id: None, has_skipped: false }
 }
 
-fn gap_as_event(gap: &milepost_history::Gap) -> Event {
-    Event { time_ms: gap.until.0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
+fn gap_as_event(gap: &milepost_history::Gap, now: Timestamp) -> Event {
+    Event { time_ms: gap.end_at(now).0, kind: "gap", message: words::gap(gap), id: None, has_skipped: false }
 }
 
 /// Retention overtakes a slow group again and again. This makes one event of each such run. `events` has the

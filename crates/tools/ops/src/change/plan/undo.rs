@@ -34,7 +34,7 @@ use milepost_systems::kafka::logs::partition_of;
 
 use super::later_change;
 use super::reset::spare_repartition_topics;
-use super::undo_doubt::{GroupPast, refuse_after_unfinished_change};
+use super::undo_doubt::{GroupPast, check_dropped_removals, refuse_after_unfinished_change};
 use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::groups::GroupChange;
@@ -179,6 +179,7 @@ fn plan_for_group(
     if event.kind.is_removal() && options.topics.is_empty() {
         spare_repartition_topics(session, &mut plan);
     }
+    let shortfall = past.check_dropped_events(event, &plan, id.is_some())?;
     past.check_vanished_offsets(&chosen, &plan, id.is_some())?;
     past.check_later_steps(&chosen, &plan, id.is_some())?;
     report_later_change(&past, &chosen, &plan);
@@ -209,6 +210,7 @@ fn plan_for_group(
     let change = GroupChange::new(session, cluster, vec![plan])?;
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.open_skip = open_skip;
+    prepared.shortfall = shortfall;
     prepared.skips_nothing = effects.skips.is_empty() && !may_end_replay;
     prepared.undoes = Some(undoes);
     Ok(prepared)
@@ -443,6 +445,7 @@ pub(super) fn plan_undelete(
     past::require_last_event(&found, name)?;
 
     let mut removed = removed::removed_offsets(&found.history, &group, &options.topics);
+    let shortfall = check_dropped_removals(session, &found.history, name);
     let name = shown_name(name);
     session.note_few(&removed.skipped);
     // The group has committed again since the removal, and has skipped records with that. Only an undo moves
@@ -454,7 +457,8 @@ pub(super) fn plan_undelete(
     if removed.earlier.partitions().next().is_none() {
         past::note_gap_after(session, &found.history, &group.group, None);
         // The renewer must not take somebody else's restore for a renewal.
-        let may_do_nothing = unchanged == Unchanged::Skipped && removed.to_undo.is_none();
+        let may_do_nothing =
+            unchanged == Unchanged::Skipped && removed.to_undo.is_none() && shortfall.is_none();
         if may_do_nothing && removed::is_restored(&found.history, &group, &options.topics) {
             session.note(&format!("{name}: nothing to restore, because that is done already"));
             let change = GroupChange::new(session, cluster, Vec::new())?;
@@ -492,5 +496,7 @@ pub(super) fn plan_undelete(
     }
 
     let change = GroupChange::new(session, cluster, vec![plan])?;
-    Ok(Prepared::new(session, options, Kind::Undelete, change))
+    let mut prepared = Prepared::new(session, options, Kind::Undelete, change);
+    prepared.shortfall = shortfall;
+    Ok(prepared)
 }

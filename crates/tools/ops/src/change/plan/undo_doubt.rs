@@ -1,11 +1,13 @@
 //! Refuses to undo the history's last event while a newer one may be missing. The undo would report success,
-//! and leave the records that the user means unread.
+//! and leave the records that the user means unread. For the same reason, the undo of an event that may be
+//! incomplete needs consent, and ends with an error.
 
 use std::collections::BTreeMap;
 
 use milepost_client::Cluster;
 use milepost_history::{
-    self as history, Event, EventKind, Members, PlainUndo, Position, SKIP_LASTS_MS, Step, Timelines, Verdict,
+    self as history, Event, EventKind, GapReason, History, Members, PARTS_WITHIN_MS, PlainUndo, Position,
+    SKIP_LASTS_MS, Step, Timelines, Verdict,
 };
 use milepost_kafka_admin::plan::{Move, OffsetPlan};
 use milepost_kafka_admin::recorded::{choice, words};
@@ -62,6 +64,38 @@ pub(super) fn refuse_after_unfinished_change(
     )))
 }
 
+/// The end of a time that has no end.
+const FOREVER: Timestamp = Timestamp(i64::MAX);
+
+/// Whether the group's quota may have dropped events, or parts of one, between these times.
+fn may_lack_events(history: &History, group: &str, from: Timestamp, until: Timestamp) -> bool {
+    history.gaps_of(group).any(|gap| gap.reason == GapReason::NoisyGroup && gap.overlaps(from, until))
+}
+
+/// Asks for consent to restore what may be only a part. Returns the error with which the change ends.
+fn warn_of_incomplete_event(session: &Session, group: &str) -> String {
+    let name = shown_name(group);
+    let message = format!(
+        "{name}: the group has caused more events than the history keeps, so a part of this event, or a later one, may be missing"
+    );
+    session.warn(Remark::manual(Code::IncompleteEvent, message, "check that the plan has all partitions"));
+    format!(
+        "{name}: the undo may be incomplete; check the other partitions, and restore them from a snapshot or reset them to a time"
+    )
+}
+
+/// Warns if the history may lack removals that `group undelete` should restore. Returns the error with which
+/// the change then ends.
+pub(super) fn check_dropped_removals(session: &Session, history: &History, group: &str) -> Option<String> {
+    let unrestored = history.removed_offsets().into_iter().map(|removed| removed.event);
+    let oldest = unrestored.filter(|event| *event.group == *group).min_by_key(|event| event.time);
+    let removal = oldest.or_else(|| history.events_of(group).rfind(|event| event.kind.is_removal()))?;
+    if !may_lack_events(history, group, removal.time.plus_ms(-PARTS_WITHIN_MS), FOREVER) {
+        return None;
+    }
+    Some(warn_of_incomplete_event(session, group))
+}
+
 /// What an undo knows about its group.
 pub(super) struct GroupPast<'a> {
     pub(super) session: &'a Session,
@@ -97,6 +131,30 @@ impl<'a> GroupPast<'a> {
         }
         // A tool that repeats a reset after our undo restores a commit too, but that is no undo.
         earlier.rfind(restores).map(|earlier| earlier.event).filter(|event| !self.causes.is_undo(event))
+    }
+
+    /// Fails unless the event `is_named`, if the group's quota may have dropped a later event. If the event
+    /// itself may be incomplete, it warns instead, and returns the error with which the undo ends.
+    pub(super) fn check_dropped_events(
+        &self,
+        event: &Event,
+        plan: &OffsetPlan,
+        is_named: bool,
+    ) -> Result<Option<String>, Error> {
+        let history = &self.found.history;
+        let earliest_part = event.time.plus_ms(-PARTS_WITHIN_MS);
+        let latest_part = event.time.plus_ms(PARTS_WITHIN_MS);
+        // The log of operations has all partitions of a command.
+        let may_be_incomplete =
+            !event.is_from_operation() && may_lack_events(history, &event.group, earliest_part, latest_part);
+
+        let may_lack_last = !is_named && may_lack_events(history, &event.group, event.time, FOREVER);
+        if may_lack_last && (plan.is_noop() || !may_be_incomplete) {
+            let why =
+                "the group has caused more events than the history keeps, so its last change may be missing";
+            return Err(self.refusal(why, event));
+        }
+        Ok(may_be_incomplete.then(|| warn_of_incomplete_event(self.session, &event.group)))
     }
 
     /// Offsets that have vanished are a newer event, and nobody knows how far the group had read by then. So
