@@ -472,6 +472,14 @@ impl Gap {
         self.until.min(present)
     }
 
+    /// Whether the gap may concern a group. If its partition of `__consumer_offsets` is unknown, a gap in any
+    /// partition may.
+    pub(crate) fn concerns(&self, group: &str, source: Option<PartitionIndex>) -> bool {
+        let is_for_other_group = self.group.as_deref().is_some_and(|only| only != group);
+        let is_in_other_source = self.source.zip(source).is_some_and(|(only, source)| only != source);
+        !is_for_other_group && !is_in_other_source
+    }
+
     /// Extends the gap so that it also covers the time from `from` to `until`. Without `from`, that time has
     /// no start.
     pub(crate) fn extend(&mut self, from: Option<Timestamp>, until: Timestamp) {

@@ -1,8 +1,9 @@
 //! The history of the positions of groups, which outlives the compaction of `__consumer_offsets`.
 //!
 //! A [`Recorder`] reads the batches of that topic, and writes [`Chunk`]s into three logs, one for each
-//! [`Tier`]. Each log loses its oldest chunks at its own age, which thins the history. A [`Reader`] turns
-//! chunks into a [`History`], whose [`Timeline`]s say what each group has read and skipped.
+//! [`Tier`]. Each log loses its oldest chunks at its own age, which thins the history. A [`Reader`] takes the
+//! chunks of one source, and [`merge`] turns the [`Evidence`] of all sources into a [`History`], whose
+//! [`Timeline`]s say what each group has read and skipped.
 //!
 //! The crate does no I/O and reads no clock. The server keeps the three logs in its journal, and
 //! `milepost record` in a folder or a topic.
@@ -12,7 +13,8 @@ mod confirmed;
 mod delivery;
 mod event;
 mod format;
-mod looks;
+mod group_poll;
+mod memory;
 mod optional_time;
 mod planted_bug;
 mod position;
@@ -24,6 +26,7 @@ pub mod saved;
 mod series;
 pub mod settled;
 mod slots;
+mod spans;
 mod subscription;
 mod tier;
 mod timeline;
@@ -36,14 +39,14 @@ pub use event::{
 };
 pub use format::damage::Damage;
 pub use format::notes::{NOTE_BYTES_MAX, for_each_note, seal_notes};
-pub use format::remembered::Remembered;
 pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADER_BYTES, extract};
-pub use looks::{Look, Looks};
+pub use group_poll::GroupPoll;
+pub use memory::Memory;
 pub use planted_bug::PlantedBug;
 pub use position::{LogEnds, Members, Place, Position, RecordId};
 pub use reader::{
-    CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, Heartbeats, History, Lacking, LogPoint, OwnChange, PARTS_WITHIN_MS,
-    PastPosition, Point, Query, Reader, RemovedOffset, Uncommitted,
+    CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, Evidence, Heartbeats, History, LogPoint, OwnChange, PARTS_WITHIN_MS,
+    PastPosition, Point, Query, Rank, Reader, RemovedOffset, Uncommitted, merge,
 };
 pub use rebalance::{
     MemberAction, MemberChange, MemberClient, MemberReason, PolledMembers, Rebalance, RebalanceCauses,

@@ -1,24 +1,23 @@
 //! The status of a Kafka group in the lists of the command line.
 //!
-//! Nothing here waits. One look cannot tell a standstill, so that needs an earlier one: what a watcher has
+//! Nothing here waits. One poll cannot tell a standstill, so that needs an earlier one: what a watcher has
 //! saved on this machine, or the offsets that `doctor` and `group describe` have kept.
 
 use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
-use milepost_history::Looks;
 use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::watch::Headline;
 use milepost_model::Timestamp;
 
 use crate::monitor::{Memory, Monitor, brief_status};
-use crate::recorded::looks;
+use crate::recorded::local;
 use crate::{Error, Session};
 
 /// What this machine has seen of the groups before.
 pub struct Evidence {
     monitor: Monitor,
-    looks: Looks,
+    remembered: milepost_history::Memory,
     now: Timestamp,
 }
 
@@ -28,7 +27,7 @@ impl Evidence {
         let memory = Memory::load_for_cluster(session, cluster)?.with_saved_limits();
         Ok(Self {
             monitor: Monitor::new(&session.clock).assessing(memory),
-            looks: looks::earlier(session, cluster, groups)?,
+            remembered: local::recall(session, cluster, Some(groups))?,
             now: session.clock.now(),
         })
     }
@@ -42,6 +41,6 @@ impl Evidence {
         {
             self.monitor.assess_without_status(group);
         }
-        brief_status(group, self.monitor.memory(), self.looks.last(&group.group), None, self.now)
+        brief_status(group, self.monitor.memory(), self.remembered.last_poll(&group.group), None, self.now)
     }
 }

@@ -30,8 +30,8 @@ pub(crate) fn shared(session: &Session, cluster: &Cluster) -> SharedLog {
     })
 }
 
-/// Names the credentials of a connection, without any secret. Stored events are found by this text, so it
-/// must stay the same in later releases.
+/// Names the credentials of a connection, without any secret. The memory of 0.1.7 is found by this text,
+/// so it must stay the same.
 pub(crate) fn credentials(session: &Session, cluster: &Cluster) -> String {
     let login = cluster.options().security.login.as_ref();
     let mechanism = login.map(Login::mechanism).unwrap_or_default();

@@ -8,6 +8,7 @@ pub mod addresses;
 pub mod around;
 pub mod assess;
 pub mod change;
+mod cluster_folder;
 mod codes;
 mod connection;
 #[expect(clippy::disallowed_methods, reason = "other programs judge credentials by the real time")]

@@ -35,6 +35,11 @@ const SIMILAR_NOTES_MAX: usize = 5;
 /// The characters that are percent-encoded in the name of a cluster's folder.
 const UNSAFE_IN_FOLDER_NAME: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
+/// Returns a cluster's id as the name of a folder, which has no dot.
+pub(crate) fn folder_name(cluster_id: &str) -> String {
+    utf8_percent_encode(cluster_id, UNSAFE_IN_FOLDER_NAME).to_string()
+}
+
 /// Makes the adapter for an address.
 pub type OpenAdapter = dyn Fn(&milepost_positions::Address, &Context) -> Opened + Send + Sync;
 
@@ -556,7 +561,7 @@ impl Session {
     /// Returns the default folder for the history of a cluster, or `None` without a home folder.
     pub fn history_folder(&self, cluster_id: &str) -> Option<PathBuf> {
         let histories = self.environment.data_folder("history")?;
-        Some(histories.join(utf8_percent_encode(cluster_id, UNSAFE_IN_FOLDER_NAME).to_string()))
+        Some(histories.join(folder_name(cluster_id)))
     }
 
     /// Returns the flags that select this session's cluster in a suggested command. Each begins with a space.

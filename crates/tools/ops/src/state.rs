@@ -61,7 +61,7 @@ impl Files {
         Self { version, ..self }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.store.folder().join(format!("{name}.{}", self.extension))
     }
 

@@ -281,8 +281,11 @@ impl KafkaCluster {
         let brokers = session.brokers_or_default()?;
         // An exporter with filters has a memory of its own. It must not replace that of a process that sees
         // all groups.
-        let filter = if selection.has_filters() { format!(" {:?}", selection.filter) } else { String::new() };
-        let owner = Owner::Cluster { brokers: &brokers, selection: &filter };
+        let owner = if selection.has_filters() {
+            Owner::Filtered { brokers: &brokers, filter: &selection.filter }
+        } else {
+            Owner::Cluster { brokers: &brokers, selection: "" }
+        };
         let memory = Memory::load_and_keep_saving(&session, owner, session.lag_limits()?);
         let monitor = Monitor::new(&session.clock).only_for_lagging().assessing(memory);
         let watcher = Watcher::for_cluster(connect(&session)?, monitor, settings);

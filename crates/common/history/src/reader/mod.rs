@@ -5,12 +5,13 @@
 //! says how far the recorder had read, and a *gap* is a time in which events may be missing.
 
 mod events;
+mod evidence;
 mod gaps;
-mod looks;
+mod merge;
 mod operations;
 mod past;
+mod precedence;
 mod rebalances;
-mod remembered;
 mod removed;
 mod split;
 mod stops;
@@ -33,7 +34,10 @@ use crate::series::{ENDS, STARTS, Series};
 use crate::tier::Tier;
 
 pub use events::PARTS_WITHIN_MS;
-pub use looks::Lacking;
+pub(crate) use evidence::{Covers, GroupEntries, in_order};
+pub use evidence::{Evidence, Rank};
+pub use merge::merge;
+pub(crate) use precedence::{Account, choose};
 pub use operations::OwnChange;
 pub use past::{LogPoint, PastPosition, Point};
 pub use removed::RemovedOffset;
@@ -83,8 +87,8 @@ impl Query {
 }
 
 /// Reads a history. The caller passes the chunks of each log in order, the logs in any order, and only the
-/// logs and times that it needs ([`crate::Tier::lookback_ms`]). It may pass several histories of one cluster,
-/// one after the other: what they share counts once.
+/// logs and times that it needs ([`crate::Tier::lookback_ms`]). What several recorders have written counts
+/// once.
 #[derive(Clone, Debug, Default)]
 pub struct Reader {
     query: Query,
@@ -159,6 +163,8 @@ pub struct History {
     seen_running: BTreeMap<Arc<str>, Timestamp>,
     /// The partition of `__consumer_offsets` of each group.
     sources: BTreeMap<Arc<str>, PartitionIndex>,
+    /// What the sources with every commit cover.
+    logged: Vec<Covers>,
 }
 
 impl Reader {
@@ -224,6 +230,17 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    /// The time until which the reader has each event or a gap, by the cursors among its samples.
+    #[must_use]
+    pub fn through(&self) -> Option<Timestamp> {
+        self.history.through
+    }
+
+    /// Notes that the caller has left out events.
+    pub fn note_cut(&mut self) {
+        self.history.is_cut = true;
     }
 
     /// The topics whose logs the reader wants so far.
@@ -510,15 +527,6 @@ impl History {
     /// The gaps that may concern a group, sorted by their ends.
     pub fn gaps_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a Gap> {
         let group_source = self.sources.get(group).copied();
-        self.gaps.iter().filter(move |gap| {
-            let is_for_other_group = gap.group.as_deref().is_some_and(|only| only != group);
-            // If the group's partition of `__consumer_offsets` is unknown, a gap in any partition may concern
-            // it.
-            let is_in_other_source = match (gap.source, group_source) {
-                (Some(only), Some(source)) => only != source,
-                _ => false,
-            };
-            !is_for_other_group && !is_in_other_source
-        })
+        self.gaps.iter().filter(move |gap| gap.concerns(group, group_source))
     }
 }

@@ -45,21 +45,8 @@ impl Event {
 }
 
 impl Reader {
-    /// The time of the oldest event so far.
-    #[must_use]
-    pub fn oldest_event(&self) -> Option<Timestamp> {
-        self.events.iter().map(|event| event.time).min()
-    }
-
-    /// The time of the oldest poll after which an event so far has happened.
-    #[must_use]
-    pub fn oldest_poll(&self) -> Option<Timestamp> {
-        self.events.iter().filter(|event| event.is_polled()).filter_map(|event| event.previous).min()
-    }
-
-    /// Takes the changes of this machine, and the plans that other machines have shared in the history. Call
-    /// it after the last chunk. Until `logged_until`, the history comes from `__consumer_offsets`.
-    pub fn add_operations(&mut self, mut changes: Vec<OwnChange>, logged_until: Option<Timestamp>) {
+    /// Takes the changes of this machine, and the plans that other machines have shared in the history.
+    pub(super) fn add_operations(&mut self, mut changes: Vec<OwnChange>) {
         let key = |change: &OwnChange| (Arc::clone(&change.event.group), change.event.time);
         let shared = self.history.acknowledgements.iter().filter(|noted| noted.until.is_none());
         let mut shared: Vec<_> = shared.map(shared_change).collect();
@@ -91,24 +78,18 @@ impl Reader {
         }
 
         for (changes, recorded) in groups.into_values() {
-            self.add_to_group(changes, events::sorted_without_copies(recorded), logged_until);
+            self.add_to_group(changes, events::sorted_without_copies(recorded));
         }
     }
 
-    fn add_to_group(
-        &mut self,
-        changes: Vec<OwnChange>,
-        mut recorded: Vec<Event>,
-        logged_until: Option<Timestamp>,
-    ) {
+    fn add_to_group(&mut self, changes: Vec<OwnChange>, mut recorded: Vec<Event>) {
         // In a group without membership, that log shows a move forward just like a commit of the consumer.
         let hides_advances = recorded.iter().any(|event| event.kind == EventKind::SelfAssigned);
 
         let mut missing = Vec::new();
         for OwnChange { mut event, may_be_added } in changes {
             let time = event.time;
-            let has_gap = self.history.has_gap_between(&event.group, time, time);
-            let is_logged = logged_until.is_some_and(|until| time <= until) && !has_gap;
+            let is_logged = self.history.is_logged(&event.group, &(time..=time));
 
             event.moves.retain(|own| {
                 if own.stays() {

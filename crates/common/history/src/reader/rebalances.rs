@@ -36,6 +36,12 @@ impl Parts {
         }
     }
 
+    pub(super) fn append(&mut self, other: Self) {
+        for part in other.parts {
+            self.take(part);
+        }
+    }
+
     /// When `__consumer_offsets` continues a polled history, it shows the last rebalances again.
     fn drop_polled_copies(&mut self, logged: &Part) {
         // Polls see the new members of a classic group before its one record is written.

@@ -29,10 +29,20 @@ impl Taken {
         }
     }
 
-    /// Sorts the subscriptions by group and time. Among successive ones with the same topics, only the first
-    /// and the last few stay.
-    pub(super) fn into_sorted(self) -> Vec<Subscription> {
-        let mut all = Vec::from(self.subscriptions);
+    /// Takes the subscriptions out.
+    pub(super) fn drain(&mut self) -> VecDeque<Subscription> {
+        self.topic_count = 0;
+        std::mem::take(&mut self.subscriptions)
+    }
+
+    pub(super) fn append_members(&mut self, mut other: Self) {
+        self.with_members.append(&mut other.with_members);
+    }
+}
+
+/// Sorts subscriptions by group and time. Among successive ones with the same topics, only the first and the
+/// last few stay.
+pub(super) fn without_repeats(mut all: Vec<Subscription>) -> Vec<Subscription> {
         // Within one millisecond, a subscription only grows.
         all.sort_by_cached_key(|known| (Arc::clone(&known.group), known.time, known.topics.len()));
         all.dedup();
@@ -43,7 +53,6 @@ impl Taken {
             sorted.extend_from_slice(&run[run.len().saturating_sub(REPEATS_MAX).max(1)..]);
         }
         sorted
-    }
 }
 
 impl Reader {
@@ -72,7 +81,7 @@ impl Memberships {
     pub(super) fn new(mut taken: Taken, events: &[Event]) -> Self {
         let mut memberships =
             Self { with_members: std::mem::take(&mut taken.with_members), ..Self::default() };
-        for subscription in taken.into_sorted() {
+        for subscription in without_repeats(taken.subscriptions.into()) {
             memberships.with_members.insert(Arc::clone(&subscription.group));
             memberships.subscriptions.entry(Arc::clone(&subscription.group)).or_default().push(subscription);
         }

@@ -7,11 +7,10 @@
 mod gaps;
 pub mod kept;
 pub mod load;
-pub mod looks;
+pub mod group_poll;
 pub mod offsets_log;
 pub mod polled;
 pub mod recording;
-pub(crate) mod stored_file;
 pub mod tail;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::groups::{self, Commits, Pending};
-use milepost_client::{ClientError, Cluster, Metadata};
+use milepost_client::{ClientError, Cluster};
 use milepost_history::{Reader, Recorder, Settings, Tier};
 use milepost_model::{Budget, Instant, Now, PartitionIndex, Timestamp, TopicId};
 use parking_lot::Mutex;
@@ -50,8 +50,6 @@ pub struct TailRequest<'a> {
 pub struct TailRead {
     /// The partitions that were read. There are none if the cluster lacks the topic.
     pub partitions: Vec<PartitionIndex>,
-    /// The metadata of the topic.
-    pub metadata: Metadata,
     /// Whether the reading has reached the end, or why it has failed on the way.
     pub has_reached_end: Result<bool, ClientError>,
     /// The named groups that have offsets, but no record in what was read.
@@ -142,7 +140,7 @@ impl Tails {
         tail.continued = cluster.clock().now();
         self.keep(tail);
         let partitions = ends.keys().map(|log| log.partition).collect();
-        Ok(TailRead { partitions, metadata, has_reached_end, unseen_groups })
+        Ok(TailRead { partitions, has_reached_end, unseen_groups })
     }
 
     fn take(&self, question: &Question, now: Timestamp) -> Option<Tail> {

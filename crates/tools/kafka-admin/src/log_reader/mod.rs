@@ -10,11 +10,9 @@
 //! pass finds the summary at the end already. In the same way, a recorder reads for the checks beside it.
 //!
 //! Summaries outlast the process in a [`Cache`]. A pass uses none before the cluster has answered its own
-//! Fetch for that partition, so a summary shows nobody more than the log would. Their events also outlast
-//! compaction, in an [`EventStore`].
+//! Fetch for that partition, so a summary shows nobody more than the log would. 
 
 mod cache;
-mod event_store;
 mod pass;
 mod shared;
 mod summaries;
@@ -25,15 +23,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
-use milepost_history::{History, Query, Reader};
-use milepost_model::{Offset, PartitionIndex};
+use milepost_history::{Evidence, Query, Rank, Reader};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::history::offsets_log::{self, Ends};
 use crate::ledger::{Ledger, LedgerBuilder};
 use crate::offsets_topic::{OffsetsTopic, TOPIC};
 use crate::reason::Reason;
 pub use cache::Cache;
-pub use event_store::EventStore;
 pub use pass::{Pass, Progress, Route, Summarize, Turn};
 pub use shared::LogReader;
 
@@ -52,20 +49,9 @@ pub struct LedgerRead {
     pub is_stopped: bool,
     /// What else could not be read, and why.
     pub unseen: Vec<(String, Reason)>,
-    /// The metadata of the topic.
-    pub metadata: Metadata,
-    /// The events of the whole partitions, except for those that have too many.
-    pub events: Vec<PartitionEvents>,
-    lacks_events: bool,
-}
-
-/// All events that a summary has of its partition.
-#[derive(Debug)]
-pub struct PartitionEvents {
-    partition: PartitionIndex,
-    /// The offset after the last record that was read.
-    next: Offset,
-    chunks: Vec<Vec<u8>>,
+    topic: Option<OffsetsTopic>,
+    /// The chunks with the events of each whole partition, unless it has too many.
+    events: BTreeMap<PartitionIndex, Vec<Vec<u8>>>,
 }
 
 impl LedgerRead {
@@ -81,20 +67,24 @@ impl LedgerRead {
         Some(Reason::incomplete(format!("{TOPIC} takes too long to read; --strict waits for it")))
     }
 
-    /// Returns the events, such as resets and expiries. `complete` gets the reader after the last chunk.
+    /// Returns the events, such as resets and expiries, as a source that covers the time up to `until`.
     #[must_use]
-    pub fn history(&self, query: Query, complete: impl FnOnce(&mut Reader)) -> History {
+    pub fn evidence(&self, query: Query, until: Timestamp) -> Evidence {
         let mut reader = Reader::new(query);
-        let mut is_cut = self.lacks_events;
-        for chunk in self.events.iter().flat_map(|events| &events.chunks) {
+        let mut is_cut = self.events.len() < self.whole.len();
+        for chunk in self.events.values().flatten() {
             is_cut |= reader.take(chunk).is_err();
         }
-        complete(&mut reader);
-        let mut history = reader.finish();
-        history.is_cut |= is_cut;
-        // The chunks have the time of the reading, and not that of a recording.
-        history.oldest = None;
-        history
+        if is_cut {
+            reader.note_cut();
+        }
+        Evidence::new(Rank::Log, reader, Some(until))
+    }
+
+    /// Whether the reading has all that the log has of this group's events.
+    #[must_use]
+    pub fn has_events_of(&self, group: &str) -> bool {
+        self.topic.is_some_and(|topic| self.events.contains_key(&topic.partition_of(group)))
     }
 
     /// Notes what a pass over this many partitions has missed.
@@ -148,27 +138,19 @@ impl LogReader {
             read.note_misses(&pass, partitions.len());
             // Another thread may just have discarded a summary.
             if read.unfinished == 0 || limit.is_some() || is_stopped {
-                return Ok(LedgerRead { metadata, ..read });
+                return Ok(read);
             }
         }
     }
 
     fn collect(&self, pass: &Pass, topic: OffsetsTopic) -> LedgerRead {
         let summaries = self.summaries.lock();
-        let mut read = LedgerRead { whole: pass.whole_in(&summaries), ..LedgerRead::default() };
+        let mut read = LedgerRead { whole: pass.whole_in(&summaries), topic: Some(topic), ..LedgerRead::default() };
         for &partition in &read.whole {
             let Some(summary) = summaries.get(partition) else { continue };
             read.ledger
                 .add(partition, &summary.statistics.ledger, |group| topic.partition_of(group) == partition);
-            let Some(chunks) = summary.events() else {
-                read.lacks_events = true;
-                continue;
-            };
-            read.events.push(PartitionEvents {
-                partition,
-                next: summary.statistics.next,
-                chunks: chunks.to_vec(),
-            });
+            read.events.extend(summary.events().map(|chunks| (partition, chunks.to_vec())));
         }
         read
     }

@@ -134,7 +134,7 @@ impl Summaries {
             if !is_only_compacted {
                 self.generation += 1;
             }
-            // Only a new reading makes room. The event store still has the events that matter.
+            // Only a new reading makes room. The memory still has the events that matter.
             if !is_only_compacted || entry.summary.is_crowded() {
                 self.discard(partition, now);
                 return;

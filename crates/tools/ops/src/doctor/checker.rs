@@ -121,9 +121,10 @@ impl Checker {
 
         // The first check may precede the first poll, and needs what earlier runs have saved.
         if checks.is_first && self.watcher.pipeline.is_none() {
-            let metadata = checks.connection.run(|cluster| Ok(cluster.recent_metadata(&[])?))?;
-            let cluster_id = metadata.cluster_id.as_deref();
-            self.watcher.with_monitor(|monitor| monitor.memory_mut().use_cluster(cluster_id));
+            let identify = |cluster: &mut _| {
+                Ok(self.watcher.with_monitor(|monitor| monitor.memory_mut().identify(cluster))?)
+            };
+            checks.connection.run(identify)?;
         }
 
         let is_reading = self.background.is_running();

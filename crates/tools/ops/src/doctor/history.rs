@@ -107,7 +107,7 @@ pub(super) fn note_skips(
 
     let names: Vec<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     checkup.facts.cluster.blindness = found.blindness(&names, now);
-    checkup.facts.cluster.is_disk_full = found.is_disk_full;
+    checkup.facts.cluster.is_disk_full = found.server.is_disk_full;
 
     let (mut unverified, verified): (Vec<_>, Vec<_>) =
         skips.into_iter().partition(|skip| skip.evidence == Certainty::Unverified);
@@ -256,7 +256,7 @@ pub(super) fn note_lost_offsets(
 /// Names the groups whose commits a milepost server cannot check for skips.
 pub(super) fn note_unchecked(found: &Found, checkup: &mut Checkup) {
     let names: BTreeSet<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
-    let mut unchecked: Vec<&(String, Doubt)> = found.unchecked_groups.iter().collect();
+    let mut unchecked: Vec<&(String, Doubt)> = found.server.unchecked_groups.iter().collect();
     unchecked
         .retain(|(group, _)| names.contains(group.as_str()) && !milepost_model::is_name_for_one_run(group));
     if unchecked.is_empty() {

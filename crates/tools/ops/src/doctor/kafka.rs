@@ -29,7 +29,8 @@ use crate::assess::Past;
 use crate::assess::visibility::{self, Obstacles};
 use crate::connection::reconnect;
 use crate::monitor::Memory;
-use crate::recorded::looks::Looking;
+use crate::recorded::Reach;
+use crate::recorded::polls::Polling;
 use crate::silent::Outages;
 use crate::{Error, Session};
 
@@ -402,11 +403,11 @@ fn gather(
     }
 
     let mut outages = Outages::default();
-    let mut looking = Looking::default();
+    let mut polling = Polling::default();
     let mut checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
         outages.note_groups(cluster, groups);
         if let Some(watch) = &mut watch {
-            looking.add(scope.session, cluster, groups)?;
+            polling.add(scope.session, cluster, groups)?;
             watch.observe(cluster, groups)?;
         }
         progress(groups.len());
@@ -414,9 +415,9 @@ fn gather(
     })?;
     if watch.is_some() && scope.groups.is_empty() {
         let filter = &scope.query.selection.filter;
-        looking.add_unlisted(scope.session, cluster, |name| filter.takes_gone_group(name))?;
+        polling.add_unlisted(scope.session, cluster, |name| filter.takes_gone_group(name))?;
     }
-    looking.keep(scope.session, cluster)?;
+    polling.keep(scope.session, cluster)?;
     if let Some(problem) =
         watch.and_then(|watch| watch.watcher.with_monitor(|monitor| monitor.problem().cloned()))
     {
@@ -492,7 +493,7 @@ fn note_log_problems(query: &Query, logs: &Logs, checkup: &mut Checkup) {
         checkup.miss("the second check", Reason::incomplete("what happens during the time of --for"));
     }
 
-    if logs.offsets_topic.failed > 0 || logs.recorded.has_log_failed {
+    if logs.offsets_topic.failed > 0 || logs.recorded.ends(Reach::LogFailed) {
         checkup.miss(
             "the log",
             Reason::incomplete("skips and expiries in the unreadable part of __consumer_offsets"),

@@ -11,7 +11,7 @@ use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_kafka_admin::recorded::uncommitted;
 use milepost_model::{PartitionIndex, Timestamp};
 
-use crate::recorded::{self, Found, OffsetsLog, Wanted, remembered};
+use crate::recorded::{self, Found, OffsetsLog, Reach, Wanted, local};
 use crate::{Error, Session, ledger};
 
 /// After a signal during the reading of the history, a check takes this long to collect what was read.
@@ -126,8 +126,8 @@ impl LogRequest {
             }
         }
         uncommitted::add_to(cluster, &mut recorded.history)?;
-        if !recorded.is_being_recorded() {
-            remembered::remember(session, cluster, &offsets_topic);
+        if !recorded.is_being_recorded() && !offsets_topic.is_stopped {
+            local::remember(session, cluster, &offsets_topic, began)?;
         }
         Ok(Logs { offsets_topic, recorded, is_interrupted: false, began, took: session.clock.since(start) })
     }
@@ -143,7 +143,7 @@ impl Logs {
                 unfinished + whole.len()
             ));
         }
-        if self.recorded.is_log_unfinished {
+        if self.recorded.ends(Reach::LogUnfinished) {
             return Some(format!("the newest events in {TOPIC} were not read"));
         }
         None

@@ -192,7 +192,7 @@ impl GroupHistory {
             group: group.map(str::to_owned),
             sources: found.sources.iter().map(ToString::to_string).collect(),
             begins_ms: begins.map(|time| time.0),
-            is_current: found.is_current,
+            is_current: found.is_current(),
             is_polled: history.is_polled,
             omitted,
             events: events.iter().map(|event| Event::new(event, causes.operation_behind(event))).collect(),

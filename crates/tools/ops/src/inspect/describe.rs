@@ -19,7 +19,7 @@ use crate::documents::Optional;
 use crate::documents::group_describe::{Group, Member, Partition, Topic};
 use crate::documents::group_protect::Protection;
 use crate::monitor::{Memory, Monitor};
-use crate::recorded::looks::Looking;
+use crate::recorded::polls::Polling;
 use crate::recorded::past;
 use crate::select::Selection;
 use crate::silent::SilentBrokers;
@@ -118,7 +118,7 @@ pub fn describe<E: From<Error>>(
     };
     let mut monitor = Monitor::new(&session.clock).assessing(memory.with_saved_limits());
 
-    let mut looking = Looking::default();
+    let mut polling = Polling::default();
     // An explanation compares all partitions of the group.
     let is_whole = query.topics.is_empty() && !query.only_with_lag;
     let is_asked = query.states_facts && is_whole && selection.is_by_name() && names.len() <= ASKED_MAX;
@@ -132,7 +132,7 @@ pub fn describe<E: From<Error>>(
     for part in names.chunks(GROUPS_AT_ONCE) {
         let mut groups = collect::groups(&mut cluster, part, Detail::Members).map_err(Error::from)?;
         if selection.is_by_name() {
-            looking.add(session, &mut cluster, &groups).map_err(Error::from)?;
+            polling.add(session, &mut cluster, &groups).map_err(Error::from)?;
         }
         for group in &mut groups {
             errors.extend(problems(group, selection));
@@ -177,7 +177,7 @@ pub fn describe<E: From<Error>>(
         progress(part.len());
     }
     drop(progress);
-    looking.keep(session, &mut cluster).map_err(Error::from)?;
+    polling.keep(session, &mut cluster).map_err(Error::from)?;
     if shows_status && selection.is_by_name() && errors.is_empty() {
         remarks.extend(warnings::skips(session, &mut cluster, &names)?);
     }

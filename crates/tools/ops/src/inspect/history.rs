@@ -104,7 +104,7 @@ fn document(
         events = history.events_of(&group.group).collect();
         gaps = history.gaps_of(&group.group).collect();
         // The present offsets can be the last step only if the history reaches the present.
-        let present = if found.is_current { Some((group, now)) } else { None };
+        let present = if found.is_current() { Some((group, now)) } else { None };
         steps = progress::steps(history, &group.group, recent, present);
     } else {
         events = history.events.iter().filter(|event| event.kind != EventKind::Start).collect();

@@ -9,14 +9,14 @@ use milepost_model::Timestamp;
 use super::{Kind, Log, Operation, State, Subject, events};
 use crate::Session;
 
-/// Returns the logged changes of these groups, or of all. With `may_add`, a complete change stands in for an
-/// event that the history lacks.
+/// Returns the logged changes of these groups, or of all. In a group that passes `may_add`, a complete change
+/// stands in for an event that the history lacks.
 pub(crate) fn own_changes(
     session: &Session,
     log: &Log,
     cluster_id: Option<&str>,
     groups: Option<&BTreeSet<String>>,
-    may_add: bool,
+    may_add: impl Fn(&str) -> bool,
 ) -> Vec<OwnChange> {
     let mut found = Vec::new();
     for (operation, subject) in events::changed(log, cluster_id) {
@@ -26,7 +26,7 @@ pub(crate) fn own_changes(
         let mut moves = moves(subject);
         // An incomplete change may have written nothing, so it only explains the commits that it matches.
         let has_moved = moves.iter().any(|moved| moved.before != moved.after);
-        let may_be_added = may_add && has_moved && operation.has_moves() && subject.state == State::Done;
+        let may_be_added = may_add(&subject.name) && has_moved && operation.has_moves() && subject.state == State::Done;
         // An undo restores more than the offsets. And the leader epoch that an operation has found tells
         // whether the group had read up to it, on which a check of all groups must agree with that of one.
         let is_for_one_group = groups.is_some_and(|groups| groups.len() == 1);

@@ -2,7 +2,7 @@
 
 use milepost_client::groups::GroupDescription;
 use milepost_doctor::over_time::STUCK;
-use milepost_history::{Look, Place};
+use milepost_history::{GroupPoll, Place};
 use milepost_kafka_admin::watch::Headline;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, PositionStatus};
 use milepost_model::Timestamp;
@@ -35,7 +35,7 @@ impl Pace {
 pub(crate) fn brief_status(
     group: &GroupFacts,
     memory: &Memory,
-    earlier: Option<&Look>,
+    earlier: Option<&GroupPoll>,
     pace: Option<Pace>,
     now: Timestamp,
 ) -> Option<Headline> {
@@ -62,7 +62,7 @@ pub(crate) fn brief_status(
             }
             let watched = memory.headline(&group.group, Some(&facts.partition));
             watched.is_some_and(|headline| headline.rule.is_none_or(|rule| rule == STUCK.id))
-                || earlier.is_some_and(|look| has_stood_since(look, facts, now))
+                || earlier.is_some_and(|poll| has_stood_since(poll, facts, now))
         };
         if let Some(words) = about(group, stands, "stands", "stand").or_else(|| pace.map(Pace::words)) {
             return Some(Headline { rule: warning.and_then(|warning| warning.rule), words });
@@ -99,13 +99,13 @@ fn has_unread_records(facts: &PartitionFacts) -> bool {
     facts.lag().behind().is_some_and(|lag| lag > 0) && facts.time_lag_ms() != Some(0)
 }
 
-/// Whether the committed offset is still that of an old look, and its record has waited for long too.
-fn has_stood_since(look: &Look, facts: &PartitionFacts, now: Timestamp) -> bool {
+/// Whether the committed offset is still that of an old poll, and its record has waited for long too.
+fn has_stood_since(poll: &GroupPoll, facts: &PartitionFacts, now: Timestamp) -> bool {
     let place = Place::new(&*facts.partition.topic, facts.partition.partition);
-    let Some(earlier) = look.positions.get(&place) else { return false };
+    let Some(earlier) = poll.positions.get(&place) else { return false };
     let Some(waited_ms) = facts.time_lag_ms() else { return false };
 
-    let stood_ms = waited_ms.min(now.0 - look.time().0);
+    let stood_ms = waited_ms.min(now.0 - poll.time().0);
     facts.position.next() == Some(earlier.offset) && stood_ms >= STANDSTILL_MIN_MS
 }
 
@@ -153,12 +153,12 @@ mod tests {
     }
 
     #[test]
-    fn a_standstill_needs_an_old_look_at_the_same_offset_and_an_old_record() {
-        let mut look = Look::new("g", Timestamp(0), Members::Active, []);
+    fn a_standstill_needs_an_old_poll_at_the_same_offset_and_an_old_record() {
+        let mut poll = GroupPoll::new("g", Timestamp(0), Members::Active, []);
         let earlier = milepost_history::Position::at(Offset(5));
-        look.positions.insert(Place::new("orders", PartitionIndex(2)), earlier);
+        poll.positions.insert(Place::new("orders", PartitionIndex(2)), earlier);
         let stands =
-            |offset, age_ms, now_ms| has_stood_since(&look, &partition(offset, age_ms), Timestamp(now_ms));
+            |offset, age_ms, now_ms| has_stood_since(&poll, &partition(offset, age_ms), Timestamp(now_ms));
 
         assert!(stands(5, 60_000, 60_000));
         assert!(!stands(6, 600_000, 600_000), "the group has advanced");

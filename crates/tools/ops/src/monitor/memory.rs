@@ -12,19 +12,17 @@ use milepost_kafka_admin::counted;
 use milepost_kafka_admin::watch::{Coverage, Headline};
 use milepost_model::words::format_ms;
 
-use super::cluster_files::{ClusterFiles, Writes, named_history_folder};
 use super::own_moves::OwnMoves;
 use crate::assess::{
-    Assessment, Behaviour, LagLimits, Observation, Past, ReleasedReader, Surroundings, assess, is_explained,
+    Assessment, Behaviour, LagLimits, Observation, Past, Surroundings, assess, is_explained,
 };
+use crate::cluster_folder::{Baselines, ClusterFolder, Writes, migrate};
+use crate::select::Filter;
 use crate::state::{Files, Unread, stable_hash};
 use crate::{Error, Session};
 
-const EXTENSION: &str = "behaviour";
 /// How the names of the files of addresses begin.
 const ADDRESSES_PREFIX: &str = "readers-";
-/// Version 1 has no clocks.
-const FORMAT_VERSION: u32 = 2;
 /// The most lanes that a memory holds. Each takes a few hundred bytes, and up to 1 kB more during a backlog.
 /// Further readers are judged by each observation alone.
 const LANES_MAX: usize = 500_000;
@@ -48,6 +46,13 @@ pub enum Owner<'a> {
         /// A text that stands for the watched groups. It is empty for all groups.
         selection: &'a str,
     },
+    /// The groups of a Kafka cluster that pass a filter.
+    Filtered {
+        /// The brokers through which the cluster is reached.
+        brokers: &'a str,
+        /// The filter.
+        filter: &'a Filter,
+    },
     /// The readers below these addresses.
     Addresses(&'a str),
     /// The readers below any addresses, for a check that only reads.
@@ -63,9 +68,11 @@ struct ClusterSource {
     session: Session,
     brokers: String,
     selection: String,
+    /// What has stood for the selection up to 0.1.7.
+    old_selection: String,
     writes: Writes,
-    /// The files of the cluster that has answered last.
-    files: Option<ClusterFiles>,
+    /// The id of the cluster that has answered last.
+    cluster_id: Option<String>,
 }
 
 /// What is known about the readers of one cluster, or of one set of addresses.
@@ -113,25 +120,12 @@ struct Saving {
     has_failed: bool,
 }
 
-fn behaviour_files(session: &Session) -> Result<Files, Error> {
-    Ok(Files::in_session(session, EXTENSION)?.with_version(FORMAT_VERSION))
+fn files_of_addresses(session: &Session) -> Result<Files, Error> {
+    Ok(Files::in_session(session, Baselines::EXTENSION)?.with_version(Baselines::VERSION))
 }
 
-/// Reads a file, and converts it if it has the earlier version.
-fn read_behaviours(files: &Files, name: &str) -> Result<BTreeMap<String, Behaviour>, Unread> {
-    let Some(file) = files.read_with_version(name)? else { return Ok(BTreeMap::new()) };
-    let mut behaviours: BTreeMap<String, Behaviour> = file.content;
-    if file.version == FORMAT_VERSION {
-        return Ok(behaviours);
-    }
-
-    let released: BTreeMap<String, ReleasedReader> = files.read(name)?.unwrap_or_default();
-    for (reader, saved) in &released {
-        if let Some(behaviour) = behaviours.get_mut(reader) {
-            behaviour.convert(saved);
-        }
-    }
-    Ok(behaviours)
+fn note_unsaved(session: &Session, why: &dyn std::fmt::Display) {
+    session.note(&format!("a restart loses the baselines: {why}"));
 }
 
 impl Memory {
@@ -168,88 +162,95 @@ impl Memory {
     fn open(session: &Session, owner: Owner<'_>, limits: LagLimits, writes: Writes) -> Self {
         let mut memory = Self::new(limits);
         memory.own_moves = Some(OwnMoves::new(session));
+        let source = |brokers: &str, selection: String, old_selection: String| ClusterSource {
+            session: session.clone(),
+            brokers: brokers.to_owned(),
+            selection,
+            old_selection,
+            writes,
+            cluster_id: None,
+        };
         match owner {
             Owner::Cluster { brokers, selection } => {
-                memory.cluster = Some(ClusterSource {
-                    session: session.clone(),
-                    brokers: brokers.to_owned(),
-                    selection: selection.to_owned(),
-                    writes,
-                    files: None,
-                });
+                memory.cluster = Some(source(brokers, selection.to_owned(), selection.to_owned()));
             }
-            Owner::Addresses(addresses) => {
-                let name = file_of_addresses(addresses);
-                memory.read_files(session, |_| vec![name.clone()]);
-                if writes == Writes::MainFile {
-                    memory.begin_saving(session, name);
+            Owner::Filtered { brokers, filter } => {
+                memory.cluster = Some(source(brokers, filter.key(), migrate::old_selection(filter)));
+            }
+            Owner::Addresses(addresses) => match files_of_addresses(session) {
+                Ok(files) => {
+                    let name = file_of_addresses(addresses);
+                    memory.read_file(session, &files, &name);
+                    if writes == Writes::MainFile {
+                        memory.begin_saving(session, files, name);
+                    }
                 }
-            }
+                Err(error) if writes == Writes::MainFile => note_unsaved(session, &error),
+                Err(_) => {}
+            },
             // A reader with an address is saved under its whole address, so any file of addresses may have
             // it.
-            Owner::AllAddresses => memory.read_files(session, |files| {
-                let mut names = files.names().unwrap_or_default();
-                names.retain(|name| name.starts_with(ADDRESSES_PREFIX));
-                names
-            }),
+            Owner::AllAddresses => {
+                // Without a home folder, nobody has saved anything.
+                let Ok(files) = files_of_addresses(session) else { return memory };
+                for name in files.names().unwrap_or_default() {
+                    if name.starts_with(ADDRESSES_PREFIX) {
+                        memory.read_file(session, &files, &name);
+                    }
+                }
+            }
         }
         memory
     }
 
-    /// Asks the cluster for its id, if this memory has files that depend on it.
-    pub(super) fn identify(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        if self.cluster.is_some() {
-            self.use_cluster(cluster.recent_metadata(&[])?.cluster_id.as_deref());
+    /// Changes to the files of the cluster that answers, unless they are in use already.
+    pub(crate) fn identify(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let Some(source) = &mut self.cluster else { return Ok(()) };
+        let cluster_id = cluster.recent_metadata(&[])?.cluster_id.unwrap_or_default();
+        if source.cluster_id.as_ref() == Some(&cluster_id) {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Changes to the files of the cluster with this id, unless they are in use already.
-    pub(crate) fn use_cluster(&mut self, cluster_id: Option<&str>) {
-        let Some(source) = &mut self.cluster else { return };
-        let folder = cluster_id.and_then(|id| named_history_folder(&source.session, id));
-        let names = ClusterFiles::new(cluster_id, folder.as_deref(), &source.brokers, &source.selection);
-        if source.files.as_ref() == Some(&names) {
-            return;
-        }
-        let is_replaced = source.files.replace(names.clone()).is_some();
         let session = source.session.clone();
         let writes = source.writes;
+        let folder = ClusterFolder::open(&session, cluster)?;
+        let baselines = folder.map(|folder| Baselines::new(folder, &source.selection));
+        if let Some(baselines) = &baselines
+            && let Err(error) = migrate::adopt_baselines(&session, baselines, &source.brokers, &source.old_selection)
+        {
+            session.note(&format!("{error}; the baselines are learned again"));
+        }
 
         // Another cluster answers at the same brokers. Its groups only have the same names.
-        if is_replaced {
+        if source.cluster_id.replace(cluster_id).is_some() {
             self.readers.clear();
             self.count_lanes();
             self.saving = None;
         }
-        self.read_files(&session, |files| vec![names.to_read(files, writes).to_owned()]);
-        if let Some(name) = names.to_write(writes) {
-            self.begin_saving(&session, name.to_owned());
-        }
-    }
-
-    fn read_files(&mut self, session: &Session, choose_names: impl FnOnce(&Files) -> Vec<String>) {
-        // Without a home folder, nobody has saved anything.
-        let Ok(files) = behaviour_files(session) else { return };
-        for name in choose_names(&files) {
-            match read_behaviours(&files, &name) {
-                Ok(saved) => self.add_saved(saved),
-                Err(Unread::Damaged(why) | Unread::Refused(why)) => {
-                    session.note(&format!("{why}; the baselines are learned again"));
-                }
+        let Some(baselines) = baselines else {
+            if writes != Writes::Nothing {
+                note_unsaved(&session, &"HOME is not set; set XDG_DATA_HOME");
             }
-        }
-    }
-
-    fn begin_saving(&mut self, session: &Session, name: String) {
-        let files = match behaviour_files(session) {
-            Ok(files) => files,
-            Err(error) => {
-                session.note(&format!("a restart loses the baselines: {error}"));
-                return;
-            }
+            return Ok(());
         };
+        self.read_file(&session, &baselines.files, baselines.to_read(writes));
+        match baselines.to_write(writes) {
+            Ok(Some(name)) => self.begin_saving(&session, baselines.files.clone(), name.to_owned()),
+            Ok(None) => {}
+            Err(error) => note_unsaved(&session, &error),
+        }
+        Ok(())
+    }
 
+    fn read_file(&mut self, session: &Session, files: &Files, name: &str) {
+        match migrate::read_baselines(files, name) {
+            Ok(saved) => self.add_saved(saved),
+            Err(Unread::Damaged(why) | Unread::Refused(why)) => {
+                session.note(&format!("{why}; the baselines are learned again"));
+            }
+        }
+    }
+
+    fn begin_saving(&mut self, session: &Session, files: Files, name: String) {
         // The file of a later release must stay as it is.
         if files.must_not_be_replaced(&name) {
             return;

@@ -13,7 +13,6 @@
 
 mod ages;
 mod brief;
-mod cluster_files;
 mod deletions;
 mod first_commits;
 mod groups;

@@ -309,7 +309,7 @@ pub(crate) fn acknowledge_own_moves(
     let cluster_id = offsets_log::cluster_id(&metadata);
 
     // Each default location gets the acknowledgement, because a recorder may use either.
-    for location in super::locations(session, cluster)? {
+    for location in super::loading::locations(session, cluster)? {
         // A chunk of this cluster would make the history of another cluster unusable.
         if has_history_of_cluster(&location, cluster, cluster_id)? {
             location.acknowledge(cluster, cluster_id, &parts)?;

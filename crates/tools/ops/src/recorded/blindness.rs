@@ -17,11 +17,11 @@ impl Found {
     /// has gaps. The list is empty if nobody records a history.
     pub fn blindness(&self, groups: &[&str], now: Timestamp) -> Vec<Blindness> {
         let mut reasons = Vec::new();
-        if let Some(stopped) = self.stopped {
+        if let Some(stopped) = self.stopped() {
             reasons.push(Blindness::Stale(stopped));
         }
 
-        reasons.extend(self.unusable_logs.iter().cloned().map(Blindness::Damaged));
+        reasons.extend(self.server.unusable_logs.iter().cloned().map(Blindness::Damaged));
         for damage in &self.history.damage {
             // Damaged samples hide no event, and old damage hides no skip that would still be a finding.
             if damage.tier == Tier::Events && damage.until >= now.plus_ms(-SKIP_LASTS_MS) {
@@ -83,6 +83,7 @@ mod tests {
     use milepost_history::Acknowledgement;
 
     use super::*;
+    use crate::recorded::Reach;
 
     #[test]
     fn a_recorder_that_is_silent_for_minutes_no_longer_vouches_for_the_present() {
@@ -118,7 +119,7 @@ mod tests {
         assert!(
             matches!(&found.blindness(&["a", "b"], now)[..], [Blindness::Gap { groups, .. }] if groups == "b")
         );
-        found.stopped = Some(now);
+        found.reaches.push(Reach::RecorderStopped(now));
         assert!(matches!(found.blindness(&["b"], now.plus_ms(SKIP_LASTS_MS))[..], [Blindness::Stale(_)]));
     }
 }

@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 
 use milepost_client::Cluster;
-use milepost_history::{CONFIRMED_WITHIN_MS, Lacking, Query, Skip, Timelines};
-use milepost_kafka_admin::history::offsets_log;
+use milepost_history::{Evidence, Query, Skip, Timelines, merge};
 use milepost_kafka_admin::log_reader::LedgerRead;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::Timestamp;
 
-use super::{Found, looks, losses, remembered};
-use crate::log::Log;
-use crate::log::recorded::own_changes;
+use super::local::{self, AddsOperations};
+use super::{Found, losses};
 use crate::{Error, Session};
 
 impl Found {
@@ -35,47 +33,30 @@ impl Found {
         groups: Option<&BTreeSet<String>>,
     ) -> Result<(), Error> {
         let metadata = cluster.metadata(Some(&[]))?;
-        let lacking = if read.unfinished > 0 || read.failed > 0 {
-            Lacking::Nothing
-        } else if read.whole.is_empty() {
-            Lacking::Everything
-        } else {
-            Lacking::Losses
-        };
-        let logged_until = if lacking == Lacking::Everything { None } else { Some(session.clock.now()) };
+        let is_cut_short = read.unfinished > 0 || read.failed > 0;
+        let mut sources = Vec::new();
+        if is_cut_short || !read.whole.is_empty() {
+            let query = Query { groups: groups.cloned(), ..Query::default() };
+            sources.push(read.evidence(query, Evidence::PRESENT));
+        }
 
-        let query = Query { groups: groups.cloned(), ..Query::default() };
-        let mut history = read.history(query, |reader| {
-            let partitions = read.whole.iter().copied();
-            let mut kept_groups = remembered::recall(session, cluster, &read.metadata, partitions, reader);
-            let looks = looks::read(session, cluster, offsets_log::cluster_id(&metadata), groups, lacking);
-            kept_groups.extend(reader.add_looks(looks, lacking, None));
+        let memory = local::recall(session, cluster, groups)?;
+        let earlier_log = memory.earlier_log(|group| read.has_events_of(group));
+        // The unread part of the log may show what polls have only guessed.
+        let polls =
+            if is_cut_short { memory.polls().without_events() } else { local::permitted_polls(cluster, memory) };
+        let remembered = [earlier_log, polls];
+        let adds = AddsOperations::beside(&remembered);
+        sources.extend(remembered);
 
-            let Some(oldest) = reader.oldest_event() else { return };
-            // An operation may lie anywhere between two looks.
-            let since = reader.oldest_poll().map_or(oldest, |poll| poll.min(oldest));
-            let log = self.read_operations(session, since.plus_ms(-CONFIRMED_WITHIN_MS));
-            // Neither a look nor a compacted log may show our own undo of a kept event.
-            let may_add = !kept_groups.is_empty();
-            let mut changes = own_changes(session, &log, metadata.cluster_id.as_deref(), groups, may_add);
-            for change in &mut changes {
-                change.may_be_added &= kept_groups.contains(&change.event.group);
-            }
-            reader.add_operations(changes, logged_until);
-        });
-
+        let operations = self.read_operations(session, metadata.cluster_id.as_deref(), groups, &sources, &adds);
+        let mut history = merge(sources, operations);
+        // The chunks have the time of the reading, and not that of a recording.
+        history.oldest = None;
         // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
         history.acknowledgements = std::mem::take(&mut self.history.acknowledgements);
         self.history = history;
         losses::add_log_ends(cluster, &mut self.history)
-    }
-
-    /// Reads the log of operations. `Causes` reports the single files that cannot be read.
-    pub(super) fn read_operations(&mut self, session: &Session, since: Timestamp) -> Log {
-        Log::read(session, Some(since)).unwrap_or_else(|error| {
-            self.operations_error = Some(error.to_string());
-            Log::default()
-        })
     }
 
     /// The timelines of a group up to its present offsets.

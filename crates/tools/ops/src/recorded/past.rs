@@ -11,7 +11,7 @@ use milepost_kafka_admin::target::{PastTarget, write_time};
 use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, counted, gather, shown_name};
 use milepost_model::Timestamp;
 
-use super::{Found, HistoryOrigin, OffsetsLog, Wanted};
+use super::{Found, HistoryOrigin, OffsetsLog, Reach, Wanted};
 use crate::{Code, Error, Remark, Session, quote};
 
 /// For how long after a time samples are read. The next sample tells how exact a position is.
@@ -31,7 +31,7 @@ pub(crate) fn want_events(group: &str) -> Wanted {
 
 /// The error of a command that has got no history. A recorder is no help if the server has one of its own.
 fn no_history(found: &Found) -> Error {
-    let message = if found.has_server_failed { "cannot read the history now" } else { NO_HISTORY };
+    let message = if found.ends(Reach::ServerFailed) { "cannot read the history now" } else { NO_HISTORY };
     Error::Failed(message.to_owned())
 }
 
@@ -42,8 +42,8 @@ pub(crate) fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) ->
         session.note(note);
     }
 
-    if !found.is_current && found.sources.is_empty() {
-        if found.is_log_hidden {
+    if !found.is_current() && found.sources.is_empty() {
+        if found.ends(Reach::LogHidden) {
             session.note("the cluster does not let this user read __consumer_offsets");
         }
         return Err(no_history(&found));
@@ -83,7 +83,7 @@ pub(super) fn load_replaced_polls(
     found: &Found,
     group: &str,
 ) -> Result<Option<Found>, Error> {
-    if !found.has_replaced_polls {
+    if !found.history.is_polled || !found.sources.contains(&HistoryOrigin::OffsetsLog) {
         return Ok(None);
     }
     let wanted = Wanted { offsets_log: OffsetsLog::Never, ..want_events(group) };
@@ -104,7 +104,7 @@ fn note_limits(session: &Session, found: &Found) {
         session.detail(
             "the recorder polls, so it misses what is taken back between two polls, and can take a reset during a short stop for reading",
         );
-    } else if !found.is_current {
+    } else if !found.is_current() {
         session.detail(MAY_LACK_NEWEST);
     }
 }
@@ -112,7 +112,7 @@ fn note_limits(session: &Session, found: &Found) {
 /// Fails if the server has not recorded the newest commits yet, and no other source has them. A change that
 /// acts on the last event would otherwise take an earlier one, and leave the newest skip as it is.
 pub(crate) fn require_last_event(found: &Found, group: &str) -> Result<(), Error> {
-    if found.is_current || !found.is_server_behind {
+    if found.is_current() || !found.ends(Reach::ServerBehind) {
         return Ok(());
     }
     Err(Error::Failed(format!(
@@ -165,7 +165,7 @@ impl Past {
             ..Wanted::default()
         };
         let found = load(session, cluster, &wanted)?;
-        let reaches_time = found.is_current || found.history.through.is_some_and(|through| through >= time);
+        let reaches_time = found.is_current() || found.history.through.is_some_and(|through| through >= time);
         if found.is_local() {
             return Err(no_history(&found));
         }
@@ -357,9 +357,10 @@ mod tests {
 
     #[test]
     fn the_last_event_is_unknown_while_the_server_is_behind_and_no_other_source_has_the_rest() {
-        let allows = |is_server_behind, is_current| {
-            require_last_event(&Found { is_current, is_server_behind, ..Found::default() }, "g").is_ok()
+        let allows = |reaches: &[Reach]| {
+            require_last_event(&Found { reaches: reaches.to_vec(), ..Found::default() }, "g").is_ok()
         };
-        assert_eq!([allows(true, false), allows(true, true), allows(false, false)], [false, true, true]);
+        assert!(!allows(&[Reach::ServerBehind]));
+        assert!(allows(&[Reach::ServerBehind, Reach::Present]) && allows(&[]));
     }
 }

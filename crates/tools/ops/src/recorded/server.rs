@@ -5,14 +5,14 @@
 
 use std::ops::Range;
 
-use milepost_client::history::{self, Asked, Cursor, Page, State};
+use milepost_client::history::{self, Asked, Cursor, Doubt, Page, State};
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{ChunkHeader, FormatError, Tier};
+use milepost_history::{ChunkHeader, Evidence, FormatError, Rank, Reader, Tier};
 use milepost_kafka_admin::history::kept::HistoryError;
 use milepost_kafka_admin::history::load::is_past_samples;
 use milepost_model::Timestamp;
 
-use super::{HistoryOrigin, Loading};
+use super::{HistoryOrigin, Loading, Reach};
 use crate::Error;
 
 /// Whether the cluster keeps a history itself.
@@ -28,47 +28,65 @@ pub fn is_server_recording(cluster: &mut Cluster) -> Result<bool, ClientError> {
     Ok(history::page(cluster, &nothing)?.is_some_and(|page| page.state == State::Recording))
 }
 
+/// What a milepost server says beside its history.
+#[derive(Debug, Default)]
+pub struct ServerState {
+    /// Whether it has no space, and so refuses commits.
+    pub is_disk_full: bool,
+    /// The groups that it has lately been unable to check for skips.
+    pub unchecked_groups: Vec<(String, Doubt)>,
+    /// Why it cannot use whole logs of its history.
+    pub(super) unusable_logs: Vec<String>,
+}
+
 impl Loading<'_> {
     /// Reads the wanted parts of the server's history, if the cluster has one, and notes what the server says
     /// about its state.
-    pub(super) fn read_server(&mut self) -> Result<(), Error> {
-        let Some(status) = self.read_tier(Tier::Events, None)? else { return Ok(()) };
+    /// Returns whether the server records.
+    pub(super) fn read_server(&mut self) -> Result<bool, Error> {
+        let mut reader = self.wanted.reader(&self.cluster_id);
+        let Some(status) = self.read_tier(&mut reader, Tier::Events, None)? else {
+            self.sources.push(Evidence::new(Rank::Server, reader, None));
+            return Ok(false);
+        };
         let mut has_all_tiers = true;
         for (tier, times) in [(Tier::Coarse, &self.wanted.coarse), (Tier::Fine, &self.wanted.fine)] {
             let Some(times) = times else { continue };
-            if self.read_tier(tier, Some(times))?.is_none() {
+            if self.read_tier(&mut reader, tier, Some(times))?.is_none() {
                 has_all_tiers = false;
             }
         }
 
-        self.extent.through = status.through;
-        self.found.is_disk_full = status.is_disk_full;
-        self.found.unchecked_groups.clone_from(&status.unchecked_groups);
-        self.found.is_current = status.is_current && has_all_tiers && status.refused_groups.is_empty();
+        self.through = status.through;
+        self.found.server.is_disk_full = status.is_disk_full;
+        self.found.server.unchecked_groups.clone_from(&status.unchecked_groups);
+        let mut until = status.through.max(reader.through());
+        if status.is_current && has_all_tiers && status.refused_groups.is_empty() {
+            self.found.reaches.push(Reach::Present);
+            until = Some(Evidence::PRESENT);
+        }
+        self.sources.push(Evidence::new(Rank::Server, reader, until));
         for group in &status.refused_groups {
             self.note(format!(
                 "cannot read the history of the group {group:?}; that needs permission to describe it"
             ));
         }
 
-        match status.state {
-            State::Recording => {
-                if !status.is_current {
-                    self.found.is_server_behind = true;
-                    self.note("the server has not recorded the newest commits yet".to_owned());
-                }
-                self.is_server_recording = true;
-                self.note_server_as_source();
-            }
-            State::Disabled => {}
+        if status.state == State::Disabled {
+            return Ok(false);
         }
-        Ok(())
+        if !status.is_current {
+            self.found.reaches.push(Reach::ServerBehind);
+            self.note("the server has not recorded the newest commits yet".to_owned());
+        }
+        self.note_server_as_source();
+        Ok(true)
     }
 
     /// Reads one tier page by page, as far as it covers `times`. Returns the first page without its chunks,
     /// for the server's status. The result is `None` if the cluster has no history, or if a page could not be
     /// read, which a note then explains.
-    fn read_tier(&mut self, tier: Tier, times: Option<&Range<Timestamp>>) -> Result<Option<Page>, Error> {
+    fn read_tier(&mut self, reader: &mut Reader, tier: Tier, times: Option<&Range<Timestamp>>) -> Result<Option<Page>, Error> {
         let from = match (times, tier.lookback_ms()) {
             (Some(times), Some(lookback_ms)) => times.start.plus_ms(-lookback_ms),
             _ => Timestamp(0),
@@ -78,7 +96,7 @@ impl Loading<'_> {
         let mut next_cursor = Some(Cursor::default());
 
         while let Some(cursor) = next_cursor {
-            let Some(mut page) = self.read_page(tier, from, cursor)? else { return Ok(None) };
+            let Some(mut page) = self.read_page(reader, tier, from, cursor)? else { return Ok(None) };
             next_cursor = page.next;
             for chunk in std::mem::take(&mut page.chunks) {
                 let written = ChunkHeader::parse(&chunk).map_err(|error| unusable(&error))?.written;
@@ -86,7 +104,7 @@ impl Loading<'_> {
                     next_cursor = None;
                     break;
                 }
-                self.reader.take(&chunk).map_err(|error| unusable(&error))?;
+                reader.take(&chunk).map_err(|error| unusable(&error))?;
                 self.note_server_as_source();
             }
             first_page.get_or_insert(page);
@@ -96,18 +114,18 @@ impl Loading<'_> {
 
     /// Asks the server for one page. Returns `None` if it has no history, or if it has failed in a way that
     /// the command can go on after.
-    fn read_page(&mut self, tier: Tier, from: Timestamp, cursor: Cursor) -> Result<Option<Page>, Error> {
+    fn read_page(&mut self, reader: &Reader, tier: Tier, from: Timestamp, cursor: Cursor) -> Result<Option<Page>, Error> {
         let groups = self.wanted.groups.as_ref().map(|groups| groups.iter().map(String::as_str).collect());
-        let topics = Some(self.reader.topics().iter().map(String::as_str).collect());
+        let topics = Some(reader.topics().iter().map(String::as_str).collect());
         match history::page(self.cluster, &Asked { tier: tier.number(), from, cursor, groups, topics }) {
             Ok(page) => Ok(page),
             // A whole log is unusable. The command goes on with what other sources have.
             Err(error @ ClientError::Refused { .. }) if !error.is_transient() => {
-                self.found.unusable_logs.push(error.to_string());
+                self.found.server.unusable_logs.push(error.to_string());
                 Ok(None)
             }
             Err(error) => {
-                self.found.has_server_failed = true;
+                self.found.reaches.push(Reach::ServerFailed);
                 self.note_or_fail("the history of the server", HistoryError::Cluster(error))?;
                 Ok(None)
             }

@@ -100,7 +100,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let mut skipped = Skipped {
         events: history.events_of(query.group).map(milepost_history::Event::id).collect(),
         named_event: query.event,
-        is_current: found.is_current,
+        is_current: found.is_current(),
         lacks_log: found.lacks_log(),
         ..Skipped::default()
     };

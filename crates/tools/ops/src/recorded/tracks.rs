@@ -108,7 +108,7 @@ impl Recorded {
         if found.sources.is_empty() || found.is_local() || found.history.is_cut {
             return Coverage::Nothing;
         }
-        if found.is_current {
+        if found.is_current() {
             return Coverage::Present;
         }
         found.history.through.map_or(Coverage::Nothing, Coverage::Until)

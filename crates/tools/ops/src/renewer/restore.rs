@@ -34,7 +34,7 @@ pub(super) fn restorable(
     }
     let present_ids = present_ids(cluster, &topics)?;
     let found = recorded::load(session, cluster, &past::want_events(group))?;
-    if !found.is_current {
+    if !found.is_current() {
         return Err(Error::Failed(format!(
             "the history may lack the newest events: {}",
             found.notes.join("; ")

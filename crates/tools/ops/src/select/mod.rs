@@ -6,7 +6,6 @@
 mod lanes;
 mod unused;
 
-use std::fmt;
 
 use milepost_client::groups::{self, GroupDescription, GroupKind, GroupListing, ListFilter, Listed};
 use milepost_client::{ClientError, Cluster};
@@ -26,7 +25,7 @@ pub use lanes::Lanes;
 const IDLE: [&str; 2] = ["Empty", "Dead"];
 
 /// Selects groups by their properties.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Filter {
     /// The pattern that a group's name must match.
     pub pattern: Option<Regex>,
@@ -38,19 +37,6 @@ pub struct Filter {
     pub kind: Vec<String>,
     /// Whether only groups without members are selected.
     pub idle: bool,
-}
-
-/// An exporter saves its baselines under this text, so a filter of an earlier release must keep its own.
-impl fmt::Debug for Filter {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { pattern, exclusion, state, kind, idle } = self;
-        let mut fields = formatter.debug_struct("Filter");
-        fields.field("pattern", pattern).field("state", state).field("kind", kind).field("idle", idle);
-        if let Some(exclusion) = exclusion {
-            fields.field("exclusion", exclusion);
-        }
-        fields.finish()
-    }
 }
 
 /// Groups or addresses, given by name or selected by filters.
@@ -67,6 +53,13 @@ pub struct Selection {
 }
 
 impl Filter {
+    /// A text that is the same for equal filters, in every release.
+    pub(crate) fn key(&self) -> String {
+        let Self { pattern, exclusion, state, kind, idle } = self;
+        let patterns = [pattern, exclusion].map(|regex| regex.as_ref().map(Regex::as_str));
+        serde_json::json!([patterns, state, kind, idle]).to_string()
+    }
+
     /// Lists the selected groups.
     pub fn list(&self, cluster: &mut Cluster) -> Result<Listed, ClientError> {
         let trimmed = |names: &[String]| names.iter().map(|name| name.trim().to_owned()).collect();

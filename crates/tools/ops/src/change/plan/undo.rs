@@ -43,7 +43,7 @@ use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
 use crate::pipeline::{Pipeline, check_groups};
-use crate::recorded::{Found, looks, past, readers};
+use crate::recorded::{Found, polls, past, readers};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
 
 /// The remedy for a refused undo that would skip records which another event has brought back.
@@ -247,7 +247,7 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
             let command = quote::command("doctor", [group.group.as_str()], &flags);
             session.note(&format!("{name}: if it has missed records, look for a fix with `{command}`"));
         }
-        if !found.is_current {
+        if !found.is_current() {
             refuse_after_unfinished_change(session, cluster, &group.group, None)?;
         }
         if id.is_none() && found.is_local() {
@@ -279,7 +279,7 @@ fn load_history(
     id: Option<EventId>,
 ) -> Result<Found, Error> {
     let group = facts.group.as_str();
-    looks::look_again(session, cluster, facts)?;
+    polls::poll_again(session, cluster, facts)?;
     let found = past::load_events(session, cluster, group, id);
     // Without a history, a snapshot or the times of the records may still help the user.
     if matches!(found, Err(Error::Failed(_))) {
@@ -440,7 +440,7 @@ pub(super) fn plan_undelete(
     check_groups(session, &[name])?;
     let mut cluster = session.connect_reusing_metadata()?;
     let group = gather::group_to_write(&mut cluster, name)??;
-    looks::look_again(session, &mut cluster, &group)?;
+    polls::poll_again(session, &mut cluster, &group)?;
     let found = past::load_events(session, &mut cluster, name, None)?;
     past::require_last_event(&found, name)?;
 

@@ -170,7 +170,7 @@ impl<'a> GroupPast<'a> {
             planned.old.is_none()
                 && last.and_then(|last| last.to).is_some_and(|offset| offset >= Offset::ZERO)
         };
-        if self.found.is_current || !plan.moves.iter().any(has_vanished) {
+        if self.found.is_current() || !plan.moves.iter().any(has_vanished) {
             return Ok(());
         }
         let why = "its offsets were deleted or have expired since the last known change, and the undo would repeat all that it has read since";
@@ -234,7 +234,7 @@ impl<'a> GroupPast<'a> {
     fn unrecorded_steps(&self, last: &Event, plan: &OffsetPlan) -> Vec<(history::Move, PlainUndo)> {
         let Self { group, found, .. } = self;
         let has_gap = found.history.gaps_of(&group.group).any(|gap| gap.until > last.time);
-        if found.is_current && !(last.is_from_operation() && has_gap) {
+        if found.is_current() && !(last.is_from_operation() && has_gap) {
             return Vec::new();
         }
         let members = if group.has_members() { Members::Active } else { Members::Empty };

@@ -274,7 +274,7 @@ impl<'a> ReplayDriver<'a> {
         // The plan has already reported what the history lacks, so the notes of this load are dropped.
         let (quiet_session, _) = self.session.with_notes();
         let found = past::load_events(&quiet_session, self.cluster, group, self.named_event)?;
-        if !found.is_current && !self.lacks_log {
+        if !found.is_current() && !self.lacks_log {
             return Err(moved_by_others(group, "the history is not current, so milepost cannot tell"));
         }
 

@@ -1,0 +1,121 @@
+//! What this machine adds to a history: its memory of the cluster, and its operations.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use milepost_client::groups::{self, Pending};
+use milepost_client::{ClientError, Cluster};
+use milepost_history::{CONFIRMED_WITHIN_MS, Evidence, Memory, OwnChange, Query, Tier};
+use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
+use milepost_kafka_admin::log_reader::LedgerRead;
+use milepost_model::Timestamp;
+
+use super::Found;
+use crate::Session;
+use crate::cluster_folder::{ClusterFolder, MemoryFile};
+use crate::log::Log;
+use crate::log::recorded::own_changes;
+
+/// Returns the memory of these groups, or of all. A file that cannot be read gives a note.
+pub(crate) fn recall(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: Option<&BTreeSet<String>>,
+) -> Result<Memory, ClientError> {
+    let Some(folder) = ClusterFolder::for_memory(session, cluster)? else { return Ok(Memory::default()) };
+    Ok(read(session, &folder, groups))
+}
+
+pub(super) fn read(session: &Session, folder: &ClusterFolder, groups: Option<&BTreeSet<String>>) -> Memory {
+    let (memory, error) = folder.read(groups);
+    if let Some(error) = error {
+        session.note(&format!("cannot read the offsets that this machine has seen: {error}"));
+    }
+    memory
+}
+
+/// Returns the evidence of the commands' polls. All logins share them, so the events of a group count only
+/// if the cluster tells this login its offsets.
+pub(super) fn permitted_polls(cluster: &mut Cluster, mut memory: Memory) -> Evidence {
+    let mut hidden: BTreeSet<String> = memory.changed_groups().map(str::to_owned).collect();
+    for part in memory.changed_groups().collect::<Vec<_>>().chunks(GROUPS_AT_ONCE) {
+        // The command's own requests report a cluster that does not answer.
+        for (group, answer) in groups::committed(cluster, part, Pending::Passed).unwrap_or_default() {
+            if answer.is_ok() {
+                hidden.remove(&group);
+            }
+        }
+    }
+    memory.retain(|group| !hidden.contains(group));
+    memory.polls()
+}
+
+/// Stores the events of the partitions that a reading from `began` on has read to their ends. A failure costs
+/// only that memory.
+pub(crate) fn remember(
+    session: &Session,
+    cluster: &mut Cluster,
+    read: &LedgerRead,
+    began: Timestamp,
+) -> Result<(), ClientError> {
+    if read.whole.is_empty() {
+        return Ok(());
+    }
+    let Some(folder) = ClusterFolder::for_memory(session, cluster)? else { return Ok(()) };
+    let reading = read.evidence(Query::default(), began);
+    let now = session.clock.now();
+
+    let mut first_error = None;
+    for file in MemoryFile::of_groups(None) {
+        let is_read = |group: &str| MemoryFile::of(group) == file && read.has_events_of(group);
+        let result = folder.update(file, now, |memory| memory.take_reading(&reading, is_read, now));
+        first_error = first_error.or(result.err());
+    }
+    if let Some(error) = first_error {
+        session.note(&format!("cannot keep the events beyond Kafka's next compaction: {error}"));
+    }
+    Ok(())
+}
+
+/// The groups in which an operation may stand in for an event that the history lacks.
+pub(super) enum AddsOperations {
+    Everywhere,
+    /// Neither a poll nor a compacted log may show our own undo of a remembered event.
+    InGroups(BTreeSet<Arc<str>>),
+}
+
+impl AddsOperations {
+    pub(super) fn beside(remembered: &[Evidence]) -> Self {
+        Self::InGroups(remembered.iter().flat_map(Evidence::groups_with_events).cloned().collect())
+    }
+}
+
+impl Found {
+    /// Reads the operations that may be among the events of these sources, or be missing there.
+    pub(super) fn read_operations(
+        &mut self,
+        session: &Session,
+        cluster_id: Option<&str>,
+        groups: Option<&BTreeSet<String>>,
+        sources: &[Evidence],
+        adds: &AddsOperations,
+    ) -> Vec<OwnChange> {
+        let now = session.clock.now();
+        let since = match adds {
+            AddsOperations::Everywhere => now.plus_ms(-Tier::Events.default_retention_ms()),
+            AddsOperations::InGroups(_) => {
+                sources.iter().filter_map(Evidence::oldest).min().unwrap_or(now).plus_ms(-CONFIRMED_WITHIN_MS)
+            }
+        };
+        // `Causes` reports the single files that cannot be read.
+        let log = Log::read(session, Some(since)).unwrap_or_else(|error| {
+            self.operations_error = Some(error.to_string());
+            Log::default()
+        });
+
+        own_changes(session, &log, cluster_id, groups, |group| match adds {
+            AddsOperations::Everywhere => true,
+            AddsOperations::InGroups(groups) => groups.contains(group),
+        })
+    }
+}
