@@ -81,8 +81,10 @@ fn delete_cache(server: &Server) {
 }
 
 fn file_of_events(server: &Server) -> PathBuf {
-    let mut folders = fs::read_dir(server.folder.path().join("milepost/events")).unwrap();
-    folders.next().unwrap().unwrap().path().join("0.events")
+    let mut folders = fs::read_dir(server.folder.path().join("milepost/clusters")).unwrap();
+    let mut files =
+        fs::read_dir(folders.next().unwrap().unwrap().path()).unwrap().map(|file| file.unwrap().path());
+    files.find(|path| path.extension().is_some_and(|extension| extension == "memory")).unwrap()
 }
 
 #[test]
@@ -144,7 +146,7 @@ fn a_damaged_file_is_replaced_a_newer_one_stays_and_no_place_costs_only_the_memo
     assert!(skip_findings(&ran) == found && ran.stderr.contains("is damaged"), "{ran:?}");
     assert!(!doctor(&server).stderr.contains("is damaged"));
 
-    let events = server.folder.path().join("milepost/events");
+    let events = server.folder.path().join("milepost/clusters");
     fs::remove_dir_all(&events).unwrap();
     fs::write(events, "").unwrap();
     let ran = doctor(&server);
@@ -152,7 +154,7 @@ fn a_damaged_file_is_replaced_a_newer_one_stays_and_no_place_costs_only_the_memo
 }
 
 #[test]
-fn a_look_has_the_offsets_of_a_deletion_that_was_compacted_before_anybody_read_it() {
+fn a_poll_has_the_offsets_of_a_deletion_that_was_compacted_before_anybody_read_it() {
     let server = server_with_stopped_group();
     doctor(&server);
     delete(&server);

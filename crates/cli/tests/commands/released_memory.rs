@@ -1,12 +1,11 @@
-//! The subscriptions, looks and kept events of releases open whole.
+//! The subscriptions, polls and kept events of releases open whole.
 //!
 //! `tests/released/make_memory_data.py` says what the data contains.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use milepost_client::{Cluster, Options};
-use milepost_history::{HEADER_BYTES, Looks, Remembered};
+use milepost_history::{Memory, merge};
 
 use crate::commands::quiet_partitions::offsets_of;
 use crate::commands::released_data::{open_with, unpack};
@@ -27,39 +26,35 @@ fn the_undo_of_a_deletion_covers_the_stored_subscription() {
     }
 }
 
-/// Returns the only folder below this one.
-fn only_folder(root: &Path) -> PathBuf {
-    let folders: Vec<PathBuf> = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path()).collect();
-    assert_eq!(folders.len(), 1, "{folders:?}");
-    folders[0].clone()
-}
-
-/// Commands forget what is older than 90 days, so this test decodes the files itself.
+/// `group history` stores nothing, and so forgets nothing that is older than 90 days.
 #[test]
-fn looks_and_kept_events_lose_nothing_and_lie_where_commands_look_for_them() {
+fn polls_and_kept_events_move_into_the_folder_of_their_cluster() {
     let server = open_with(RELEASE, "folder-remembered", &["milepost.history.enable=false"]);
-    let memory = server.folder.path().join("milepost");
-    unpack(RELEASE, "memory", &memory);
+    let data = server.folder.path().join("milepost");
+    unpack(RELEASE, "memory", &data);
+    let only_folder = |kind: &str| {
+        let folders: Vec<_> =
+            fs::read_dir(data.join(kind)).unwrap().map(|entry| entry.unwrap().path()).collect();
+        assert_eq!(folders.len(), 1, "{folders:?}");
+        folders[0].clone()
+    };
     let mut cluster = Cluster::connect(vec![server.bootstrap.parse().unwrap()], Options::default()).unwrap();
     let cluster_id = cluster.metadata(Some(&[])).unwrap().cluster_id.unwrap();
+    let polls =
+        Memory::decode(&fs::read(only_folder("looks").join("1.looks")).unwrap(), &cluster_id).unwrap();
+    let events = fs::read(only_folder("events").join("1.events")).unwrap();
+    let mut released = Memory::decode_events(&events, &cluster_id).unwrap();
+    released.absorb(polls);
 
-    let stored = fs::read(only_folder(&memory.join("looks")).join("1.looks")).unwrap();
-    let looks = Looks::decode(&stored, &cluster_id).unwrap();
-    assert_eq!(Vec::from_iter(looks.changed_groups()), ["billing"]);
-    // The header has the time of the write.
-    let encoded = looks.encode(&cluster_id, looks.last("billing").unwrap().time());
-    assert_eq!(encoded[HEADER_BYTES..], stored[HEADER_BYTES..]);
-
-    let stored = fs::read(only_folder(&memory.join("events")).join("1.events")).unwrap();
-    let remembered = Remembered::decode(&stored, &cluster_id).unwrap();
-    assert!(!remembered.is_empty());
-    assert_eq!(remembered.encode(&cluster_id), stored);
-
-    // The check writes a look and an event. With other keys, it would create a second folder for each.
-    server.run(&["group", "create", "new", "0", "--topic", "orders", "--yes"]).ok();
-    server.run(&["group", "reset", "new", "4", "--topic", "orders", "--yes"]).ok();
-    server.run(&["doctor"]);
+    server.run(&["group", "history", "billing", SINCE]).ok();
+    let migrated =
+        Memory::decode(&fs::read(only_folder("clusters").join("1.memory")).unwrap(), &cluster_id).unwrap();
+    assert_eq!(migrated, released);
+    for source in [migrated.polls(), migrated.earlier_log(|_| true)] {
+        let history = merge(vec![source], Vec::new());
+        assert_eq!(history.removed_offsets()[0].position.offset.0, 3);
+    }
     for kind in ["looks", "events"] {
-        only_folder(&memory.join(kind));
+        assert_eq!(fs::read_dir(data.join(kind)).unwrap().count(), 0);
     }
 }

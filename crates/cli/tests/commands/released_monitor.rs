@@ -107,16 +107,23 @@ fn check_baselines(release: &str) {
 
     let released = read_json(&file)["content"].take();
     let _page = start_page(&server, &[]);
-    let file_of_id = || {
-        let mut paths = fs::read_dir(state_folder(&server)).unwrap().map(|entry| entry.unwrap().path());
-        paths.find(|path| path.file_name().unwrap().to_string_lossy().starts_with("cluster-"))
-    };
-    eventually("the page has saved the baselines", || file_of_id().is_some());
+    let saved = saved_baselines(&server, &read_json(&file));
     assert_eq!(read_json(&file)["content"], released, "the file of {release} stays as it is");
-    let file = file_of_id().unwrap();
-    let saved = read_json(&file)["content"].take();
-    assert_eq!(read_json(&file)["version"], 2);
     assert_keeps_baselines(&saved, &released, release);
+}
+
+/// Waits until the page has replaced the copy of the released file in the folder of its cluster.
+fn saved_baselines(server: &Server, released: &Value) -> Value {
+    let saved = || {
+        let folder =
+            fs::read_dir(server.folder.path().join("milepost/clusters")).ok()?.next()?.unwrap().path();
+        let file = folder.join("all.behaviour");
+        file.exists().then(|| read_json(&file)).filter(|saved| saved != released)
+    };
+    eventually("the page has saved the baselines", || saved().is_some());
+    let mut saved = saved().unwrap();
+    assert_eq!(saved["version"], 2);
+    saved["content"].take()
 }
 
 fn assert_keeps_baselines(saved: &Value, released: &Value, release: &str) {
@@ -138,8 +145,7 @@ fn baselines_of_version_2_need_not_be_learned_again() {
     assert_eq!(released["version"], 2);
 
     let _page = start_page(&server, &[]);
-    eventually("the page has saved the baselines", || read_json(&file) != released);
-    assert_keeps_baselines(&read_json(&file)["content"], &released["content"], "0.1.7");
+    assert_keeps_baselines(&saved_baselines(&server, &released), &released["content"], "0.1.7");
 }
 
 /// After the expiry, only the file of the release names the group, and shows that its topic is still the

@@ -104,7 +104,8 @@ impl PollSeries {
 
     /// Joins two series of one group. The one that ends later wins where both show a change.
     pub(crate) fn join(self, other: Self) -> Self {
-        let (mut earlier, later) = if self.last.time < other.last.time { (self, other) } else { (other, self) };
+        let (mut earlier, later) =
+            if self.last.time < other.last.time { (self, other) } else { (other, self) };
         earlier.take(later.last.clone());
         let accounts = [later.entries, earlier.entries].map(|entries| Account {
             rank: Rank::CommandPolls,
@@ -118,13 +119,20 @@ impl PollSeries {
     fn replace_last(&mut self, mut poll: GroupPoll) {
         let topics = std::mem::take(&mut poll.subscribed);
         // As for a recorder, the first subscription after a removal or a reset shows that the group is back.
-        let change =
-            self.entries.events.iter().rfind(|event| event.kind.is_removal() || event.kind == EventKind::Reset);
+        let change = self
+            .entries
+            .events
+            .iter()
+            .rfind(|event| event.kind.is_removal() || event.kind == EventKind::Reset);
         let is_outdated = |last: &Subscription| {
             last.topics != topics || change.is_some_and(|change| last.time < change.time)
         };
         if !topics.is_empty() && self.entries.subscriptions.last().is_none_or(is_outdated) {
-            self.entries.subscriptions.push(Subscription { group: Arc::clone(&poll.group), time: poll.time, topics });
+            self.entries.subscriptions.push(Subscription {
+                group: Arc::clone(&poll.group),
+                time: poll.time,
+                topics,
+            });
         }
         if self.entries.subscriptions.len() > SUBSCRIPTIONS_MAX {
             self.entries.subscriptions.remove(0);

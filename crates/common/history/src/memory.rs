@@ -50,7 +50,8 @@ impl Memory {
     /// The groups with a polled event that can lead to a finding.
     pub fn changed_groups(&self) -> impl Iterator<Item = &str> {
         let is_change = |event: &Event| !event.is_stop() && event.kind != EventKind::SelfAssigned;
-        let changed = self.polled.iter().filter(move |(_, series)| series.entries.events.iter().any(is_change));
+        let changed =
+            self.polled.iter().filter(move |(_, series)| series.entries.events.iter().any(is_change));
         changed.map(|(name, _)| &**name)
     }
 
@@ -100,7 +101,12 @@ impl Memory {
 
     /// Takes a reading of `__consumer_offsets`, which has all records of the groups that pass `is_read`.
     /// Returns whether there is anything new to store.
-    pub fn take_reading(&mut self, reading: &Evidence, is_read: impl Fn(&str) -> bool, now: Timestamp) -> bool {
+    pub fn take_reading(
+        &mut self,
+        reading: &Evidence,
+        is_read: impl Fn(&str) -> bool,
+        now: Timestamp,
+    ) -> bool {
         let names = reading.groups.keys().chain(self.logged.keys());
         let names: BTreeSet<Arc<str>> = names.filter(|name| is_read(name)).cloned().collect();
 
@@ -190,7 +196,8 @@ impl Logged {
 
         let newest = self.covers.iter().rev().take(SPANS_MAX);
         let first = dropped_until.map(|time| time.plus_ms(1));
-        self.covers = newest.map(|span| first.unwrap_or(*span.start()).max(*span.start())..=*span.end()).collect();
+        self.covers =
+            newest.map(|span| first.unwrap_or(*span.start()).max(*span.start())..=*span.end()).collect();
     }
 
     fn supersedes(&self, earlier: &Self) -> bool {

@@ -1,9 +1,9 @@
 //! A recorder that lacks memory, and logs with damaged chunks.
 
 use milepost_history::EventKind::{Deletion, Reset, Start};
-use milepost_history::{Damage, GapReason, PastPosition, Query, Reader, Settings, Tier};
+use milepost_history::{Damage, Evidence, GapReason, PastPosition, Rank, Settings, Tier, merge};
 
-use crate::rig::{HOUR_MS, MINUTE_MS, Rig, place, read, settings, told};
+use crate::rig::{HOUR_MS, MINUTE_MS, Rig, evidence, place, read, settings, told};
 
 /// For about 30 groups.
 fn small(seed: u128) -> Settings {
@@ -88,19 +88,9 @@ fn an_offset_after_a_gap_is_no_first_one_until_it_was_removed() {
 #[test]
 fn the_log_of_offsets_fills_a_gap() {
     let mut rig = after_lack_of_memory();
-    let reader = |rig: &mut Rig| {
-        let mut reader = Reader::new(Query::default());
-        for chunk in std::mem::take(&mut rig.stored).iter() {
-            reader.take(&chunk.bytes).unwrap();
-        }
-        reader
-    };
-    let mut kept = reader(&mut rig);
-    rig.restart();
-    rig.follow();
-    assert!(kept.has_fillable_gap());
-    kept.fill_gaps(reader(&mut rig));
-    let mut history = kept.finish();
+    let kept = evidence(Rank::Server, &rig.stored, Evidence::PRESENT);
+    assert!(kept.needs_log());
+    let mut history = merge(vec![kept, rig.read_anew(Evidence::PRESENT)], Vec::new());
     history.events.retain(|event| ["reset", "deleted"].contains(&&*event.group) && event.kind != Start);
     let moves: Vec<_> = told(&history).into_iter().map(|event| event.1).collect();
     assert_eq!(moves, [[(0, Some(83), Some(300))], [(0, Some(83), None)]]);

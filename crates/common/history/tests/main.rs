@@ -1,11 +1,12 @@
 //! The integration tests of this crate. They are one program, which links once.
 #![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
 
+mod command_polls;
 mod crashes;
 mod events;
 mod format;
-mod looks;
 mod losses;
+mod merge;
 mod pending;
 mod polls;
 mod quotas;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use milepost_history::{
-    Certainty, Event, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup, Position,
-    Query, Reader, Recorder, Settings,
+    Certainty, Event, Evidence, History, LogEnds, Members, Move, NoContext, OwnChange, Poll, PolledGroup,
+    Position, Query, Rank, Reader, Recorder, Settings, merge,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
@@ -81,20 +81,18 @@ impl Polls {
         polls
     }
 
-    pub(crate) fn reader(&mut self) -> Reader {
+    pub(crate) fn evidence(&mut self) -> Evidence {
         let mut reader = Reader::new(Query::default());
         while self.recorder.has_chunks() {
             for chunk in self.recorder.take_chunks() {
                 reader.take(&chunk.bytes).unwrap();
             }
         }
-        reader
+        Evidence::new(Rank::Polls, reader, Some(self.now))
     }
 
     fn history(mut self) -> History {
-        let mut reader = self.reader();
-        reader.add_operations(self.operations, None);
-        reader.finish()
+        merge(vec![self.evidence()], self.operations)
     }
 }
 

@@ -1,37 +1,27 @@
 //! Events outlast the compaction of their records.
 
 use milepost_history::Certainty::{self, Certain, Possible};
-use milepost_history::{EventKind, FormatError, History, Query, Reader, Recorder, Remembered};
+use milepost_history::{EventKind, Evidence, FormatError, History, Memory, Rank, Recorder, merge};
 use milepost_model::Offset;
 
-use crate::rig::{DAY_MS, MINUTE_MS, Rig, SOURCE, settings, stored_lines, told};
+use crate::rig::{DAY_MS, MINUTE_MS, Rig, START, evidence, settings, stored_lines, told};
 
-/// Reads the log from its start, as a command does.
-fn read_anew(rig: &mut Rig, earlier: Option<&Remembered>) -> Reader {
-    rig.recorder = Recorder::new(settings(1));
-    rig.stored.clear();
-    rig.follow();
-    let mut reader = Reader::new(Query::default());
-    for chunk in &rig.stored {
-        reader.take(&chunk.bytes).unwrap();
-    }
-    if let Some(earlier) = earlier {
-        reader.add_remembered(earlier);
-    }
-    reader
+/// Returns whether the reading is worth storing.
+fn read_into(rig: &mut Rig, memory: &mut Memory) -> bool {
+    memory.take_reading(&rig.read_anew(rig.now), |_| true, rig.now)
 }
 
-fn remember(rig: &mut Rig, earlier: Option<&Remembered>) -> Remembered {
-    let reader = read_anew(rig, earlier);
-    let remembered = reader.into_remembered(SOURCE, rig.recorder.next_offset(SOURCE), rig.now);
-    Remembered::decode(&remembered.encode("cluster"), "cluster").unwrap()
+fn remember(rig: &mut Rig, earlier: Option<&Memory>) -> Memory {
+    let mut memory = earlier.cloned().unwrap_or_default();
+    read_into(rig, &mut memory);
+    Memory::decode(&memory.encode("cluster", rig.now), "cluster").unwrap()
 }
 
-fn history(rig: &mut Rig, earlier: &Remembered) -> History {
-    read_anew(rig, Some(earlier)).finish()
+fn history(rig: &mut Rig, earlier: &Memory) -> History {
+    merge(vec![rig.read_anew(Evidence::PRESENT), earlier.earlier_log(|_| true)], Vec::new())
 }
 
-fn skips(rig: &mut Rig, earlier: &Remembered) -> Vec<(Offset, Offset, Certainty)> {
+fn skips(rig: &mut Rig, earlier: &Memory) -> Vec<(Offset, Offset, Certainty)> {
     let history = history(rig, earlier);
     history.skips(rig.now).iter().map(|skip| (skip.offsets.start, skip.offsets.end, skip.evidence)).collect()
 }
@@ -56,7 +46,7 @@ fn the_events_are_the_same_after_each_compaction() {
 
     for _ in 0..2 {
         rig.compact();
-        assert!(read_anew(&mut rig, None).finish().skips(rig.now).is_empty());
+        assert_eq!(skips(&mut rig, &Memory::default()), []);
         assert_eq!(history(&mut rig, &remembered).events, events);
         assert_eq!(skips(&mut rig, &remembered), [(Offset(10), Offset(100), Certain)]);
         remembered = remember(&mut rig, Some(&remembered));
@@ -97,14 +87,15 @@ fn a_replaced_log_gets_no_events_of_the_earlier_one() {
         rig.consume("g", &[(0, offset)]);
     }
     assert_eq!(told(&history(&mut rig, &remembered)), [(EventKind::Start, vec![(0, None, Some(20))])]);
-    assert!(remember(&mut rig, Some(&remembered)).is_empty());
+    assert_eq!(remember(&mut rig, Some(&remembered)), Memory::default());
 }
 
 #[test]
 fn a_recorder_keeps_the_earlier_offset_that_a_new_reading_lacks() {
     let mut rig = Rig::new();
     rig.consume("g", &[(0, 50)]);
-    let recorded = rig.history();
+    rig.follow();
+    let recorded = rig.stored.clone();
     let recorder = std::mem::replace(&mut rig.recorder, Recorder::new(settings(2)));
     rig.consume("g", &[(0, 10)]);
     rig.compact();
@@ -113,28 +104,22 @@ fn a_recorder_keeps_the_earlier_offset_that_a_new_reading_lacks() {
     let remembered = remember(&mut rig, None);
 
     rig.recorder = recorder;
-    rig.stored.clear();
+    rig.stored = recorded;
     rig.follow();
-    let mut reader = Reader::new(Query::default());
-    reader.take_event(recorded.events[0].clone());
-    for chunk in &rig.stored {
-        reader.take(&chunk.bytes).unwrap();
-    }
-    reader.add_remembered(&remembered);
-    assert_eq!(told(&reader.finish())[1], (EventKind::Rewind, vec![(0, Some(50), Some(10))]));
+    let sources = vec![evidence(Rank::Log, &rig.stored, Evidence::PRESENT), remembered.earlier_log(|_| true)];
+    assert_eq!(told(&merge(sources, Vec::new()))[1], (EventKind::Rewind, vec![(0, Some(50), Some(10))]));
 }
 
 #[test]
 fn mere_progress_is_stored_only_every_few_minutes() {
     let mut rig = rig_with_skip();
-    let first = remember(&mut rig, None);
+    let mut memory = remember(&mut rig, None);
     rig.consume("g", &[(0, 160)]);
-    assert!(!remember(&mut rig, Some(&first)).supersedes(&first));
+    assert!(!read_into(&mut rig, &mut memory.clone()));
     rig.now = rig.now.plus_ms(5 * MINUTE_MS);
-    let later = remember(&mut rig, Some(&first));
-    assert!(later.supersedes(&first));
+    assert!(read_into(&mut rig, &mut memory));
     rig.delete("g", &[0]);
-    assert!(remember(&mut rig, Some(&later)).supersedes(&later));
+    assert!(read_into(&mut rig, &mut memory));
 }
 
 #[test]
@@ -143,24 +128,24 @@ fn events_are_forgotten_after_ninety_days() {
     let remembered = remember(&mut rig, None);
     rig.compact();
     rig.now = rig.now.plus_ms(89 * DAY_MS);
-    assert!(!remember(&mut rig, Some(&remembered)).is_empty());
+    assert_ne!(remember(&mut rig, Some(&remembered)), Memory::default());
     rig.now = rig.now.plus_ms(DAY_MS);
-    assert!(remember(&mut rig, Some(&remembered)).is_empty());
+    assert_eq!(remember(&mut rig, Some(&remembered)), Memory::default());
 }
 
 #[test]
 fn cut_bytes_and_those_of_another_cluster_or_version_are_refused() {
-    let mut bytes = remember(&mut rig_with_skip(), None).encode("cluster");
-    for length in 0..bytes.len() {
-        assert!(Remembered::decode(&bytes[..length], "cluster").is_err(), "{length}");
+    let mut bytes = remember(&mut rig_with_skip(), None).encode("cluster", START);
+    for length in 1..bytes.len() {
+        assert!(Memory::decode(&bytes[..length], "cluster").is_err(), "{length}");
     }
-    assert!(matches!(Remembered::decode(&bytes, "other"), Err(FormatError::OtherCluster { .. })));
+    assert!(matches!(Memory::decode(&bytes, "other"), Err(FormatError::OtherCluster { .. })));
     bytes[3] = 2;
-    assert_eq!(Remembered::decode(&bytes, "cluster"), Err(FormatError::Newer(2)));
+    assert_eq!(Memory::decode(&bytes, "cluster"), Err(FormatError::Newer(2)));
 }
 
 #[test]
-fn a_stored_file_opens_with_its_events_and_its_subscription() {
+fn a_file_of_0_1_7_opens_with_its_events_and_its_subscription() {
     let mut rig = Rig::new();
     rig.subscribed = vec!["t", "quiet"];
     rig.consume("g", &[(0, 10)]);
@@ -170,7 +155,7 @@ fn a_stored_file_opens_with_its_events_and_its_subscription() {
 
     let stored = stored_lines(include_str!("fixtures/remembered.txt"));
     rig.compact();
-    let history = history(&mut rig, &Remembered::decode(&stored[0], "cluster").unwrap());
+    let history = history(&mut rig, &Memory::decode_events(&stored[0], "cluster").unwrap());
     assert_eq!(history.events, expected.events);
     assert_eq!(history.subscriptions_of("g")[0], expected.subscriptions_of("g")[0]);
 }

@@ -6,8 +6,8 @@ use milepost_batch::{
     BatchBuilder, BatchOptions, BatchView, Marker, RecordView, Retained, build_marker, retain_records,
 };
 use milepost_history::{
-    Chunk, ChunkHeader, Context, EventKind, Filter, History, Place, Query, Reader, Recorder, Restore,
-    Settings, Tier, extract,
+    Chunk, ChunkHeader, Context, EventKind, Evidence, Filter, History, Place, Query, Rank, Reader, Recorder,
+    Restore, Settings, Tier, extract,
 };
 use milepost_model::{
     Budget, Generation, Instant, LeaderEpoch, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId,
@@ -244,6 +244,14 @@ impl Rig {
         self.follow();
     }
 
+    /// Reads the log from its start, as a command does.
+    pub(crate) fn read_anew(&mut self, until: Timestamp) -> Evidence {
+        self.recorder = Recorder::new(settings(1));
+        self.stored.clear();
+        self.follow();
+        evidence(Rank::Log, &self.stored, until)
+    }
+
     /// Replaces the recorder by one that knows only the stored chunks.
     pub(crate) fn restart(&mut self) {
         self.starts += 1;
@@ -298,6 +306,14 @@ impl Rig {
         }
         count.0
     }
+}
+
+pub(crate) fn evidence(rank: Rank, chunks: &[Chunk], until: Timestamp) -> Evidence {
+    let mut reader = Reader::new(Query::default());
+    for chunk in chunks {
+        reader.take(&chunk.bytes).unwrap();
+    }
+    Evidence::new(rank, reader, Some(until))
 }
 
 pub(crate) fn read(chunks: &[Chunk]) -> History {

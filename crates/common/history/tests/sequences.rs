@@ -1,17 +1,19 @@
 //! Plays every sequence of up to four actions on one partition, and compares the history's claims with the
 //! records that the consumers have read. A recorder follows the log, or polls after any choice of the
-//! actions.
+//! actions. Without a recorder, commands poll and read the log after any choice of them, and compaction follows
+//! each action.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use milepost_history::{
-    Certainty, Event, Fate, History, LogEnds, Members, Move, NoContext, OwnChange, Position, Query, Reader,
+    Certainty, Event, Evidence, Fate, GroupPoll, History, LogEnds, Members, Memory, Move, NoContext,
+    OwnChange, Position, Rank, merge,
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
 use crate::polls::{EPOCH, Polls};
-use crate::rig::{Rig, place};
+use crate::rig::{Rig, evidence, place};
 
 const ACTIONS_MAX: usize = 4;
 /// How many records arrive before each action.
@@ -199,13 +201,18 @@ impl Sequence {
         Some(OwnChange { event: Event { previous: Some(time), ..event }, may_be_added: true })
     }
 
-    /// Returns the history, and the time before the last action.
-    fn follow_log(&self) -> (History, Timestamp) {
-        let mut rig = Rig::new();
+    /// Writes the log of the actions, and calls `observe` before the first and after each. Returns our
+    /// operations, and the time before the last action.
+    fn write_log(
+        &self,
+        rig: &mut Rig,
+        mut observe: impl FnMut(&mut Rig, usize),
+    ) -> (Vec<OwnChange>, Timestamp) {
         rig.leader_epoch = self.worlds[0].consumer_epoch;
         rig.join("g");
         rig.commit("g", &[(0, 0)]);
         rig.commit("g", &[(0, BATCH)]);
+        observe(rig, 0);
 
         let mut operations = Vec::new();
         let mut before_last = rig.now;
@@ -225,18 +232,46 @@ impl Sequence {
                 rig.leader_epoch = after.committed.as_ref().unwrap().leader_epoch;
                 rig.commit("g", &[(0, after.offset().unwrap())]);
             }
-            rig.read(usize::MAX);
-            rig.recorder.note_log("t", place(0).partition, after.ends(), rig.now);
-            rig.recorder.find_overtaken(&mut NoContext);
+            observe(rig, index + 1);
         }
+        (operations, before_last)
+    }
 
+    /// Returns the history, and the time before the last action.
+    fn follow_log(&self) -> (History, Timestamp) {
+        let mut rig = Rig::new();
+        let (operations, before_last) = self.write_log(&mut rig, |rig, index| {
+            if index > 0 {
+                rig.read(usize::MAX);
+                rig.recorder.note_log("t", place(0).partition, self.worlds[index].ends(), rig.now);
+                rig.recorder.find_overtaken(&mut NoContext);
+            }
+        });
         rig.follow();
-        let mut reader = Reader::new(Query::default());
-        for chunk in &rig.stored {
-            reader.take(&chunk.bytes).unwrap();
-        }
-        reader.add_operations(operations, Some(rig.now));
-        (reader.finish(), before_last)
+        (merge(vec![evidence(Rank::Log, &rig.stored, rig.now)], operations), before_last)
+    }
+
+    /// Runs a command before the first action, after each whose bit is set in `seen`, and after the last.
+    fn remember(&self, seen: u32) -> History {
+        let mut rig = Rig::new();
+        let mut memory = Memory::default();
+        let (operations, _) = self.write_log(&mut rig, |rig, index| {
+            rig.now = rig.now.plus_ms(60_000);
+            if index == 0 || index == self.actions.len() || seen & (1 << (index - 1)) != 0 {
+                let world = &self.worlds[index];
+                let id = (world.members == Members::Active).then(|| world.starts.to_string());
+                let mut poll = GroupPoll::new("g", rig.now, world.members, id.as_deref());
+                poll.positions.extend(world.committed.clone().map(|position| (place(0), position)));
+                poll.log_starts.insert(place(0), Offset(world.log.start));
+                memory.take_poll(poll);
+                memory.take_reading(&rig.read_anew(rig.now), |_| true, rig.now);
+            }
+            rig.compact();
+        });
+        merge(
+            vec![rig.read_anew(Evidence::PRESENT), memory.earlier_log(|_| true), memory.polls()],
+            operations,
+        )
     }
 
     /// Polls after each action whose bit is set in `polled`, and after the last one.
@@ -264,9 +299,7 @@ impl Sequence {
             }
         }
 
-        let mut reader = polls.reader();
-        reader.add_operations(operations, None);
-        (reader.finish(), before_last)
+        (merge(vec![polls.evidence()], operations), before_last)
     }
 
     /// Whether the last commit is higher than the offset before it, which may be removed.
@@ -307,16 +340,10 @@ impl Sequence {
         }
     }
 
-    /// Returns what is wrong with the claims of a history. `polled` has a bit for each action that it has
-    /// seen.
-    fn judge(
-        &self,
-        (history, before_last): &(History, Timestamp),
-        view: View,
-        polled: u32,
-    ) -> Result<(), String> {
+    /// Returns what is wrong with the findings of a history, or else whether it must have none. `polled` has a
+    /// bit for each action that it has seen.
+    fn judge_findings(&self, history: &History, view: View, polled: u32) -> Result<bool, String> {
         let is_seen = |index: usize| polled & (1 << index) != 0 || index + 1 == self.actions.len();
-        let sees_each = (0..self.actions.len()).all(is_seen);
         let world = self.last();
         let is_unread = |offset: i64| !world.read.contains(&offset);
         let findings = history.unconfirmed_skips(Timestamp(0));
@@ -347,6 +374,20 @@ impl Sequence {
         {
             return Err(format!("a healthy group has a finding about {:?}", skip.offsets));
         }
+        Ok(is_healthy)
+    }
+
+    /// The same for all claims of a recorded history.
+    fn judge(
+        &self,
+        (history, before_last): &(History, Timestamp),
+        view: View,
+        polled: u32,
+    ) -> Result<(), String> {
+        let is_healthy = self.judge_findings(history, view, polled)?;
+        let sees_each = polled.count_ones() as usize + 1 >= self.actions.len();
+        let world = self.last();
+        let is_unread = |offset: i64| !world.read.contains(&offset);
 
         let mut timeline = history.timelines("g").into_values().next().unwrap();
         if let Some(offset) = world.offset() {
@@ -402,6 +443,13 @@ impl Sequence {
         for (view, polled, history) in &histories {
             if let Err(why) = self.judge(history, *view, *polled) {
                 failures.push(format!("{:?} {view:?}, polled {polled:03b}: {why}", self.actions));
+            }
+        }
+
+        // Reading the log anew after each action is too slow for the longest sequences.
+        for seen in (0..=all_polled).filter(|_| self.actions.len() < ACTIONS_MAX) {
+            if let Err(why) = self.judge_findings(&self.remember(seen), View::DistantPolls, seen) {
+                failures.push(format!("{:?} commands, seen {seen:03b}: {why}", self.actions));
             }
         }
 

@@ -48,7 +48,9 @@ impl Memory {
             let mut entries = vec![note];
             entries.extend(events.iter().map(row::event_entry));
             entries.extend(subscriptions.iter().map(row::subscription_entry));
-            let Some(left_bytes) = free_bytes.checked_sub(entries.iter().map(Vec::len).sum()) else { continue };
+            let Some(left_bytes) = free_bytes.checked_sub(entries.iter().map(Vec::len).sum()) else {
+                continue;
+            };
             free_bytes = left_bytes;
             for entry in entries {
                 writer.push(&entry);

@@ -41,7 +41,9 @@ fn is_before(event: &Event, gap: &Gap) -> bool {
 /// position. A removal after the last such gap proves that the partition had no offset, so the commit after
 /// that removal stays exact.
 pub(super) fn doubt_first_commits(events: &mut [Event], gaps: &[Gap]) {
-    let hiding = gaps.iter().filter(|gap| matches!(gap.reason, GapReason::Memory | GapReason::Damaged | GapReason::Unreadable));
+    let hiding = gaps
+        .iter()
+        .filter(|gap| matches!(gap.reason, GapReason::Memory | GapReason::Damaged | GapReason::Unreadable));
     let Some(gap) = covering_gap(hiding) else { return };
 
     let mut proven_empty: BTreeSet<(Arc<str>, Place)> = BTreeSet::new();

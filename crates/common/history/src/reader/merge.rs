@@ -23,7 +23,8 @@ pub fn merge(mut sources: Vec<Evidence>, operations: Vec<OwnChange>) -> History 
     let mut merged = merge_samples_and_gaps(&mut sources);
     sources.sort_by_key(|source| source.rank);
 
-    let groups: BTreeSet<Arc<str>> = sources.iter().flat_map(|source| source.groups.keys()).cloned().collect();
+    let groups: BTreeSet<Arc<str>> =
+        sources.iter().flat_map(|source| source.groups.keys()).cloned().collect();
     let mut events = Vec::new();
     for group in groups {
         let log_partition = merged.history.sources.get(&group).copied();

@@ -37,9 +37,9 @@ pub use events::PARTS_WITHIN_MS;
 pub(crate) use evidence::{Covers, GroupEntries, in_order};
 pub use evidence::{Evidence, Rank};
 pub use merge::merge;
-pub(crate) use precedence::{Account, choose};
 pub use operations::OwnChange;
 pub use past::{LogPoint, PastPosition, Point};
+pub(crate) use precedence::{Account, choose};
 pub use removed::RemovedOffset;
 pub use split::{CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS};
 pub use uncommitted::Uncommitted;
@@ -306,8 +306,8 @@ impl Reader {
         }
     }
 
-    /// Keeps a gap. Even beyond [`GAPS_MAX`] no gap is dropped, because its time would then look complete.
-    fn take_gap(&mut self, gap: Gap) {
+    /// Keeps a gap. Even beyond the bound no gap is dropped, because its time would then look complete.
+    pub fn take_gap(&mut self, gap: Gap) {
         let gaps = &mut self.history.gaps;
         if gaps.len() >= GAPS_MAX
             && let Some(last) = gaps.last_mut()

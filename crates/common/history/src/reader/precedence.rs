@@ -49,7 +49,8 @@ pub(crate) fn choose(mut accounts: Vec<Account>) -> GroupEntries {
         return accounts.remove(0).entries;
     }
 
-    let indexes: Vec<Index<'_>> = accounts.iter().map(|account| Index::new(&account.entries.events)).collect();
+    let indexes: Vec<Index<'_>> =
+        accounts.iter().map(|account| Index::new(&account.entries.events)).collect();
     let mut events: Vec<Vec<Event>> =
         (0..accounts.len()).map(|own| uncovered_events(own, &accounts, &indexes)).collect();
     // A guess must not yield to a change that is itself dropped, so guesses are judged last.
@@ -253,7 +254,8 @@ fn with_cause(event: Event, better: &[Account]) -> Event {
     for account in better.iter().filter(|account| account.rank == Rank::Server) {
         let events = &account.entries.events;
         let first = events.partition_point(|other| other.time < event.time.plus_ms(-PARTS_WITHIN_MS));
-        let near = events[first..].iter().take_while(|other| other.time <= event.time.plus_ms(PARTS_WITHIN_MS));
+        let near =
+            events[first..].iter().take_while(|other| other.time <= event.time.plus_ms(PARTS_WITHIN_MS));
         let parts = near.filter(|other| {
             let is_same_commit = other.record == event.record && other.kind != EventKind::Overtaken;
             is_same_commit || other.kind == event.kind || are_removals(other)

@@ -43,16 +43,16 @@ impl Taken {
 /// Sorts subscriptions by group and time. Among successive ones with the same topics, only the first and the
 /// last few stay.
 pub(super) fn without_repeats(mut all: Vec<Subscription>) -> Vec<Subscription> {
-        // Within one millisecond, a subscription only grows.
-        all.sort_by_cached_key(|known| (Arc::clone(&known.group), known.time, known.topics.len()));
-        all.dedup();
+    // Within one millisecond, a subscription only grows.
+    all.sort_by_cached_key(|known| (Arc::clone(&known.group), known.time, known.topics.len()));
+    all.dedup();
 
-        let mut sorted = Vec::new();
-        for run in all.chunk_by(|left, right| left.group == right.group && left.topics == right.topics) {
-            sorted.push(run[0].clone());
-            sorted.extend_from_slice(&run[run.len().saturating_sub(REPEATS_MAX).max(1)..]);
-        }
-        sorted
+    let mut sorted = Vec::new();
+    for run in all.chunk_by(|left, right| left.group == right.group && left.topics == right.topics) {
+        sorted.push(run[0].clone());
+        sorted.extend_from_slice(&run[run.len().saturating_sub(REPEATS_MAX).max(1)..]);
+    }
+    sorted
 }
 
 impl Reader {

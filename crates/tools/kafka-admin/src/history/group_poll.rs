@@ -45,4 +45,3 @@ pub fn poll_of(group: &GroupFacts, metadata: &Metadata, now: Timestamp) -> Optio
     }
     Some(poll)
 }
-

@@ -5,9 +5,9 @@
 //! transaction was aborted or is open.
 
 mod gaps;
+pub mod group_poll;
 pub mod kept;
 pub mod load;
-pub mod group_poll;
 pub mod offsets_log;
 pub mod polled;
 pub mod recording;

@@ -10,7 +10,7 @@
 //! pass finds the summary at the end already. In the same way, a recorder reads for the checks beside it.
 //!
 //! Summaries outlast the process in a [`Cache`]. A pass uses none before the cluster has answered its own
-//! Fetch for that partition, so a summary shows nobody more than the log would. 
+//! Fetch for that partition, so a summary shows nobody more than the log would.
 
 mod cache;
 mod pass;
@@ -145,7 +145,8 @@ impl LogReader {
 
     fn collect(&self, pass: &Pass, topic: OffsetsTopic) -> LedgerRead {
         let summaries = self.summaries.lock();
-        let mut read = LedgerRead { whole: pass.whole_in(&summaries), topic: Some(topic), ..LedgerRead::default() };
+        let mut read =
+            LedgerRead { whole: pass.whole_in(&summaries), topic: Some(topic), ..LedgerRead::default() };
         for &partition in &read.whole {
             let Some(summary) = summaries.get(partition) else { continue };
             read.ledger

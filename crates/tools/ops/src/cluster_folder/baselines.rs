@@ -85,7 +85,8 @@ mod tests {
             let file = File::create(names.files.path(names.to_write(writes).unwrap().unwrap())).unwrap();
             file.set_modified(UNIX_EPOCH + Duration::from_secs(minute * 60)).unwrap();
         };
-        let by_exporter_and_doctor = || [Writes::MainFile, Writes::Nothing].map(|writes| names.to_read(writes));
+        let by_exporter_and_doctor =
+            || [Writes::MainFile, Writes::Nothing].map(|writes| names.to_read(writes));
 
         write(Writes::SideFile, 100);
         assert_eq!(by_exporter_and_doctor(), [&names.side, &names.side]);

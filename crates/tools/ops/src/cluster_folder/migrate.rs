@@ -24,7 +24,8 @@ pub(super) fn adopt_memory(
     cluster: &Cluster,
     folder: &ClusterFolder,
 ) -> Result<(), HistoryError> {
-    let polls_key = [folder.cluster_id.as_str(), &ledger::credentials(session, cluster)].join("\0").into_bytes();
+    let polls_key =
+        [folder.cluster_id.as_str(), &ledger::credentials(session, cluster)].join("\0").into_bytes();
     let events_key = [&folder.log_id.map(|id| id.0).unwrap_or_default()[..], &polls_key].concat();
 
     for (kind, key) in [("looks", polls_key), ("events", events_key)] {
@@ -37,7 +38,8 @@ pub(super) fn adopt_memory(
         // Another command may have moved it meanwhile.
         if old_folder.is_dir() {
             add(folder, &read_old_folder(session, &old_folder, &folder.cluster_id)?, session)?;
-            fs::remove_dir_all(&old_folder).map_err(|source| HistoryError::Io { path: old_folder, source })?;
+            fs::remove_dir_all(&old_folder)
+                .map_err(|source| HistoryError::Io { path: old_folder, source })?;
         }
     }
     Ok(())
@@ -153,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_filter_has_the_text_under_which_it_was_saved() {
-        let filter = Filter { pattern: Regex::new("a").ok(), exclusion: Regex::new("b").ok(), ..Filter::default() };
+        let filter =
+            Filter { pattern: Regex::new("a").ok(), exclusion: Regex::new("b").ok(), ..Filter::default() };
         assert_eq!(
             old_selection(&filter),
             r#" Filter { pattern: Some(Regex("a")), state: [], kind: [], idle: false, exclusion: Regex("b") }"#

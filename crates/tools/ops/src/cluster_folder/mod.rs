@@ -158,7 +158,8 @@ impl ClusterFolder {
         let _lock = self.lock()?;
         let Some(memory) = changed()? else { return Ok(()) };
         let path = self.file_path(file);
-        self.write(&path, &memory.encode(&self.cluster_id, now)).map_err(|source| HistoryError::Io { path, source })
+        self.write(&path, &memory.encode(&self.cluster_id, now))
+            .map_err(|source| HistoryError::Io { path, source })
     }
 
     /// Replaces a file durably, and in one step.
@@ -205,10 +206,14 @@ fn remove_unused(root: &Path, now: SystemTime) -> io::Result<()> {
 }
 
 /// Returns the decoded content of a file, which is empty if there is no such file.
-fn read(path: &Path, decode: impl FnOnce(&[u8]) -> Result<Memory, FormatError>) -> Result<Memory, HistoryError> {
+fn read(
+    path: &Path,
+    decode: impl FnOnce(&[u8]) -> Result<Memory, FormatError>,
+) -> Result<Memory, HistoryError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)) {
-        Ok(_) => decode(&bytes).map_err(|source| HistoryError::Format { place: path.display().to_string(), source }),
+        Ok(_) => decode(&bytes)
+            .map_err(|source| HistoryError::Format { place: path.display().to_string(), source }),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Ok(Memory::default())
         }

@@ -26,7 +26,8 @@ pub(crate) fn own_changes(
         let mut moves = moves(subject);
         // An incomplete change may have written nothing, so it only explains the commits that it matches.
         let has_moved = moves.iter().any(|moved| moved.before != moved.after);
-        let may_be_added = may_add(&subject.name) && has_moved && operation.has_moves() && subject.state == State::Done;
+        let may_be_added =
+            may_add(&subject.name) && has_moved && operation.has_moves() && subject.state == State::Done;
         // An undo restores more than the offsets. And the leader epoch that an operation has found tells
         // whether the group had read up to it, on which a check of all groups must agree with that of one.
         let is_for_one_group = groups.is_some_and(|groups| groups.len() == 1);

@@ -215,7 +215,8 @@ impl Memory {
         let folder = ClusterFolder::open(&session, cluster)?;
         let baselines = folder.map(|folder| Baselines::new(folder, &source.selection));
         if let Some(baselines) = &baselines
-            && let Err(error) = migrate::adopt_baselines(&session, baselines, &source.brokers, &source.old_selection)
+            && let Err(error) =
+                migrate::adopt_baselines(&session, baselines, &source.brokers, &source.old_selection)
         {
             session.note(&format!("{error}; the baselines are learned again"));
         }

@@ -43,13 +43,17 @@ impl Found {
         let memory = local::recall(session, cluster, groups)?;
         let earlier_log = memory.earlier_log(|group| read.has_events_of(group));
         // The unread part of the log may show what polls have only guessed.
-        let polls =
-            if is_cut_short { memory.polls().without_events() } else { local::permitted_polls(cluster, memory) };
+        let polls = if is_cut_short {
+            memory.polls().without_events()
+        } else {
+            local::permitted_polls(cluster, memory)
+        };
         let remembered = [earlier_log, polls];
         let adds = AddsOperations::beside(&remembered);
         sources.extend(remembered);
 
-        let operations = self.read_operations(session, metadata.cluster_id.as_deref(), groups, &sources, &adds);
+        let operations =
+            self.read_operations(session, metadata.cluster_id.as_deref(), groups, &sources, &adds);
         let mut history = merge(sources, operations);
         // The chunks have the time of the reading, and not that of a recording.
         history.oldest = None;

@@ -58,7 +58,11 @@ pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result
     Ok(found)
 }
 
-pub(super) fn load_recorded(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
+pub(super) fn load_recorded(
+    session: &Session,
+    cluster: &mut Cluster,
+    wanted: &Wanted,
+) -> Result<Found, Error> {
     let named = session.named_history()?;
     let metadata = cluster.metadata(Some(&[]))?;
     let mut loading = Loading {
@@ -205,8 +209,9 @@ impl Loading<'_> {
 
         let location = Location::Folder(kept::acknowledgements_folder(folder));
         let result = match location.open(self.cluster) {
-            Ok(Some(mut logs)) => logs
-                .read(Tier::Events, None, &mut |_, chunk| reader.take(chunk).map(ControlFlow::Continue)),
+            Ok(Some(mut logs)) => {
+                logs.read(Tier::Events, None, &mut |_, chunk| reader.take(chunk).map(ControlFlow::Continue))
+            }
             Ok(None) => Ok(()),
             Err(error) => Err(error),
         };
@@ -273,7 +278,11 @@ impl Loading<'_> {
         match self.read_tail(&wanted, None, &mut reader, time_limit)? {
             Some(tail) => {
                 let has_all_groups = tail.unseen_groups.is_empty() && !tail.partitions.is_empty();
-                self.sources.push(Evidence::new(Rank::Log, reader, has_all_groups.then_some(Evidence::PRESENT)));
+                self.sources.push(Evidence::new(
+                    Rank::Log,
+                    reader,
+                    has_all_groups.then_some(Evidence::PRESENT),
+                ));
             }
             // Polls alone are not what the log would show.
             None if self.is_polled => self.found.reaches.retain(|reach| *reach != Reach::Present),
@@ -311,9 +320,9 @@ impl Loading<'_> {
         }
         match tail.has_reached_end {
             Ok(true) => {
- self.has_read_log |= !tail.partitions.is_empty();
- return Ok(Some(tail));
- }
+                self.has_read_log |= !tail.partitions.is_empty();
+                return Ok(Some(tail));
+            }
             Ok(false) => self.found.reaches.push(Reach::LogUnfinished),
             Err(error) => self.note_or_fail(TOPIC, error.into())?,
         }
@@ -323,8 +332,8 @@ impl Loading<'_> {
     /// Returns what earlier commands have read in the log and polled, unless a recorder has seen it all.
     fn read_memory(&mut self, has_asked_log: bool) -> Result<Vec<Evidence>, Error> {
         let Self { session, found, wanted, .. } = self;
-        let is_recorded =
-            found.sources.contains(&HistoryOrigin::Server) || (found.has_recorder() && found.stopped().is_none());
+        let is_recorded = found.sources.contains(&HistoryOrigin::Server)
+            || (found.has_recorder() && found.stopped().is_none());
         // Without the log, the polls serve only the plans for named groups, with their subscriptions.
         let needs_polls = !is_recorded && (has_asked_log || wanted.groups.is_some());
         if !needs_polls && !self.has_read_log {
@@ -344,7 +353,8 @@ impl Loading<'_> {
         }
 
         let polls = local::permitted_polls(self.cluster, memory);
-        if polls.groups_with_events().next().is_some() && !found.sources.contains(&HistoryOrigin::OffsetsLog) {
+        if polls.groups_with_events().next().is_some() && !found.sources.contains(&HistoryOrigin::OffsetsLog)
+        {
             found.sources.push(HistoryOrigin::Polls);
         }
         remembered.push(polls);
@@ -380,8 +390,8 @@ impl Loading<'_> {
             HistoryError::Cluster(error) => {
                 let is_refusal = error.code().is_some() && !error.is_transient();
                 if what == TOPIC && !is_refusal {
- self.found.reaches.push(Reach::LogFailed);
- }
+                    self.found.reaches.push(Reach::LogFailed);
+                }
             }
             HistoryError::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied => {}
             _ => return Err(error.into()),

@@ -40,11 +40,11 @@ use loading::{Loading, load_recorded};
 
 pub use crate::ledger::seed;
 pub use freshness::Freshness;
+pub use loading::load;
 pub use milepost_kafka_admin::history::load::{OffsetsLog, Wanted};
 pub use news::SkipNews;
 pub use recorder::{ClusterRecorder, NO_HOME, RecorderSettings};
 pub use server::{ServerState, is_server_recording};
-pub use loading::load;
 
 /// By default, a recorder that runs notes that every minute.
 const SILENCE_MS_MAX: i64 = 150_000;

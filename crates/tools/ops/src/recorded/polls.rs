@@ -141,4 +141,3 @@ pub(crate) fn poll_again(
     polling.add(session, cluster, std::slice::from_ref(group))?;
     polling.keep(session, cluster)
 }
-

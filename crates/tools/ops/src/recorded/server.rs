@@ -86,7 +86,12 @@ impl Loading<'_> {
     /// Reads one tier page by page, as far as it covers `times`. Returns the first page without its chunks,
     /// for the server's status. The result is `None` if the cluster has no history, or if a page could not be
     /// read, which a note then explains.
-    fn read_tier(&mut self, reader: &mut Reader, tier: Tier, times: Option<&Range<Timestamp>>) -> Result<Option<Page>, Error> {
+    fn read_tier(
+        &mut self,
+        reader: &mut Reader,
+        tier: Tier,
+        times: Option<&Range<Timestamp>>,
+    ) -> Result<Option<Page>, Error> {
         let from = match (times, tier.lookback_ms()) {
             (Some(times), Some(lookback_ms)) => times.start.plus_ms(-lookback_ms),
             _ => Timestamp(0),
@@ -114,7 +119,13 @@ impl Loading<'_> {
 
     /// Asks the server for one page. Returns `None` if it has no history, or if it has failed in a way that
     /// the command can go on after.
-    fn read_page(&mut self, reader: &Reader, tier: Tier, from: Timestamp, cursor: Cursor) -> Result<Option<Page>, Error> {
+    fn read_page(
+        &mut self,
+        reader: &Reader,
+        tier: Tier,
+        from: Timestamp,
+        cursor: Cursor,
+    ) -> Result<Option<Page>, Error> {
         let groups = self.wanted.groups.as_ref().map(|groups| groups.iter().map(String::as_str).collect());
         let topics = Some(reader.topics().iter().map(String::as_str).collect());
         match history::page(self.cluster, &Asked { tier: tier.number(), from, cursor, groups, topics }) {

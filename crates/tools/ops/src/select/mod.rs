@@ -6,7 +6,6 @@
 mod lanes;
 mod unused;
 
-
 use milepost_client::groups::{self, GroupDescription, GroupKind, GroupListing, ListFilter, Listed};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::Reason;

@@ -43,7 +43,7 @@ use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
 use crate::pipeline::{Pipeline, check_groups};
-use crate::recorded::{Found, polls, past, readers};
+use crate::recorded::{Found, past, polls, readers};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
 
 /// The remedy for a refused undo that would skip records which another event has brought back.

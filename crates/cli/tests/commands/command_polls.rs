@@ -11,7 +11,7 @@ use crate::commands::quiet_partitions::{
 };
 
 #[test]
-fn one_look_is_enough_to_undo_a_deletion_with_its_quiet_topic() {
+fn one_poll_is_enough_to_undo_a_deletion_with_its_quiet_topic() {
     for command in [&["doctor"][..], &["group", "describe", "g"]] {
         let server = server_with_hidden_log();
         create_quiet_topic(&server);
@@ -56,7 +56,7 @@ fn a_reset_after_an_undo_does_not_pass_for_reading() {
 }
 
 #[test]
-fn a_group_that_reads_between_two_looks_has_no_finding() {
+fn a_group_that_reads_between_two_polls_has_no_finding() {
     let server = server_with_hidden_log();
     for offset in [3, 6, 10] {
         consume(&server, &[(0, offset)]);
@@ -87,7 +87,7 @@ fn having_no_place_to_write_costs_only_the_memory() {
     let server = server_with_hidden_log();
     let data = server.folder.path().join("milepost");
     std::fs::create_dir_all(&data).unwrap();
-    std::fs::write(data.join("looks"), "a file in place of the folder").unwrap();
+    std::fs::write(data.join("clusters"), "a file in place of the folder").unwrap();
     consume(&server, &[(0, 3)]);
     let described = server.run(&["group", "describe", "g"]);
     assert_eq!((described.code, described.stderr.as_str()), (0, ""));
@@ -101,9 +101,12 @@ fn a_damaged_file_is_reported_once_and_replaced() {
     let server = server_with_hidden_log();
     consume(&server, &[(0, 3)]);
     server.run(&["group", "describe", "g"]).ok();
-    let mut folders = std::fs::read_dir(server.folder.path().join("milepost/looks")).unwrap();
+    let mut folders = std::fs::read_dir(server.folder.path().join("milepost/clusters")).unwrap();
     for file in std::fs::read_dir(folders.next().unwrap().unwrap().path()).unwrap() {
-        std::fs::write(file.unwrap().path(), "damaged").unwrap();
+        let path = file.unwrap().path();
+        if path.extension().is_some() {
+            std::fs::write(path, "damaged").unwrap();
+        }
     }
     assert_says(&server.run(&["group", "describe", "g"]), 0, &["cannot read the offsets that this machine"]);
     assert_eq!(server.run(&["group", "describe", "g"]).stderr, "");
@@ -111,4 +114,42 @@ fn a_damaged_file_is_reported_once_and_replaced() {
     delete(&server);
     server.run(&["group", "undelete", "g", "--yes"]).ok();
     assert_eq!(offsets_of(&server, "g"), ["t:0 at 3"]);
+}
+
+#[test]
+fn a_copy_of_the_settings_has_the_same_memory_unless_it_names_a_history_folder() {
+    let server = server_with_hidden_log();
+    let [first, copy] = ["a.properties", "b.properties"].map(|name| {
+        let path = server.folder.path().join(name);
+        std::fs::write(&path, "client.id=operator\n").unwrap();
+        format!("--client-config={}", path.display())
+    });
+    consume(&server, &[(0, 3)]);
+    server.run(&["group", "describe", "g", &first]).ok();
+    delete(&server);
+
+    let apart = format!("--recorded={}", server.folder.path().join("staging").display());
+    assert_says(&server.run(&["group", "undo", "g", "--yes", &copy, &apart]), 1, &["found no history"]);
+    server.run(&["group", "undo", "g", "--yes", &copy]).ok();
+    assert_eq!(offsets_of(&server, "g"), ["t:0 at 3"]);
+}
+
+#[test]
+fn a_login_that_may_not_describe_a_group_neither_sees_its_events_nor_records_a_removal() {
+    let server = server_with_hidden_log();
+    let set_hidden = |verb: &str| {
+        server.run(&["acl", verb, "--deny=ANONYMOUS", "--operation=Describe", "--group=g", "--yes"]).ok();
+    };
+    consume(&server, &[(0, 3)]);
+    server.run(&["doctor"]);
+    set_hidden("create");
+    server.run(&["doctor"]);
+    set_hidden("delete");
+    assert_eq!(findings(&server, "lost-offsets").len(), 0);
+
+    delete(&server);
+    assert!(server.run(&["doctor"]).stdout.contains("lost-offsets"));
+    set_hidden("create");
+    assert!(!server.run(&["doctor"]).stdout.contains("lost-offsets"));
+    assert_says(&server.run(&["group", "history", "g"]), 1, &[]);
 }
