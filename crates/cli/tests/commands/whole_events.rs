@@ -112,16 +112,44 @@ impl NoisyGroup {
         Self { server, name, history }
     }
 
+    fn with_hidden_log(self) -> Self {
+        let server = hide_log(self.server);
+        let history = server.run(&["group", "history", &self.name, "--format", "json"]).json();
+        Self { server, history, ..self }
+    }
+
     fn offset(&self) -> i64 {
         committed(&self.server, &self.name).into_values().next().unwrap().offset.0
     }
+}
+
+/// Restarts the server with an ACL that hides `__consumer_offsets`, which has the dropped events.
+fn hide_log(mut server: Server) -> Server {
+    let settings = [
+        "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--set=allow.everyone.if.no.acl.found=true",
+    ];
+    server.stop();
+    let server =
+        Server::start_with(std::mem::replace(&mut server.folder, tempfile::tempdir().unwrap()), &settings);
+    server
+        .run(&["acl", "create", "--allow=nobody", "--topic=__consumer_offsets", "--operation=Read", "--yes"])
+        .ok();
+    server
+}
+
+#[test]
+fn a_plain_undo_takes_the_dropped_events_from_the_log() {
+    let group = NoisyGroup::new(3_000, 2);
+    group.server.run(&["group", "undo", &group.name, "--yes", "--accept", "skips-records"]).ok();
+    assert_eq!(group.offset(), 5);
 }
 
 #[test]
 fn a_plain_undo_fails_if_the_quota_has_dropped_later_events() {
     // With one of these offsets, the undo of the last recorded event would have nothing to change.
     for last_offset in [4, 5] {
-        let group = NoisyGroup::new(3_000, last_offset);
+        let group = NoisyGroup::new(3_000, last_offset).with_hidden_log();
         assert!(group.history["gaps"][0]["until_ms"].as_i64().unwrap() <= ago(0).0);
 
         let ran = group.server.run(&["group", "undo", &group.name, "--yes"]);
@@ -132,7 +160,7 @@ fn a_plain_undo_fails_if_the_quota_has_dropped_later_events() {
 
 #[test]
 fn the_undo_of_an_event_that_may_be_incomplete_needs_consent_and_fails() {
-    let group = NoisyGroup::new(1, 9);
+    let group = NoisyGroup::new(1, 9).with_hidden_log();
     let event = group.history["events"].as_array().unwrap().last().unwrap();
     let undo = ["group", "undo", &group.name, "--event", event["id"].as_str().unwrap(), "--yes"];
 
@@ -160,6 +188,7 @@ fn an_undelete_needs_consent_and_fails_if_the_quota_may_have_dropped_a_removal()
         server.run(&["group", "history", "g", "--format", "json"]).json()["gaps"][0].is_object()
     });
 
+    let server = hide_log(server);
     let undelete = ["group", "undelete", "g", "--yes", "--accept", "may-be-overwritten"];
     assert_says(&server.run(&undelete), 1, &["--accept incomplete-event"]);
     assert_eq!(committed(&server, "g").len(), 1);

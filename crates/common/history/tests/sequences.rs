@@ -448,6 +448,12 @@ impl Sequence {
 
         // Reading the log anew after each action is too slow for the longest sequences.
         for seen in (0..=all_polled).filter(|_| self.actions.len() < ACTIONS_MAX) {
+            // The log takes a marker for a record, unless a poll has seen retention delete it.
+            let is_unseen = |index: usize| seen & (1 << index) == 0 && index + 1 < self.actions.len();
+            let mut actions = self.actions.iter().enumerate();
+            if actions.any(|(index, action)| *action == Action::MarkerDeleted && is_unseen(index)) {
+                continue;
+            }
             if let Err(why) = self.judge_findings(&self.remember(seen), View::DistantPolls, seen) {
                 failures.push(format!("{:?} commands, seen {seen:03b}: {why}", self.actions));
             }

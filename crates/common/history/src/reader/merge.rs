@@ -123,7 +123,7 @@ impl History {
     pub fn may_lack_events(&self, group: &str, from: Timestamp, until: Timestamp) -> bool {
         self.gaps_of(group).filter(|gap| gap.overlaps(from, until)).any(|gap| {
             let within = gap.from.unwrap_or(BEGINNING).max(from)..=gap.until.min(until);
-            !self.is_logged(group, &within)
+            !within.is_empty() && !self.is_logged(group, &within)
         })
     }
 }

@@ -119,7 +119,9 @@ impl Change<'_> {
 
     /// Whether this change knows more than another, or `None` if both know the same.
     fn knows_more_than(self, other: Change<'_>) -> Option<bool> {
-        if self.moved.before.is_none() && other.moved.before.is_none() {
+        // Of a first commit, the server also knows what it has delivered.
+        let are_first = self.moved.before.is_none() && other.moved.before.is_none();
+        if are_first && (self.event.actor.is_some() || other.event.actor.is_some()) {
             return None;
         }
         let own = (self.event.is_exact, self.moved.before.is_some());

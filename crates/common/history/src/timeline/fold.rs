@@ -231,6 +231,9 @@ impl<'a> Fold<'a> {
         }
         if self.cause.take().is_none() && !step.enters_new_log() {
             // Nobody knows which offset was removed, so nothing lies between that and the commit.
+            if !resumed.is_ours {
+                self.doubt_skips_before(to);
+            }
             self.read_to(to);
             self.position = to;
             return;

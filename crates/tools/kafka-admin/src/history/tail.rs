@@ -195,6 +195,8 @@ impl Tail {
     ) -> Result<Self, HistoryError> {
         let mut settings = Settings::new(&premises.cluster_id, seed);
         settings.only_groups.clone_from(&question.groups);
+        // The log fills in what the quota of a recorded history has dropped.
+        settings.has_quotas = question.groups.is_none();
         if question.is_single_group() && question.tiers.contains(&Tier::Fine) {
             settings.sample_interval_ms = 0;
             settings.rebalance_tier = Some(Tier::Fine);

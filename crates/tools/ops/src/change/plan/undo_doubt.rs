@@ -67,9 +67,11 @@ pub(super) fn refuse_after_unfinished_change(
 /// The end of a time that has no end.
 const FOREVER: Timestamp = Timestamp(i64::MAX);
 
-/// Whether the group's quota may have dropped events, or parts of one, between these times.
+/// Whether the group's quota may have dropped events, or parts of one, between these times, and
+/// `__consumer_offsets` no longer has them.
 fn may_lack_events(history: &History, group: &str, from: Timestamp, until: Timestamp) -> bool {
-    history.gaps_of(group).any(|gap| gap.reason == GapReason::NoisyGroup && gap.overlaps(from, until))
+    let mut gaps = history.gaps_of(group).filter(|gap| gap.reason == GapReason::NoisyGroup);
+    gaps.any(|gap| history.may_lack_events(group, gap.from.unwrap_or(from).max(from), gap.until.min(until)))
 }
 
 /// Asks for consent to restore what may be only a part. Returns the error with which the change ends.
