@@ -90,7 +90,9 @@ impl Files {
         let read =
             File::open(self.path(name)).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
         match read {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+                return Ok(None);
+            }
             Err(error) => return Err(Unread::Refused(self.error_text(name, &error))),
             Ok(_) => {}
         }
