@@ -459,7 +459,7 @@ INCIDENTS = {
     "new-partition": (discovered, "critical unverified unverified"),
     "new-topic": (discovered, "unverified unverified unverified"),
     "never-committed": (never_committed, "critical unverified unverified"),
-    "recreated": (recreated, "critical unverified unverified"),
+    "recreated": (recreated, "critical warning warning"),
     "reset-of-a-job": (base(to_latest, assigns=True), "critical warning warning"),
     "streams-reset": (streams_reset, "n/a critical warning"),
     "kafkajs-reset": (base(kafkajs("resetOffsets({groupId, topic})")), "critical warning warning"),
@@ -491,7 +491,7 @@ HEALTHY = {
     # Our server knows a mirror only by MirrorMaker's client id. It has not delivered these records, so it calls them skipped.
     "sync-after-member": (sync, "critical+untrue critical+warning warning"),
     "scale-to-zero": (short_runs(assigns=False, after_member=True), "- - -|unverified|warning"),
-    "recreated-earliest": (recreated, "- unverified unverified"),
+    "recreated-earliest": (recreated, "- warning warning"),
     "deletion-earliest": (base(delete, policy="earliest", **AUTO_COMMIT), "- warning warning"),
     "confirmed-plan": (confirmed_plan, "- - -"),
     # A poll cannot tell this deletion from an expiry.

@@ -33,6 +33,21 @@ fn read_four(server: &Server) {
 }
 
 #[test]
+fn what_consume_was_given_before_its_first_commit_is_committed() {
+    let server = Server::start();
+    run(&server, "topic create t").ok();
+    server.run_with(&["produce", "t"], &"record\n".repeat(20)).ok();
+    run(&server, "consume t --group g --count 10").ok();
+    assert_eq!(answers(&server, &[0, 5, 9, 10]), ["committed", "committed", "committed", "waiting"]);
+
+    // Another group has the same client id, but was given nothing.
+    run(&server, "consume t --group late --from latest --until-end").ok();
+    run(&server, "group reset late 15 --topic t --yes").ok();
+    let traced = run(&server, "trace t:0 5 --group late --format json").json();
+    assert_eq!(traced["records"][0]["groups"][0]["answer"], "unknown");
+}
+
+#[test]
 fn a_skipped_record_is_committed_only_after_its_undo_and_its_reading() {
     let server = server_without_history();
     read_four(&server);

@@ -95,6 +95,10 @@ pub enum EventKind {
     /// the move has these two offsets. If the event is not exact either, polls have seen an advance at a stop
     /// that drops a leader epoch.
     Jump,
+    /// The advance around a stop or a restart, which is not among [`crate::History::events`]. Polls see it
+    /// between [`Event::previous`] and [`Event::time`]. With [`Event::record`], the log shows that the group
+    /// was stopped between these times, and each move is a first commit afterwards.
+    Stop,
 }
 
 impl EventKind {
@@ -111,6 +115,7 @@ impl EventKind {
             Self::TopicDeletion => "topic-deletion",
             Self::Overtaken => "overtaken",
             Self::Jump => "jump",
+            Self::Stop => "stop",
             Self::SelfAssigned => "self-assigned",
         }
     }
@@ -144,7 +149,7 @@ pub struct Move {
     /// reader sets it.
     pub precedes_ours: bool,
     /// Whether the partition had no offset, and [`Move::before`] is the start of its log. Only
-    /// [`crate::History::add_uncommitted`] adds such moves.
+    /// [`crate::History::add_uncommitted`] and [`crate::History::add_recreated_partitions`] make such moves.
     pub is_assumed: bool,
     /// For a removal, an overtaking or a negative offset: the first commit after it. The reader sets it.
     pub resumed: Option<Resumed>,
@@ -308,9 +313,12 @@ impl Event {
     /// The id of the event: a checksum of its group, its time and its first record.
     #[must_use]
     pub fn id(&self) -> EventId {
-        // A jump or a removal can have the same group, time and record as another event, so each gets a seed
-        // of its own.
-        let seed = if self.kind == EventKind::Jump { 2 } else { u32::from(self.kind.is_removal()) };
+        // A jump, a stop or a removal can have the same group, time and record as another event, so they get
+        // other seeds.
+        let seed = match self.kind {
+            EventKind::Jump | EventKind::Stop => 2,
+            kind => u32::from(kind.is_removal()),
+        };
         let record_offset = self.record.map_or(-1, |record| record.offset.0);
 
         let mut checksum = crc32c::crc32c_append(seed, self.group.as_bytes());
@@ -331,6 +339,18 @@ impl Event {
     #[must_use]
     pub fn is_polled(&self) -> bool {
         self.record.is_none() && self.actor.is_none() && self.kind != EventKind::Overtaken
+    }
+
+    /// Whether the event is a stop.
+    #[must_use]
+    pub fn is_stop(&self) -> bool {
+        self.kind == EventKind::Stop
+    }
+
+    /// Whether the event is a stop, or a jump that polls have seen at one.
+    #[must_use]
+    pub fn is_around_stop(&self) -> bool {
+        self.is_stop() || (self.kind == EventKind::Jump && self.is_polled())
     }
 
     /// Whether our server has seen a consumer without a committed offset begin later than where it had

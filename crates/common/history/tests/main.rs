@@ -5,6 +5,7 @@ mod command_polls;
 mod crashes;
 mod events;
 mod format;
+mod log_facts;
 mod losses;
 mod merge;
 mod pending;

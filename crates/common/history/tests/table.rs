@@ -46,12 +46,14 @@ const LINES: &[Line] = &[
     (6, "The first commit is higher, after retention has passed the offset by one.", |facts| {
         facts.change == Change::ReturnAfterOne
     }),
-    (6, "The first commit after any other unusable offset is higher.", |facts| {
+    (6, "The first commit after any other unusable offset is higher, or is in a recreated topic.", |facts| {
         facts.change == Change::Return
     }),
-    (7, "An advance with members in the log, or with the same member in both polls.", |facts| {
-        facts.change == Change::Advance && facts.presence == Presence::Throughout
-    }),
+    (
+        7,
+        "An advance with members in the log and no live move, or with the same member in both polls.",
+        |facts| facts.change == Change::Advance && facts.presence == Presence::Throughout,
+    ),
     (
         8,
         "An advance drops the leader epoch, neither commit is milepost's, and the log shows a stopped group.",
@@ -59,11 +61,14 @@ const LINES: &[Line] = &[
             drops_foreign_epoch(facts) && facts.source == Source::Log && facts.presence == Presence::Stopped
         },
     ),
-    (8, "The same under polls, or in a group that never had members.", drops_foreign_epoch),
+    (8, "The same under polls, in a live move, or in a group that never had members.", drops_foreign_epoch),
     (9, "An advance of a stopped group, in the log or between close polls.", |facts| {
         facts.change == Change::Advance
             && facts.presence == Presence::Stopped
             && facts.source != Source::DistantPolls
+    }),
+    (9, "An advance in the log during a live move of another machine.", |facts| {
+        facts.change == Change::Advance && facts.presence == Presence::BesideGuest
     }),
     (10, "An advance keeps a leader epoch, with members in either poll.", |facts| {
         facts.change == Change::Advance && facts.epoch == Epoch::Kept && facts.presence == Presence::Partly
@@ -80,6 +85,7 @@ fn all_facts() -> Vec<Facts> {
         Advance, Displaced, FirstInNewLog, Other, Overtaken, OvertakenByOne, Return, ReturnAfterOne,
     };
     use Delivery::{All, Nothing, Part, ToOthers, Unknown};
+    use Presence::{BesideGuest, Never, Partly, Stopped, Throughout};
 
     let mut all = Vec::new();
     for change in
@@ -87,7 +93,7 @@ fn all_facts() -> Vec<Facts> {
     {
         for client in [Client::Milepost, Client::Mirror, Client::Other] {
             for source in [Source::Log, Source::ClosePolls, Source::DistantPolls] {
-                for presence in [Presence::Throughout, Presence::Partly, Presence::Stopped, Presence::Never] {
+                for presence in [Throughout, BesideGuest, Partly, Stopped, Never] {
                     for delivery in [Unknown, All, Nothing, Part, ToOthers] {
                         for epoch in [Epoch::Kept, Epoch::Dropped, Epoch::DroppedBesideOurs, Epoch::Absent] {
                             all.push(Facts { change, client, source, presence, delivery, epoch });

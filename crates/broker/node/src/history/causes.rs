@@ -62,6 +62,12 @@ impl Client {
         *self.id != *OWN_CLIENT_ID && *self.id != *PAGE_CLIENT_ID
     }
 
+    /// Whether the client is one of our commands, such as `milepost consume`.
+    #[inline]
+    pub(super) fn is_own_command(&self) -> bool {
+        *self.id == *OWN_CLIENT_ID
+    }
+
     /// The client as events name it. A long principal is shortened.
     pub(super) fn actor(&self) -> Actor {
         Actor {

@@ -151,7 +151,7 @@ impl History {
                 && notes.recent.lost(group, topic_name, index).is_some()
             {
                 notes.returns.note_told(key, group, id);
-            } else if is_only_for_group {
+            } else if is_only_for_group || client.is_own_command() {
                 notes.starts.note_told(client_hash, group, id);
             }
         }
@@ -210,6 +210,14 @@ impl History {
         let client = Client::from_request(key);
         let notes = &mut self.notes;
         let client_hash = notes.deliveries.hash_client(&client);
+        // `milepost consume` fetches right after it has asked for its offsets. The server does not note what
+        // our commands are given, so their starts show no jump.
+        if client.is_own_command() {
+            for Fetched { id, offset, .. } in fetched_partitions(known, key, request) {
+                notes.starts.note_fetch(client_hash, id, offset);
+            }
+            return;
+        }
         // The Fetch of a client with several groups may be for any of them.
         if !notes.deliveries.has_one_group(client_hash) {
             return;

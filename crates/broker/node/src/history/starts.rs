@@ -92,7 +92,7 @@ impl Starts {
         offset: Offset,
     ) -> Option<(Arc<str>, Range<Offset>)> {
         let starts = self.by_partition.get_mut(&partition)?;
-        let start = starts.iter_mut().find(|start| start.client == client && start.is_due)?;
+        let start = starts.iter_mut().rfind(|start| start.client == client && start.is_due)?;
         start.is_due = false;
         self.due_count -= 1;
 

@@ -106,16 +106,24 @@ pub(super) fn read_topic_id(input: &mut Input<'_>) -> Result<Option<TopicId>, Fo
 /// Writes the body of an event. Its group is the name of the entry, and its moves reach to the end of the
 /// body.
 pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
-    // A jump is stored as a start with a flag.
+    // A jump and a stop are stored as starts. A flag marks them, or `began` in a polled stop.
     let is_jump = event.kind == EventKind::Jump;
-    let stored_kind = if is_jump { EventKind::Start } else { event.kind };
+    let is_logged_stop = event.is_stop() && event.record.is_some();
+    let stored_kind = if is_jump || event.is_stop() { EventKind::Start } else { event.kind };
     let principal = event.actor.as_ref().and_then(|actor| actor.principal.as_ref());
 
     put_choice(out, &KINDS, &stored_kind);
     put_choice(out, &MEMBERS, &event.members);
     put_flags(
         out,
-        [event.is_exact, event.is_group_gone, event.actor.is_some(), principal.is_some(), is_jump],
+        [
+            event.is_exact,
+            event.is_group_gone,
+            event.actor.is_some(),
+            principal.is_some(),
+            is_jump,
+            is_logged_stop,
+        ],
     );
     put_signed(out, event.time.0);
     put_optional(out, event.previous.map(|time| event.time.0.wrapping_sub(time.0)));
@@ -152,13 +160,33 @@ fn put_move(out: &mut Vec<u8>, moved: &Move) {
     }
 }
 
-/// Reads what [`encode_event`] has written.
-pub(crate) fn decode_event(entry: Entry<'_>) -> Result<Event, FormatError> {
+/// Reads what [`encode_event`] has written. Returns `None` for an entry that only marks the last poll before
+/// a stopped group returned, as early recorders wrote.
+pub(crate) fn decode_event(entry: Entry<'_>) -> Result<Option<Event>, FormatError> {
+    let mut event = decode_fields(entry)?;
+    let has_stop_mark = event.moves.iter().any(|moved| moved.began.is_some());
+    if event.kind == EventKind::Start && event.is_polled() && has_stop_mark {
+        if event.previous.is_none() {
+            return Ok(None);
+        }
+        event.kind = EventKind::Stop;
+    }
+    Ok(Some(event))
+}
+
+/// Reads an event as it is stored, so that a polled stop is a start.
+pub(super) fn decode_fields(entry: Entry<'_>) -> Result<Event, FormatError> {
     let input = &mut Input(entry.body);
     let stored_kind = read_choice(input, &KINDS)?;
     let members = read_choice(input, &MEMBERS)?;
-    let [is_exact, is_group_gone, has_actor, has_principal, is_jump] = read_flags(input)?;
-    let kind = if is_jump { EventKind::Jump } else { stored_kind };
+    let [is_exact, is_group_gone, has_actor, has_principal, is_jump, is_logged_stop] = read_flags(input)?;
+    let kind = if is_jump {
+        EventKind::Jump
+    } else if is_logged_stop {
+        EventKind::Stop
+    } else {
+        stored_kind
+    };
     let time = Timestamp(input.signed()?);
     let previous = input.optional()?.map(|age_ms| Timestamp(time.0.wrapping_sub(age_ms)));
     let record = read_record(input)?;

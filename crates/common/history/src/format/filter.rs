@@ -75,7 +75,7 @@ fn copy_body(entry: Entry<'_>, filter: &mut dyn Filter, out: &mut Vec<u8>) -> Re
             acknowledgements::encode(&acknowledgement, out);
         }
         Kind::Event => {
-            let mut event = events::decode_event(entry)?;
+            let mut event = events::decode_fields(entry)?;
             let had_moves = !event.moves.is_empty();
             event.moves.retain(|moved| filter.keeps_positions_in(&moved.place.topic));
             // Even without its moves, the event would tell of a change in topics that the client may not see.

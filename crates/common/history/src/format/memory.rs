@@ -119,7 +119,7 @@ impl Memory {
 
 fn take_entry(entries: &mut GroupEntries, entry: Entry<'_>) -> Result<(), FormatError> {
     match entry.kind {
-        Kind::Event => entries.events.push(events::decode_event(entry)?),
+        Kind::Event => entries.events.extend(events::decode_event(entry)?),
         Kind::Note => entries.subscriptions.extend(subscriptions::decode(entry)?),
         _ => {}
     }
@@ -164,7 +164,7 @@ fn decode_poll(note: Entry<'_>) -> Result<GroupPoll, FormatError> {
         member_keys.insert(u32::from_be_bytes(input.array()?));
     }
 
-    let Event { time, members, moves, .. } = events::decode_event(Entry { body: input.0, ..note })?;
+    let Event { time, members, moves, .. } = events::decode_fields(Entry { body: input.0, ..note })?;
     let mut poll = GroupPoll { member_keys, ..GroupPoll::new(note.name, time, members, []) };
     for Move { place, before, after, .. } in moves {
         poll.log_starts.extend(after.map(|log_start| (place.clone(), log_start.offset)));

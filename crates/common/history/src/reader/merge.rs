@@ -96,6 +96,7 @@ impl History {
         self.heartbeats.fine.append(&mut other.heartbeats.fine);
         self.heartbeats.coarse.append(&mut other.heartbeats.coarse);
         self.sources.append(&mut other.sources);
+        self.long_stops.absorb(other.long_stops);
 
         for (group, partitions) in other.positions {
             let own = self.positions.entry(group).or_default();

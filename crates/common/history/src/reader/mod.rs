@@ -7,11 +7,13 @@
 mod events;
 mod evidence;
 mod gaps;
+mod long_stops;
 mod merge;
 mod operations;
 mod past;
 mod precedence;
 mod rebalances;
+mod recreated;
 mod removed;
 mod split;
 mod stops;
@@ -158,6 +160,7 @@ pub struct History {
     positions: BTreeMap<Arc<str>, BTreeMap<Place, Vec<Point>>>,
     logs: BTreeMap<Place, Vec<LogPoint>>,
     stops: BTreeMap<Arc<str>, Vec<Event>>,
+    long_stops: long_stops::LongStops,
     memberships: subscriptions::Memberships,
     /// The last sample in which each group had members.
     seen_running: BTreeMap<Arc<str>, Timestamp>,
@@ -214,7 +217,11 @@ impl Reader {
         match entry.kind {
             Kind::Cursor => self.take_cursor(chunk.tier, &Cursor::decode(entry.body)?),
             Kind::Gap | Kind::GroupGap => self.take_gap(format::events::decode_gap(entry)?),
-            Kind::Event => self.take_event(format::events::decode_event(entry)?),
+            Kind::Event => match format::events::decode_event(entry)? {
+                Some(stop) if stop.is_stop() && stop.record.is_some() => self.history.long_stops.add(stop),
+                Some(event) => self.take_event(event),
+                None => {}
+            },
             Kind::GroupSample => self.take_group_sample(chunk, entry)?,
             Kind::LogSample => self.take_log_sample(chunk, entry)?,
             Kind::Note => {
@@ -393,7 +400,6 @@ impl Reader {
         let mut history = self.history;
         history.rebalances = self.rebalances.join();
         let mut events = events::sorted_without_copies(self.events.into());
-        events.retain(|event| !event.is_end_of_stop());
         gaps::doubt_first_commits(&mut events, &history.gaps);
         history.memberships = subscriptions::Memberships::new(self.subscriptions, &events);
 
@@ -402,8 +408,7 @@ impl Reader {
             history.add_points_of(event);
         }
         for stop in events.extract_if(.., |event| event.is_stop()) {
-            let stops = history.stops.entry(Arc::clone(&stop.group)).or_default();
-            stops.push(Event { kind: EventKind::Jump, ..stop });
+            history.stops.entry(Arc::clone(&stop.group)).or_default().push(stop);
         }
         history.events = events::join(events);
 

@@ -77,7 +77,7 @@ fn split_event(
     queues: &mut Queues,
 ) -> Option<Event> {
     let is_stop = event.is_stop();
-    let is_around_stop = is_stop || (event.kind == EventKind::Jump && event.is_polled());
+    let is_around_stop = event.is_around_stop();
     // A recorder stores no advance of members or of steady commits, so such a part is no step either.
     let is_by_consumer =
         event.kind == EventKind::Rewind || (event.members == Members::Active && !is_around_stop);
@@ -115,7 +115,7 @@ fn split_event(
     }
     first_parts.retain(|part| !is_reading(part));
 
-    let kind = if is_around_stop { EventKind::Start } else { EventKind::Reset };
+    let kind = if is_around_stop { EventKind::Stop } else { EventKind::Reset };
     let time = times.iter().min()?.plus_ms(-1);
     let earlier = Event { kind, time, is_group_gone: false, moves: first_parts, ..event.clone() };
     event.moves = last_parts;
@@ -124,7 +124,7 @@ fn split_event(
     }
     // Without a dropped leader epoch, the rest of a jump is an ordinary stop.
     if is_around_stop && !event.moves.iter().any(Move::drops_epoch) {
-        event.kind = EventKind::Start;
+        event.kind = EventKind::Stop;
     }
     // The group has had the offsets at which the last parts begin only since the operations.
     if event.previous.is_some() {

@@ -3,25 +3,11 @@
 use milepost_model::Timestamp;
 
 use super::History;
-use crate::event::{Event, EventKind};
+use crate::event::Event;
 use crate::position::Members;
 
 /// A poll of all groups ends within this time.
 const POLL_MS_MAX: i64 = 10_000;
-
-impl Event {
-    /// Whether a recorder has written this as a stop.
-    pub(crate) fn is_stop(&self) -> bool {
-        self.kind == EventKind::Start
-            && self.is_polled()
-            && self.moves.iter().any(|moved| moved.began.is_some())
-    }
-
-    /// Whether the event only marks the last poll before a stopped group returned, as some stored ones do.
-    pub(super) fn is_end_of_stop(&self) -> bool {
-        self.is_stop() && self.previous.is_none()
-    }
-}
 
 impl History {
     /// The stops and restarts of a group, the oldest first. [`Event::members`] says whether it ran

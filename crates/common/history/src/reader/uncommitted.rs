@@ -76,6 +76,10 @@ impl<'a> Cause<'a> {
                 own_topics.insert(&*moved.place.topic, before.topic_id);
             }
         }
+        // The group has returned to the new topic, so the partitions without an offset belong to that one.
+        for (topic, id) in event.recreated_topics() {
+            own_topics.insert(topic, Some(id));
+        }
         let resumed = event.moves.iter().filter_map(|moved| Some(moved.resumed.as_ref()?.time)).min();
         let subscribed = subscribed_at(event, resumed, subscriptions);
         // The plan of our own reset has named the partitions that it leaves without an offset.
@@ -91,7 +95,7 @@ impl<'a> Cause<'a> {
 
     /// Whether the event, or the poll that has found it, has the partition's first commit.
     fn has_set(&self, first: &Event) -> bool {
-        let is_same_poll = self.event.kind == EventKind::Jump
+        let is_same_poll = self.event.is_around_stop()
             && first.kind == EventKind::Start
             && first.is_polled()
             && first.time == self.event.time;
@@ -173,7 +177,7 @@ fn is_cause(event: &Event) -> bool {
         // Our other commands give first offsets in order to restore a group, or to start it.
         EventKind::Reset if event.is_ours() => event.moves.iter().any(Move::is_forward),
         EventKind::Reset => !event.is_renewal(),
-        EventKind::Jump => event.is_polled(),
+        EventKind::Jump | EventKind::Stop => event.is_polled(),
         _ => false,
     }
 }

@@ -360,12 +360,15 @@ impl Applier<'_> {
         {
             add_cause(&mut event, cause);
         }
+        // Our commands share a client id, so only a commit as a member belongs to their fetches.
+        let is_own_change = event.has_own_client();
         // For a first commit, the driver may have seen the consumer's first fetch, which shows exactly where
         // it began.
         for first in event.moves.iter_mut().filter(|moved| moved.before.is_none() && moved.after.is_some()) {
             if let Some(record) = event.record
                 && first.delivery == Delivery::Unknown
                 && !first.is_new_log
+                && !is_own_change
             {
                 first.began = self.context.first_fetch(&group.name, &first.place, record);
             }

@@ -238,6 +238,7 @@ impl Applier<'_> {
         let group = self.groups.at(group_index);
         let series = &mut group.series;
 
+        let members_before = series.membership.members();
         let classic_before = series.membership.classic;
         let was_consumer_group = series.membership.is_consumer_group;
         let consumers_before = series.membership.consumers.len();
@@ -269,6 +270,9 @@ impl Applier<'_> {
                     chain.length = 0;
                 }
             }
+        }
+        if self.settings.writes_long_stops {
+            group.note_stop_or_return(members_before, at);
         }
         self.groups.note_if_gone(group_index);
     }
@@ -339,8 +343,10 @@ impl Applier<'_> {
         };
 
         // Compare the commit with the position before.
+        let return_record = self.groups.at(group_index).return_record();
         let series = &mut self.groups.at(group_index).series;
         let list = &mut series.lists[list_index];
+        let follows_long_stop = list.slots.written(slot) < return_record;
         let before = if is_new { None } else { Some(list.position(slot)) };
         let offset_before = list.slots.offset(slot);
         let has_moved = is_new || offset_before != commit.offset;
@@ -389,6 +395,9 @@ impl Applier<'_> {
         // them.
         if moved.is_backward() {
             self.logs.has_new_starts = true;
+        }
+        if follows_long_stop {
+            self.write_long_stop(group_index, &moved);
         }
         self.add_evidence(group_index, at, commit, &mut moved);
         self.run.push(Change { moved, was_overtaken });

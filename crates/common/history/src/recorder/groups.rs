@@ -12,6 +12,7 @@ use hashbrown::HashTable;
 use milepost_model::{KeyedHash, Offset, PartitionIndex, Timestamp};
 
 use super::Settings;
+use super::long_stops::Stops;
 use super::quotas::Quotas;
 use super::rosters::Rosters;
 use super::subscriptions::Subscriptions;
@@ -50,6 +51,8 @@ pub(super) struct Group {
     pub(super) is_after_tool: bool,
     /// When the current streak of commits from outside began.
     pub(super) streak_since: OptionalTime,
+    /// Only a recorder with [`Settings::writes_long_stops`] has this.
+    pub(super) stops: Option<Box<Stops>>,
     pub(super) quotas: Quotas,
 }
 
@@ -65,6 +68,7 @@ crate::save_fields!(Group {
     since,
     is_after_tool,
     streak_since,
+    stops,
     quotas
 });
 
@@ -167,6 +171,7 @@ impl Groups {
             streak_since: OptionalTime::NONE,
             since: OptionalTime::NONE,
             is_after_tool: false,
+            stops: None,
             quotas: Quotas::default(),
         });
         let hash = self.hash.hash_one(name.as_bytes());

@@ -25,6 +25,7 @@ mod classify;
 mod commits;
 mod groups;
 mod logs;
+mod long_stops;
 mod lost;
 mod outbox;
 mod polling;
@@ -89,6 +90,9 @@ pub struct Settings {
     /// Whether the events of each group have a quota. A recorder that stores nothing can do without, and then
     /// finds the events that the quota of another recorder has dropped.
     pub has_quotas: bool,
+    /// Whether to write the first commits after long stops. That is for a driver that reads past commits, and
+    /// stores no chunks.
+    pub writes_long_stops: bool,
     /// The log of samples that gets the rebalances; `None` records none. A stored history has them in the
     /// coarse log, where they cannot push events out.
     pub rebalance_tier: Option<Tier>,
@@ -116,6 +120,7 @@ impl Settings {
             writes_heartbeats: false,
             is_polling: false,
             has_quotas: true,
+            writes_long_stops: false,
             rebalance_tier: None,
             only_groups: None,
             seed,

@@ -267,7 +267,7 @@ impl Outbox {
             let opened = Opened::new(&chunk.bytes, None).expect("it was just sealed");
             let decoded = opened.for_each(|entry| {
                 if entry.kind == Kind::Event {
-                    events.push(events::decode_event(entry)?);
+                    events.extend(events::decode_event(entry)?);
                 }
                 Ok(())
             });

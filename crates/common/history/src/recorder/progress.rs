@@ -29,6 +29,7 @@ impl Applier<'_> {
 
         self.continue_run(RunKey::commits(group_index), at);
         let group = self.groups.at(group_index);
+        let return_record = group.return_record();
         let series = &mut group.series;
         let Ok(list_index) = series.find_bytes(topic) else { return false };
         let list = &mut series.lists[list_index];
@@ -38,6 +39,7 @@ impl Applier<'_> {
         let is_progress = matches!(self.run.committer, Committer::Member | Committer::SelfAssigned)
             && (Offset::ZERO..=commit.offset).contains(&before)
             && !list.slots.is_overtaken(slot)
+            && return_record <= list.slots.written(slot)
             && commit.expire_timestamp.is_none()
             && list.slots.has_detail(slot, commit.leader_epoch, commit.metadata)
             && (commit.topic_id.is_none() || commit.topic_id == list.topic_id);

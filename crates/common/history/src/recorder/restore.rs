@@ -180,7 +180,7 @@ impl Restore {
     ) -> Result<(), FormatError> {
         match (entry.kind, chunk.tier.rate()) {
             (Kind::Event, _) => {
-                let event = events::decode_event(entry)?;
+                let Some(event) = events::decode_event(entry)? else { return Ok(()) };
                 tell(Stored::Event(&event));
                 self.take_event(event, chunk.written);
             }

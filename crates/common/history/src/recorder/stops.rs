@@ -4,8 +4,6 @@
 //! advance between them is the consumers' own, and nothing is stored. If neither poll has members, the
 //! advance is a reset like any other commit from outside. In between lies the *stop*: an advance with members
 //! in one poll, or with different members in the two. If it drops a leader epoch, it is a jump.
-//!
-//! A stop is stored as a start with earlier positions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,7 +82,7 @@ impl Recorder {
         let is_running = poll.members == Members::Active;
         let members = if is_running { Members::Active } else { Members::Empty };
         let moves = self.moves_within_logs(poll);
-        let mut stop = Event::new(poll.group, EventKind::Start, poll.time, members, moves);
+        let mut stop = Event::new(poll.group, EventKind::Stop, poll.time, members, moves);
         stop.previous = Some(previous);
 
         let shows_tool = |moved: &Move| moved.is_forward() && moved.drops_epoch();
@@ -120,7 +118,7 @@ impl Recorder {
             let is_within =
                 before.offset == after.offset || (log_start..after.offset).contains(&before.offset);
             if is_within && !before.is_of_other_topic(after) {
-                // Readers tell a stop from a start by `began`.
+                // In the stored form, only `began` tells a stop from a start.
                 let began = Some(after.offset);
                 moves.push(Move { began, ..Move::new(place, Some(before), Some(after.clone())) });
             }

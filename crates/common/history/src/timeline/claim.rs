@@ -32,7 +32,7 @@ pub enum Change {
     Overtaken,
     /// A usable offset was removed, lowered, or set outside its partition.
     Displaced,
-    /// The first commit after an unusable offset is higher.
+    /// The first commit after an unusable offset is higher, or is in a recreated topic.
     Return,
     /// The same, after retention has passed the offset by one.
     ReturnAfterOne,
@@ -71,6 +71,8 @@ pub enum Source {
 pub enum Presence {
     /// The log shows members, or both polls show the same member. Kafka then refuses the commits of tools.
     Throughout,
+    /// The log shows members and the guest of a live move. It does not tell which of them has committed.
+    BesideGuest,
     /// At least one of the polls shows members, but none of them has stayed.
     Partly,
     /// The group had members earlier, and had none in the log or in either poll.
@@ -140,7 +142,7 @@ pub fn claim(facts: Facts) -> Claim {
     use Delivery::{All, Nothing, Part, ToOthers};
     use Epoch::{Absent, Dropped, Kept};
     use PlainUndo::{IfOnlyStep, No, WithCause, Yes};
-    use Presence::{Partly, Stopped, Throughout};
+    use Presence::{BesideGuest, Partly, Stopped, Throughout};
     use Source::{ClosePolls, Log};
     use Verdict::{Acknowledged, MayHaveSkipped, NonePassed, NotChecked, Read, Skipped};
 
@@ -163,6 +165,7 @@ pub fn claim(facts: Facts) -> Claim {
         Facts { change: Advance, presence: Stopped, source: Log | ClosePolls, .. } => {
             (9, MayHaveSkipped, Yes)
         }
+        Facts { change: Advance, presence: BesideGuest, .. } => (9, MayHaveSkipped, Yes),
         Facts { change: Advance, epoch: Kept, presence: Partly, .. } => (10, Read, No),
         _ => (11, NotChecked, IfOnlyStep),
     };

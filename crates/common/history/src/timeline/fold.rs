@@ -258,6 +258,12 @@ impl<'a> Fold<'a> {
         }
 
         let delivery = self.delivery_of_return(step, resumed, change);
+        // After a recreation, as after a deletion, `auto.offset.reset` decides where the group begins. Kafka
+        // Streams recreates its repartition topics at each reset, and always reads them from the start.
+        let is_recreated = change == Change::FirstInNewLog
+            && step.from.is_some()
+            && !is_repartition_topic(&step.event.group, &step.moved.place.topic);
+        let change = if is_recreated { Change::Return } else { change };
         let claim = claim(step.return_facts(change, delivery, resumed.is_ours));
         step.return_claim = Some(claim);
 

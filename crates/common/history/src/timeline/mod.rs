@@ -30,7 +30,7 @@ use milepost_model::{Offset, Timestamp};
 
 use crate::event::{Event, Move};
 use crate::position::{Members, Place};
-use crate::reader::History;
+use crate::reader::{History, PARTS_WITHIN_MS};
 use crate::tier::DAY_MS;
 use fold::Fold;
 
@@ -139,14 +139,25 @@ fn build<'a>(
         }
     }
 
+    let own_changes: Vec<_> = all
+        .iter()
+        .filter_map(|(event, _)| Some(event.operation?.min(event.time)..=event.time.plus_ms(PARTS_WITHIN_MS)))
+        .collect();
+
     let mut timelines = Timelines::new();
     let mut had_members = false;
     for (event, is_stop) in all {
         had_members |= event.members != Members::Never && !event.is_from_operation();
+        // Our server names the client, and an operation has the offsets of its guest. Either way, the other
+        // commits of a live move are the last work of members.
+        let is_beside_guest = event.is_in_live_move()
+            && event.record.is_some()
+            && event.actor.is_none()
+            && !own_changes.iter().any(|period| period.contains(&event.time));
         for moved in &event.moves {
             let is_in_old_log = recreated_at.get(&moved.place).is_some_and(|time| event.time < *time);
             let log_end = if is_in_old_log { None } else { history.log_ends.get(&moved.place).copied() };
-            let mut step = Step { is_stop, had_members, log_end, ..Step::new(event, moved) };
+            let mut step = Step { is_stop, had_members, is_beside_guest, log_end, ..Step::new(event, moved) };
             // A stop also has the partitions that have not moved, or were only renewed.
             if is_stop && step.from == step.to {
                 if let Some(timeline) = timelines.get_mut(&moved.place) {

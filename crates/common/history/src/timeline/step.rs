@@ -37,6 +37,8 @@ pub struct Step<'a> {
     pub is_stop: bool,
     /// Whether any event so far shows members. Kafka forgets them when a group is deleted or expires.
     pub(super) had_members: bool,
+    /// Whether the guest of a live move may have made the commit, for a command of which nothing is known.
+    pub(super) is_beside_guest: bool,
     pub(super) log_end: Option<Offset>,
 }
 
@@ -67,6 +69,7 @@ impl<'a> Step<'a> {
             return_claim: None,
             is_stop: false,
             had_members: false,
+            is_beside_guest: false,
             log_end: None,
         }
     }
@@ -100,7 +103,8 @@ impl<'a> Step<'a> {
     #[must_use]
     pub fn leaves_invalid_offset(&self) -> bool {
         let Some(before) = &self.moved.before else { return false };
-        before.offset < Offset::ZERO || (self.is_outside(before.offset) && before.topic_id.is_some())
+        let is_in_present_log = before.topic_id.is_some() && !self.enters_new_log();
+        before.offset < Offset::ZERO || (self.is_outside(before.offset) && is_in_present_log)
     }
 
     /// Whether an offset may have expired in a log that has never had a record.
@@ -176,8 +180,9 @@ impl<'a> Step<'a> {
     fn presence(&self) -> Presence {
         let event = self.event;
         // A recorder writes a stop or a jump only if one of the two polls has members.
-        let is_around_stop = event.kind == EventKind::Jump && event.is_polled();
+        let is_around_stop = event.is_around_stop();
         match event.members {
+            Members::Active if self.is_beside_guest => Presence::BesideGuest,
             Members::Active if event.is_exact => Presence::Throughout,
             Members::Active => Presence::Partly,
             Members::Empty if is_around_stop => Presence::Partly,

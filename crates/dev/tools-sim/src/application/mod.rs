@@ -197,6 +197,7 @@ impl Application {
         let stays_ms = std::mem::take(&mut topic.ledger.stays_ms);
         *topic = Topic::create(&self.broker, topic.name().to_owned(), &self.shape, rng.fork());
         topic.ledger.stays_ms = stays_ms;
+        topic.ledger.is_recreated = true;
     }
 
     pub(crate) fn has_membership(&self) -> bool {

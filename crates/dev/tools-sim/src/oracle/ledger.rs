@@ -103,6 +103,8 @@ pub(crate) struct Ledger {
     pub(crate) topic: String,
     pub(crate) is_compacted: bool,
     pub(crate) has_short_retention: bool,
+    /// Whether the group has read an earlier topic of this name.
+    pub(crate) is_recreated: bool,
     /// In the order of their arrival.
     pub(crate) records: Vec<Record>,
     pub(crate) fallbacks: Vec<Fallback>,

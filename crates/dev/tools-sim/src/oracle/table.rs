@@ -50,11 +50,20 @@ pub(crate) enum Undo {
 enum Members {
     /// The log has members, or both polls have the same one.
     Lasting,
+    /// The log has members and the guest of a live move.
+    BesideGuest,
     InEitherPoll,
     StoppedInLog,
     StoppedInClosePolls,
     /// The group never had any, or distant polls show none.
     Unseen,
+}
+
+impl Members {
+    /// Whether an advance has row 9.
+    fn may_be_tool(self) -> bool {
+        matches!(self, Self::BesideGuest | Self::StoppedInLog | Self::StoppedInClosePolls)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -312,7 +321,7 @@ impl View<'_> {
         let mut earlier = self.changes.iter().filter(|change| change.begin_ms <= commit.time_ms);
         let has_cause = self.has_had_members()
             && earlier.any(|change| is_removal(change) || change.subject.contains("reset"));
-        if has_cause {
+        if has_cause || ledger.is_recreated {
             rows.push(Some(6));
             // Our server may have seen where the consumer has begun.
             if self.setup.cluster == ClusterKind::Milepost {
@@ -382,7 +391,7 @@ impl View<'_> {
                 7
             } else if drops_epoch && !self.is_ours(before) {
                 8
-            } else if matches!(members, Members::StoppedInLog | Members::StoppedInClosePolls) {
+            } else if members.may_be_tool() {
                 9
             } else if keeps_epoch && members == Members::InEitherPoll {
                 10
@@ -391,9 +400,8 @@ impl View<'_> {
             };
             steps.push(Step { row: Some(row), passed: passed.clone(), members });
             if row == 8 && self.may_be_renewed(before.time_ms..after.time_ms) {
-                let is_stopped = matches!(members, Members::StoppedInLog | Members::StoppedInClosePolls);
                 steps.push(Step {
-                    row: Some(if is_stopped { 9 } else { 11 }),
+                    row: Some(if members.may_be_tool() { 9 } else { 11 }),
                     passed: passed.clone(),
                     members,
                 });
@@ -483,7 +491,10 @@ impl View<'_> {
         let all: &[Members] = if !had_members {
             &[Members::Unseen]
         } else if self.may_be_paused(&(commit.time_ms..commit.time_ms)) {
-            &[Members::Lasting, Members::StoppedInLog]
+            match commit.author {
+                Author::Milepost(_) => &[Members::BesideGuest, Members::StoppedInLog],
+                _ => &[Members::Lasting, Members::BesideGuest, Members::StoppedInLog],
+            }
         } else if commit.author == Author::Consumer {
             &[Members::Lasting]
         } else {

@@ -197,6 +197,7 @@ impl Tail {
         settings.only_groups.clone_from(&question.groups);
         // The log fills in what the quota of a recorded history has dropped.
         settings.has_quotas = question.groups.is_none();
+        settings.writes_long_stops = true;
         if question.is_single_group() && question.tiers.contains(&Tier::Fine) {
             settings.sample_interval_ms = 0;
             settings.rebalance_tier = Some(Tier::Fine);

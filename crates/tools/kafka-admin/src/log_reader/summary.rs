@@ -96,6 +96,7 @@ fn recorder_settings(seed: u128) -> Settings {
     Settings {
         sample_interval_ms: u64::MAX,
         memory_bytes_max: POSITIONS_BYTES_MAX,
+        writes_long_stops: true,
         ..Settings::new("", seed)
     }
 }

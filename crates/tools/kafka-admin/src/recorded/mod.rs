@@ -6,6 +6,7 @@
 //! for each partition that it changed. A *place* is the history's name for a partition.
 
 pub mod choice;
+pub mod long_stops;
 pub mod past;
 pub mod progress;
 pub mod removed;

@@ -87,9 +87,11 @@ fn harmless_reading(skip: &Skip<'_>) -> &'static str {
         "the other client that got them reads for this group"
     } else if resumed.is_some() {
         "a consumer read from the start of the log before its first commit"
+    } else if skip.event.is_in_live_move() && skip.event.record.is_some() {
+        "a member has committed its last work while `--live` paused the group"
     } else if skip.event.members == Members::Active {
         "a member has read them between two polls"
-    } else if skip.event.kind == EventKind::Jump {
+    } else if matches!(skip.event.kind, EventKind::Jump | EventKind::Stop) {
         "another machine has renewed the offsets just after a consumer's last commit"
     } else if skip.event.members == Members::Empty {
         "a consumer committed just after losing its membership, or a job or mirror commits without joining"

@@ -440,7 +440,7 @@ fn only_an_advance_around_a_stop_that_keeps_an_epoch_is_shown_as_reading() {
     for (leader_epoch, expected) in [(Some(milepost_model::LeaderEpoch(0)), 70), (None, 0)] {
         let at = |offset| Some(Position { leader_epoch, ..Position::at(Offset(offset)) });
         let moves = vec![Move { began: Some(Offset(100)), ..Move::new(place(), at(30), at(100)) }];
-        let stop = Event { kind: EventKind::Start, moves, ..polled(10, 20, 30, 100) };
+        let stop = Event { kind: EventKind::Stop, moves, ..polled(10, 20, 30, 100) };
         assert_eq!(consumed(&history([polled(1, 10, 50, 30), stop])), expected);
     }
 }
@@ -579,7 +579,7 @@ fn own(second: i64, before: i64, after: i64) -> Event {
 #[test]
 fn the_undo_of_a_rewind_over_short_runs_or_a_restart_warns() {
     let runs = vec![polled(1, 10, 10, 50), polled(10, 20, 50, 100)];
-    let mut restart = Event { kind: EventKind::Start, members: Members::Active, ..polled(1, 10, 10, 100) };
+    let mut restart = Event { kind: EventKind::Stop, members: Members::Active, ..polled(1, 10, 10, 100) };
     restart.moves[0].began = Some(Offset(100));
     let undone_before = [runs.clone(), vec![own(30, 100, 20), own(40, 20, 100)]].concat();
     for mut events in [runs, vec![restart], undone_before] {

@@ -17,6 +17,7 @@ use crate::same_topic;
 /// # Errors
 /// If the cluster does not answer.
 pub fn add_to(cluster: &mut Cluster, history: &mut History) -> Result<(), ClientError> {
+    history.add_recreated_partitions();
     let topics = history.topics_of_causes();
     if topics.is_empty() {
         return Ok(());
@@ -91,7 +92,7 @@ fn with_records(
 }
 
 /// Returns the time of the first record in each log, as far as the brokers tell it.
-fn first_times(
+pub(super) fn first_times(
     cluster: &mut Cluster,
     places: BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, Timestamp>, ClientError> {

@@ -21,9 +21,11 @@ const RANGES_MAX: usize = 3;
 #[must_use]
 pub fn headline(event: &Event) -> String {
     let by = event.actor.as_ref().map(|actor| format!(" by {}", who(actor))).unwrap_or_default();
-    let what = if event.is_in_live_move() {
+    let what = if is_recreation(event) {
+        "recreation of a topic"
+    } else if event.is_in_live_move() {
         "commit in a live move"
-    } else if event.kind == EventKind::Jump && event.is_polled() {
+    } else if event.is_around_stop() {
         "advance around a stop"
     } else if event.kind == EventKind::Reset
         && event.is_between_looks
@@ -36,6 +38,15 @@ pub fn headline(event: &Event) -> String {
         noun(event.kind)
     };
     format!("the {what} {} at {}{by}", event.id(), write_time(event.time))
+}
+
+/// Whether all removed offsets belong to topics that were created again, and no client is known to have
+/// deleted them.
+fn is_recreation(event: &Event) -> bool {
+    let topics = event.recreated_topics();
+    let mut removed = event.moves.iter().filter(|moved| !moved.is_assumed);
+    let is_by_client = event.is_ours() || event.actor.is_some();
+    !topics.is_empty() && !is_by_client && removed.all(|moved| topics.contains_key(&*moved.place.topic))
 }
 
 /// Returns the noun for this kind of event in a sentence.
@@ -75,6 +86,9 @@ pub fn what(event: &Event) -> String {
     };
 
     let mut parts = vec![change];
+    if is_recreation(event) {
+        parts.push("the topic was recreated".to_owned());
+    }
     if event.is_group_gone {
         parts.push("no offset was left".to_owned());
     }

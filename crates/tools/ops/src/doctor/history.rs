@@ -154,8 +154,9 @@ pub(super) fn note_skips(
 
 /// Returns the ids of the jumps that also have a topic without a skip, which a fix must leave alone.
 fn jumps_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
+    let is_jump = |kind| matches!(kind, EventKind::Jump | EventKind::Stop);
     let mut topics_without_skip: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
-    for Skip { event, place, .. } in skips.iter().filter(|skip| skip.event.kind == EventKind::Jump) {
+    for Skip { event, place, .. } in skips.iter().filter(|skip| is_jump(skip.event.kind)) {
         let all_topics = || event.moves.iter().map(|moved| &*moved.place.topic).collect();
         topics_without_skip.entry(event.id().to_string()).or_insert_with(all_topics).remove(&*place.topic);
     }

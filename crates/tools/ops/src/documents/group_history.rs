@@ -272,7 +272,7 @@ impl From<EventKind> for Kind {
             EventKind::Removal => Self::Removal,
             EventKind::TopicDeletion => Self::TopicDeletion,
             EventKind::Overtaken => Self::Overtaken,
-            EventKind::Jump => Self::Jump,
+            EventKind::Jump | EventKind::Stop => Self::Jump,
         }
     }
 }

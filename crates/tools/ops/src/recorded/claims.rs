@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use milepost_client::Cluster;
 use milepost_history::{Evidence, Query, Skip, Timelines, merge};
 use milepost_kafka_admin::log_reader::LedgerRead;
+use milepost_kafka_admin::recorded::long_stops;
 use milepost_kafka_admin::{GroupFacts, gather};
 use milepost_model::Timestamp;
 
@@ -60,6 +61,7 @@ impl Found {
         // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
         history.acknowledgements = std::mem::take(&mut self.history.acknowledgements);
         self.history = history;
+        long_stops::add_losses(cluster, &mut self.history)?;
         losses::add_log_ends(cluster, &mut self.history)
     }
 

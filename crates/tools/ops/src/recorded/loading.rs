@@ -12,7 +12,7 @@ use milepost_kafka_admin::history::load::{self, Extent, INTERVAL_MS_MAX};
 use milepost_kafka_admin::history::offsets_log::{self, TOPIC};
 use milepost_kafka_admin::history::tail::{TailRead, TailRequest};
 use milepost_kafka_admin::log_reader::Summarize;
-use milepost_kafka_admin::recorded::words;
+use milepost_kafka_admin::recorded::{long_stops, words};
 use milepost_kafka_admin::time::write_time;
 use milepost_model::Timestamp;
 
@@ -54,6 +54,7 @@ pub(super) struct Loading<'a> {
 pub fn load(session: &Session, cluster: &mut Cluster, wanted: &Wanted) -> Result<Found, Error> {
     let mut found = load_recorded(session, cluster, wanted)?;
     losses::extend(cluster, &mut found.history)?;
+    long_stops::add_losses(cluster, &mut found.history)?;
     losses::add_log_ends(cluster, &mut found.history)?;
     Ok(found)
 }

@@ -41,12 +41,16 @@ pub(super) fn extend(cluster: &mut Cluster, history: &mut History) -> Result<(),
 }
 
 /// Adds the ends of the logs in which a commit may be outside its partition: the target of a reset or a
-/// jump, or the offset from which a group has gone back. A removed offset of 0 may belong to an empty log.
+/// jump, the first commit in a recreated topic, or the offset from which a group has gone back. A removed
+/// offset of 0 may belong to an empty log.
 pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Result<(), Error> {
     let needs_end = |kind: EventKind, moved: &Move| {
         let is_removed_at_zero =
             kind.is_removal() && moved.before.as_ref().is_some_and(|old| old.offset.0 == 0);
-        matches!(kind, EventKind::Reset | EventKind::Jump) || moved.is_backward() || is_removed_at_zero
+        let positions = moved.before.as_ref().zip(moved.next_position());
+        let is_recreated = positions.is_some_and(|(old, new)| old.is_of_other_topic(new));
+        let may_leave_log = matches!(kind, EventKind::Reset | EventKind::Jump) || is_recreated;
+        may_leave_log || moved.is_backward() || is_removed_at_zero
     };
     let moves = history.events.iter().filter(|event| !event.is_renewal());
     let moves = moves.flat_map(|event| event.moves.iter().filter(|moved| needs_end(event.kind, moved)));

@@ -303,8 +303,9 @@ pub(crate) fn losses(session: &Session, address: &Address) -> Result<Losses, Err
     for notice in newest_notices.into_values() {
         found.push(RecordedLoss { recorded_rule: notice.rule.to_owned(), recreation: None, finding: notice });
     }
-    let is_removal =
-        |note: &&Note| matches!(note.what, What::Change { kind: Change::Removal | Change::Rewind, .. });
+    let is_removal = |note: &&Note| {
+        matches!(note.what, What::Change { kind: Change::Removal | Change::Recreation | Change::Rewind, .. })
+    };
     let removals = open_notes.into_iter().filter(is_removal).cloned().collect();
     Ok(Losses { found, removals, is_damaged: past.is_some_and(|past| !past.damage().is_empty()) })
 }
@@ -325,7 +326,7 @@ fn unhandled_notes<'a>(notes: &'a [Note], moves: &[OwnMove]) -> Vec<&'a Note> {
 /// time since the poll before.
 fn earliest_cause_ms(note: &Note) -> i64 {
     match note.what {
-        What::Change { previous_ms, .. } if note.is_recreation() => previous_ms - MOVE_MS,
+        What::Change { kind: Change::Recreation, previous_ms, .. } => previous_ms - MOVE_MS,
         What::Change { previous_ms, .. } => previous_ms,
         // A loss that only the count of deliveries shows has the time of the poll before.
         What::Loss(ref loss) if loss.rule == RECORDED_LOSS.id => note.time_ms - MOVE_MS,
@@ -465,7 +466,10 @@ pub(crate) fn to_undo(
 /// Returns a recorded rewind or removal as a candidate for an undo. With an `id`, only the event with that id
 /// is one.
 fn undoable_note(note: &Note, address: &Address, moves: &[OwnMove], id: Option<&str>) -> Option<Undoable> {
-    let What::Change { kind: Change::Rewind | Change::Removal, before, .. } = &note.what else { return None };
+    let What::Change { kind: Change::Rewind | Change::Removal | Change::Recreation, before, .. } = &note.what
+    else {
+        return None;
+    };
     let is_candidate = if let Some(id) = id {
         id == note.id()
     } else {

@@ -73,33 +73,26 @@ pub struct Loss {
 pub enum Change {
     /// A position moved back.
     Rewind,
-    /// A position is gone, because it was deleted or has expired. See also [`Note::is_recreation`].
+    /// A position is gone, because it was deleted or has expired.
     Removal,
+    /// A reader was created again. That is stored as a removal that has the new places.
+    #[serde(rename(serialize = "removal"), skip_deserializing)]
+    Recreation,
     /// The data was replaced.
     Replacement,
 }
 
 impl Note {
-    /// Whether the note says that a reader was created again. A recreation is stored as a removal that has
-    /// the new places.
-    #[must_use]
-    pub fn is_recreation(&self) -> bool {
-        let What::Change { kind: Change::Removal, differences, .. } = &self.what else { return false };
-        differences.iter().any(|difference| difference.new.place().is_some())
-    }
-
     /// The name of the note's kind in tables and JSON.
     #[must_use]
     pub fn kind(&self) -> &'static str {
-        if self.is_recreation() {
-            return "recreation";
-        }
         match self.what {
             What::Sample(_) => "progress",
             What::Heartbeat => "heartbeat",
             What::Gap(_) => "gap",
             What::Change { kind: Change::Rewind, .. } => "rewind",
             What::Change { kind: Change::Removal, .. } => "removal",
+            What::Change { kind: Change::Recreation, .. } => "recreation",
             What::Change { kind: Change::Replacement, .. } => "replacement",
             What::Loss(_) => "loss",
         }
@@ -156,6 +149,17 @@ pub fn seal<'a>(
     Ok(seal_notes(tier, written, server, encoded))
 }
 
+fn decode(json: &[u8]) -> Result<Note, FormatError> {
+    let mut note: Note =
+        serde_json::from_slice(json).map_err(|_| FormatError::Damaged("a note cannot be decoded"))?;
+    if let What::Change { kind: kind @ Change::Removal, differences, .. } = &mut note.what
+        && differences.iter().any(|difference| difference.new.place().is_some())
+    {
+        *kind = Change::Recreation;
+    }
+    Ok(note)
+}
+
 /// Visits the notes of a chunk that concern an address.
 ///
 /// # Errors
@@ -168,8 +172,7 @@ pub fn read(chunk: &[u8], address: &Address, mut visit: impl FnMut(Note)) -> Res
         if !is_related {
             return Ok(());
         }
-        let note: Note =
-            serde_json::from_slice(json).map_err(|_| FormatError::Damaged("a note cannot be decoded"))?;
+        let note = decode(json)?;
         if note.concerns(address) {
             visit(note);
         }

@@ -136,8 +136,7 @@ impl DeletedReader {
         differences.retain(|difference| difference.new.place().is_some());
         let Some(first) = differences.first() else { return Vec::new() };
 
-        // A recreation is stored as a removal with new places; see `Note::is_recreation`.
-        let kind = if first.is_other_source { Change::Replacement } else { Change::Removal };
+        let kind = if first.is_other_source { Change::Replacement } else { Change::Recreation };
         let lane = first.lane.clone();
         let loss_message = self.backlog.and_then(|backlog| describe_loss(&backlog, first, successor));
 

@@ -161,7 +161,7 @@ impl Tracker {
             What::Loss(ref loss) => {
                 self.losses.insert(LossKey::new(&note.address, loss), OngoingLoss { note, is_stored: true });
             }
-            What::Change { kind: Change::Removal, previous_ms, before, .. } => {
+            What::Change { kind: Change::Removal | Change::Recreation, previous_ms, before, .. } => {
                 let key = note.address.key();
                 let is_newest = self.deleted.get(&key).is_none_or(|known| known.seen_ms <= previous_ms);
                 if is_newest {

@@ -1,0 +1,93 @@
+//! The long stops that `__consumer_offsets` shows, in which retention may have passed a group. Only the
+//! caller can ask the cluster, so it takes two steps: [`History::long_stops`] and
+//! [`History::add_losses_in_stops`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use milepost_model::{Offset, Timestamp};
+
+use super::History;
+use crate::delivery::Delivery;
+use crate::event::{Event, EventKind, Move, Resumed};
+use crate::position::Position;
+
+/// The most moves of long stops that a reader keeps, about 40 MB. It drops the oldest.
+const MOVES_MAX: usize = 200_000;
+
+/// The stops by their ends and groups.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LongStops {
+    stops: BTreeMap<(Timestamp, Arc<str>), Event>,
+    move_count: usize,
+}
+
+impl LongStops {
+    /// Adds a part of a stop. A recorder writes one for each partition.
+    pub(super) fn add(&mut self, mut part: Event) {
+        let moves = std::mem::take(&mut part.moves);
+        let stop = self.stops.entry((part.time, Arc::clone(&part.group))).or_insert(part);
+        for moved in moves {
+            if let Err(index) = stop.moves.binary_search_by(|known| known.place.cmp(&moved.place)) {
+                stop.moves.insert(index, moved);
+                self.move_count += 1;
+            }
+        }
+
+        while self.move_count > MOVES_MAX
+            && let Some((_, oldest)) = self.stops.pop_first()
+        {
+            self.move_count -= oldest.moves.len();
+        }
+    }
+
+    pub(super) fn absorb(&mut self, other: Self) {
+        for stop in other.stops.into_values() {
+            self.add(stop);
+        }
+    }
+}
+
+impl History {
+    /// The long stops of all groups, the oldest first.
+    pub fn long_stops(&self) -> impl Iterator<Item = &Event> {
+        self.long_stops.stops.values()
+    }
+
+    /// Turns long stops into losses to retention. `log_start` returns the start of the log if that may have
+    /// passed the earlier offset of a move during the stop.
+    pub fn add_losses_in_stops(&mut self, log_start: impl Fn(&Event, &Move) -> Option<Offset>) {
+        for stop in std::mem::take(&mut self.long_stops).stops.into_values() {
+            let losses = stop.moves.iter().filter_map(|moved| loss(&stop, moved, log_start(&stop, moved)?));
+            let moves: Vec<Move> = losses.filter(|loss| !self.has_loss(&stop.group, loss)).collect();
+            if !moves.is_empty() {
+                let index = self.events.partition_point(|event| event.time <= stop.time);
+                self.events.insert(index, Event { kind: EventKind::Overtaken, moves, ..stop });
+            }
+        }
+    }
+
+    /// Whether somebody has seen retention delete any of these offsets, and so knows more.
+    fn has_loss(&self, group: &str, loss: &Move) -> bool {
+        let Some((start, end)) = loss.offsets() else { return false };
+        let overtakings = self.events_of(group).filter(|event| event.kind == EventKind::Overtaken);
+        let mut known = overtakings.filter_map(|event| event.move_in(&loss.place)?.offsets());
+        known.any(|(known_start, known_end)| known_start < end && start < known_end)
+    }
+}
+
+/// Returns the move of an overtaking that the first commit after the stop has ended.
+fn loss(stop: &Event, first_commit: &Move, log_start: Offset) -> Option<Move> {
+    let position = first_commit.after.clone()?;
+    let deleted_until = Position::at(log_start.min(position.offset));
+    let resumed = Resumed {
+        time: stop.time,
+        position,
+        began: None,
+        delivery: Delivery::Unknown,
+        members: stop.members,
+        is_ours: false,
+    };
+    let moved = Move::new(first_commit.place.clone(), first_commit.before.clone(), Some(deleted_until));
+    Some(Move { resumed: Some(resumed), ..moved })
+}

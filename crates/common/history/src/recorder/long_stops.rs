@@ -1,0 +1,89 @@
+//! Writes the first commits after a long stop, for a recorder that reads past commits.
+//!
+//! Such a recorder does not know where the logs began, so it cannot see that retention has passed a stopped
+//! group. The first commit afterwards looks like progress. Its reader can still ask the cluster.
+
+use milepost_model::{Offset, Timestamp};
+
+use super::applier::Applier;
+use super::groups::Group;
+use super::quotas::Quota;
+use super::run::{At, Committer};
+use crate::event::{Event, EventKind, Move};
+use crate::position::{Members, RecordId};
+use crate::tier::MINUTE_MS;
+
+/// A shorter stop is a restart. Hardly any topic has a shorter retention.
+const LONG_STOP_MS_MIN: i64 = MINUTE_MS;
+
+/// What the log has shown of the stops of one group.
+#[derive(Debug, Default)]
+pub(super) struct Stops {
+    /// When the group last became empty.
+    emptied: Timestamp,
+    last_long: Option<LongStop>,
+    /// A job that stops all day must leave room for its rewinds.
+    quota: Quota,
+}
+
+crate::save_fields!(Stops { emptied, last_long, quota });
+
+#[derive(Clone, Copy, Debug)]
+struct LongStop {
+    began: Timestamp,
+    ended: Timestamp,
+    /// The record with which a member has returned.
+    record: RecordId,
+}
+
+crate::save_fields!(LongStop { began, ended, record });
+
+impl Group {
+    /// Notes that the record `at` may have changed whether the group has members.
+    pub(super) fn note_stop_or_return(&mut self, members_before: Members, at: At) {
+        let members = self.series.membership.members();
+        if members == Members::Empty && members_before != Members::Empty {
+            self.stops.get_or_insert_default().emptied = at.time;
+        }
+        if members != Members::Active || members_before != Members::Empty {
+            return;
+        }
+
+        let (Some(stops), Some(record)) = (&mut self.stops, at.record) else { return };
+        // A reset during the stop may have repaired the offsets.
+        let began = stops.emptied.max(self.series.time);
+        if began.plus_ms(LONG_STOP_MS_MIN) <= at.time {
+            stops.last_long = Some(LongStop { began, ended: at.time, record });
+        }
+    }
+
+    /// The record that has ended the last long stop, or else 0. An offset that was written before it has had
+    /// no commit since.
+    #[inline]
+    pub(super) fn return_record(&self) -> Offset {
+        let last_long = self.stops.as_ref().and_then(|stops| stops.last_long);
+        last_long.map_or(Offset::ZERO, |stop| stop.record.offset)
+    }
+}
+
+impl Applier<'_> {
+    /// Writes the first commit in a partition since the group's last long stop, if a member has advanced.
+    #[cold]
+    pub(super) fn write_long_stop(&mut self, group_index: usize, moved: &Move) {
+        let is_advance = moved.is_forward() && moved.usable_before().is_some();
+        if !is_advance || self.run.committer != Committer::Member || self.source.is_uncertain {
+            return;
+        }
+        let group = self.groups.at(group_index);
+        let Some(stops) = &mut group.stops else { return };
+        let Some(LongStop { began, ended, record }) = stops.last_long else { return };
+
+        let event = Event::new(&group.name, EventKind::Stop, ended, Members::Active, vec![moved.clone()]);
+        let event = Event { previous: Some(began), record: Some(record), is_exact: true, ..event };
+        // A stop that is left out hides no change, and so must cause no gap.
+        if stops.quota.is_half_free(ended) {
+            // The quota does not grow with the offsets, because all events of a log share little memory.
+            self.outbox.push_event(&event, &mut stops.quota, 0);
+        }
+    }
+}

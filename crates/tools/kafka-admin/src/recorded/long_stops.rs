@@ -1,0 +1,74 @@
+//! Asks the cluster whether retention may have passed a group while it was stopped.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use milepost_client::{ClientError, Cluster, TopicPartition, topics};
+use milepost_history::{Event, History, Move};
+use milepost_model::Offset;
+
+use super::uncommitted::first_times;
+use crate::collect;
+
+/// Adds a loss to retention for each stop that has outlasted the retention of a topic, if the log now starts
+/// after the old offset, with a record from before the group's return.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn add_losses(cluster: &mut Cluster, history: &mut History) -> Result<(), ClientError> {
+    let starts = starts_beyond_old_offsets(cluster, history)?;
+    if starts.is_empty() {
+        return Ok(());
+    }
+    let retentions_ms = retentions_ms(cluster, starts.keys().map(|partition| &*partition.topic).collect())?;
+    let first_times = first_times(cluster, starts.keys().cloned().collect())?;
+
+    history.add_losses_in_stops(|stop: &Event, moved: &Move| {
+        let start = *starts.get(&moved.place)?;
+        let (old_offset, _) = moved.offsets()?;
+        let has_outlasted = stop.previous?.plus_ms(*retentions_ms.get(&*moved.place.topic)?) < stop.time;
+        // Otherwise the group may have read all records, and retention has deleted them afterwards.
+        let had_first_record = *first_times.get(&moved.place)? < stop.time;
+        (old_offset < start && has_outlasted && had_first_record).then_some(start)
+    });
+    Ok(())
+}
+
+/// Returns the starts of the logs that no longer have the offset at which a group has stopped.
+fn starts_beyond_old_offsets(
+    cluster: &mut Cluster,
+    history: &History,
+) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+    let mut lowest_offsets: BTreeMap<TopicPartition, Offset> = BTreeMap::new();
+    for moved in history.long_stops().flat_map(|stop| &stop.moves) {
+        let Some((old_offset, _)) = moved.offsets() else { continue };
+        let lowest = lowest_offsets.entry(moved.place.clone()).or_insert(old_offset);
+        *lowest = old_offset.min(*lowest);
+    }
+
+    let mut starts = BTreeMap::new();
+    if lowest_offsets.is_empty() {
+        return Ok(starts);
+    }
+    // The plans and checks that need a log report why it cannot be read.
+    for (partition, log) in collect::logs(cluster, lowest_offsets.keys().cloned().collect::<BTreeSet<_>>())? {
+        if let Ok(log) = log
+            && lowest_offsets.get(&partition).is_some_and(|lowest| *lowest < log.start.offset)
+        {
+            starts.insert(partition, log.start.offset);
+        }
+    }
+    Ok(starts)
+}
+
+/// Returns `retention.ms` of the topics that have such a limit, and show it to this user.
+fn retentions_ms(cluster: &mut Cluster, names: BTreeSet<&str>) -> Result<BTreeMap<String, i64>, ClientError> {
+    let mut retentions = BTreeMap::new();
+    for (name, settings) in topics::settings_of_topics(cluster, &Vec::from_iter(names))? {
+        if let Ok(settings) = settings
+            && let Some(Ok(retention_ms @ 0..)) = settings.get("retention.ms").map(|text| text.parse::<i64>())
+        {
+            retentions.insert(name, retention_ms);
+        }
+    }
+    Ok(retentions)
+}
