@@ -9,6 +9,7 @@ use crate::commands::group_undo::{
 use crate::commands::quiet_partitions::{
     create_quiet_topic, fill_quiet_partitions, findings, follow_fix, offsets_of, run_member,
 };
+use crate::commands::support::Ran;
 
 #[test]
 fn one_poll_is_enough_to_undo_a_deletion_with_its_quiet_topic() {
@@ -117,7 +118,7 @@ fn a_damaged_file_is_reported_once_and_replaced() {
 }
 
 #[test]
-fn a_copy_of_the_settings_has_the_same_memory_unless_it_names_a_history_folder() {
+fn a_copy_of_the_settings_has_the_same_memory_and_a_profile_with_a_history_folder_has_its_own() {
     let server = server_with_hidden_log();
     let [first, copy] = ["a.properties", "b.properties"].map(|name| {
         let path = server.folder.path().join(name);
@@ -128,8 +129,21 @@ fn a_copy_of_the_settings_has_the_same_memory_unless_it_names_a_history_folder()
     server.run(&["group", "describe", "g", &first]).ok();
     delete(&server);
 
-    let apart = format!("--recorded={}", server.folder.path().join("staging").display());
-    assert_says(&server.run(&["group", "undo", "g", "--yes", &copy, &apart]), 1, &["found no history"]);
+    let config = server.folder.path().join("config");
+    std::fs::create_dir_all(config.join("milepost")).unwrap();
+    let recorded = server.folder.path().join("staging");
+    let profile = format!(
+        "[profiles.staging]\nbootstrap.servers = {:?}\nrecorded = \"{}\"\n",
+        server.bootstrap,
+        recorded.display()
+    );
+    std::fs::write(config.join("milepost/config.toml"), profile).unwrap();
+    let mut apart = server.command(&["group", "undo", "g", "--yes", "--profile=staging"]);
+    assert_says(
+        &Ran::from_output(&apart.env("XDG_CONFIG_HOME", config).output().unwrap()),
+        1,
+        &["found no history"],
+    );
     server.run(&["group", "undo", "g", "--yes", &copy]).ok();
     assert_eq!(offsets_of(&server, "g"), ["t:0 at 3"]);
 }

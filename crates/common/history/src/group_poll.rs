@@ -102,10 +102,17 @@ impl PollSeries {
         is_due || !is_unchanged
     }
 
-    /// Joins two series of one group. The one that ends later wins where both show a change.
+    /// Joins two series of one group. The one that ends later wins where both show a change. Its login may
+    /// not have seen all topics, so the offsets that it lacks without a removal stay until the next poll.
     pub(crate) fn join(self, other: Self) -> Self {
-        let (mut earlier, later) =
+        let (mut earlier, mut later) =
             if self.last.time < other.last.time { (self, other) } else { (other, self) };
+        for (place, position) in &earlier.last.positions {
+            let removes = |event: &Event| event.kind.is_removal() && event.move_in(place).is_some();
+            if !later.entries.events.iter().any(removes) {
+                later.last.positions.entry(place.clone()).or_insert_with(|| position.clone());
+            }
+        }
         earlier.take(later.last.clone());
         let accounts = [later.entries, earlier.entries].map(|entries| Account {
             rank: Rank::CommandPolls,

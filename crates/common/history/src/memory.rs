@@ -8,7 +8,7 @@ use milepost_model::Timestamp;
 
 use crate::event::{Event, EventKind};
 use crate::group_poll::{GroupPoll, PollSeries};
-use crate::reader::{Account, Covers, Evidence, GroupEntries, Rank, choose, in_order};
+use crate::reader::{Account, Covers, Evidence, GroupEntries, PARTS_WITHIN_MS, Rank, choose, in_order};
 use crate::spans::Spans;
 use crate::tier::Tier;
 
@@ -180,7 +180,10 @@ impl Logged {
         let mut later_moves: usize = events.iter().map(|event| event.moves.len()).sum();
         let mut dropped_until = None;
         events.retain(|event| {
-            let fits = later_moves <= MOVES_MAX && is_kept(event.time, now);
+            // The later parts of a dropped event would pass for the whole event.
+            let is_part =
+                dropped_until.is_some_and(|time: Timestamp| event.time <= time.plus_ms(PARTS_WITHIN_MS));
+            let fits = later_moves <= MOVES_MAX && is_kept(event.time, now) && !is_part;
             later_moves -= event.moves.len();
             if !fits {
                 dropped_until = Some(event.time);

@@ -108,7 +108,10 @@ fn two_memories_of_one_group_have_each_removal_once() {
     let seen_before = stored([poll(0, Members::Empty, Some(10))]);
     let seen_after = stored([poll(2 * DAY_MS, Members::Active, None)]);
     for (mut memory, other) in [(with_removal(), seen_twice), (seen_after, seen_before)] {
+        let removal_count = history(&memory).events.len();
         memory.absorb(other);
+        assert_eq!(history(&memory).events.len(), removal_count);
+        memory.take_poll(poll(3 * DAY_MS, Members::Never, None));
         let moves: Vec<_> = told(&history(&memory)).into_iter().map(|event| event.1).collect();
         assert_eq!(moves, [[(0, Some(10), None)]]);
     }

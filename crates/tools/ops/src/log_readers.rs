@@ -1,6 +1,7 @@
 //! The readers of `__consumer_offsets` that the sessions of one process share.
 
 use std::collections::VecDeque;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
 pub(crate) struct SharedLog {
     pub(crate) reader: Arc<LogReader>,
     pub(crate) tails: Arc<Tails>,
+    /// Whether the cluster has refused to describe the topic. Each further request would add to its log of
+    /// denials.
+    pub(crate) is_id_hidden: Arc<AtomicBool>,
 }
 
 struct Entry {
@@ -40,7 +44,11 @@ impl LogReaders {
         let index = readers.iter().position(|entry| entry.owner == owner);
         let log = match index.and_then(|index| readers.remove(index)) {
             Some(entry) => entry.log,
-            None => SharedLog { reader: Arc::new(new_reader()), tails: Arc::default() },
+            None => SharedLog {
+                reader: Arc::new(new_reader()),
+                tails: Arc::default(),
+                is_id_hidden: Arc::default(),
+            },
         };
 
         readers.push_front(Entry { owner: owner.to_owned(), used_at: now, log: log.clone() });

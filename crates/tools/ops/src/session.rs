@@ -549,6 +549,11 @@ impl Session {
         Ok(text.and_then(|text| parse_history(&text).ok()))
     }
 
+    /// Returns the history that the profile names.
+    pub(crate) fn history_of_profile(&self) -> Result<Option<Location>, Error> {
+        Ok(self.profile_settings()?.remove(HISTORY_SETTING).and_then(|text| parse_history(&text).ok()))
+    }
+
     /// Returns the folder with the histories of systems other than Kafka: the named folder, or the default.
     pub fn history_root(&self) -> Result<Option<PathBuf>, Error> {
         Ok(match self.named_history()? {

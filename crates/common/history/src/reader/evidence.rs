@@ -1,13 +1,13 @@
 //! What one source knows of a cluster's past. Every source yields the same value, and [`crate::merge`] takes
 //! them all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_model::{PartitionIndex, Timestamp};
 
 use super::{Reader, events, gaps, subscriptions};
-use crate::event::{Event, Gap};
+use crate::event::{Event, Gap, GapReason};
 use crate::spans::Spans;
 use crate::subscription::Subscription;
 
@@ -29,7 +29,7 @@ pub enum Rank {
 /// The times for which a source has each event that it can see.
 #[derive(Clone, Debug)]
 pub(crate) enum Covers {
-    AllGroups { until: Timestamp, gaps: Vec<Gap> },
+    AllGroups { until: Timestamp, gaps: Vec<Gap>, except: BTreeSet<String> },
     Groups(BTreeMap<Arc<str>, Spans>),
 }
 
@@ -39,10 +39,19 @@ impl Covers {
     /// `source` is the group's partition of `__consumer_offsets`.
     pub(crate) fn spans(&self, group: &str, source: Option<PartitionIndex>) -> Spans {
         match self {
-            Self::AllGroups { until, gaps } => {
+            Self::AllGroups { except, .. } if except.contains(group) => Spans::default(),
+            Self::AllGroups { until, gaps, .. } => {
                 Spans::without_gaps(*until, gaps.iter().filter(|gap| gap.concerns(group, source)))
             }
             Self::Groups(groups) => groups.get(group).cloned().unwrap_or_default(),
+        }
+    }
+
+    /// Until when the source has either the events of this group, or a gap.
+    pub(crate) fn until_for(&self, group: &str) -> Option<Timestamp> {
+        match self {
+            Self::AllGroups { except, .. } if except.contains(group) => None,
+            _ => self.until(),
         }
     }
 
@@ -102,11 +111,24 @@ impl Evidence {
             groups.entry(Arc::clone(&subscription.group)).or_default().subscriptions.push(subscription);
         }
 
+        let mut gaps = reader.history.gaps.clone();
+        if let Some(until) = reader.dropped_until {
+            gaps.push(Gap { reason: GapReason::Memory, from: None, until, source: None, group: None });
+        }
         let covers = match until {
-            Some(until) => Covers::AllGroups { until, gaps: reader.history.gaps.clone() },
+            Some(until) => Covers::AllGroups { until, gaps, except: BTreeSet::new() },
             None => Covers::NOTHING,
         };
         Self { rank, covers, groups, rest: reader }
+    }
+
+    /// The same source, which does not show these groups.
+    #[must_use]
+    pub fn except(mut self, groups: Vec<String>) -> Self {
+        if let Covers::AllGroups { except, .. } = &mut self.covers {
+            except.extend(groups);
+        }
+        self
     }
 
     pub(crate) fn of_groups(rank: Rank, covers: Covers, groups: BTreeMap<Arc<str>, GroupEntries>) -> Self {

@@ -97,6 +97,8 @@ pub struct Reader {
     events: VecDeque<Event>,
     /// The number of moves in `events`.
     moves: usize,
+    /// The time of the newest event for which there was no room.
+    dropped_until: Option<Timestamp>,
     /// The number of points that samples have added.
     points: usize,
     /// The number of acknowledgements plus the number of their ranges.
@@ -265,11 +267,19 @@ impl Reader {
         self.moves += event.moves.len();
         self.events.push_back(event);
 
-        while self.moves > MOVES_MAX
-            && let Some(oldest) = self.events.pop_front()
-        {
+        let mut last_dropped: Option<Event> = None;
+        while let Some(oldest) = self.events.front() {
+            // The later parts of a dropped event would pass for the whole event.
+            let is_part = last_dropped.as_ref().is_some_and(|dropped| {
+                dropped.group == oldest.group && oldest.time <= dropped.time.plus_ms(PARTS_WITHIN_MS)
+            });
+            if self.moves <= MOVES_MAX && !is_part {
+                return;
+            }
             self.moves -= oldest.moves.len();
+            self.dropped_until = self.dropped_until.max(Some(oldest.time));
             self.history.is_cut = true;
+            last_dropped = self.events.pop_front();
         }
     }
 

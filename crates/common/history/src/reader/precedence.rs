@@ -39,7 +39,7 @@ impl Account {
         entries: GroupEntries,
     ) -> Self {
         let covers = source.covers.spans(group, log_partition);
-        Self { rank: source.rank, covers, until: source.covers.until(), entries }
+        Self { rank: source.rank, covers, until: source.covers.until_for(group), entries }
     }
 }
 

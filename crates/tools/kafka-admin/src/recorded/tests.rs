@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{Bounds, Found};
 use milepost_history::{
-    Damage, Event, EventKind, History, Members, Move, OwnChange, Place, Position, Query, Reader, RecordId,
-    Step, Tier,
+    Damage, Event, EventKind, Evidence, History, Members, Move, OwnChange, Place, Position, Query, Rank,
+    Reader, RecordId, Step, Tier, merge,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -314,8 +314,7 @@ fn an_operation_confirms_only_the_move_with_its_offsets() {
         }
         let moves = event(0, EventKind::Reset, from, to).moves;
         let event = Event::from_operation("g", Timestamp(second * 1000), moves);
-        reader.add_operations(vec![OwnChange { event, may_be_added: false }], None);
-        reader.finish().unconfirmed_skips(Timestamp(0)).len()
+        with_operation(reader, OwnChange { event, may_be_added: false }).unconfirmed_skips(Timestamp(0)).len()
     };
     let twice = [moved(10, 5, 50), moved(20, 50, 5), moved(30, 5, 50)];
     assert_eq!([9, 29, 999].map(|second| left(&twice, second, Some(5), Some(50))), [1, 0, 1]);
@@ -423,8 +422,7 @@ fn nothing_counts_as_read_between_a_reset_and_an_undo_that_polls_have_seen_with_
     reader.take_event(polled(1, 10, 30, 100));
     reader.take_event(polled(10, 65, 100, 35));
     let undo = Event::from_operation("g", Timestamp(60_000), moved(0, 100, 30).moves);
-    reader.add_operations(vec![OwnChange { event: undo, may_be_added: true }], None);
-    assert_eq!(consumed(&reader.finish()), 0);
+    assert_eq!(consumed(&with_operation(reader, OwnChange { event: undo, may_be_added: true })), 0);
 }
 
 #[test]
@@ -507,8 +505,8 @@ fn reading_that_a_poll_has_seen_beside_our_rewind_is_no_event() {
 
     let mut reader = Reader::new(Query::default());
     reader.take_event(seen);
-    reader.add_operations(vec![OwnChange { event: own, may_be_added: true }], None);
-    assert!(choose(&reader.finish(), None).unwrap().event.is_from_operation());
+    let history = with_operation(reader, OwnChange { event: own, may_be_added: true });
+    assert!(choose(&history, None).unwrap().event.is_from_operation());
 }
 
 #[test]
@@ -527,7 +525,7 @@ fn a_commit_beyond_the_end_of_the_log_is_no_reading() {
 
 /// Merges polls with the events of `__consumer_offsets`, which may lack those until the second `gap_end`.
 fn merged(polls: &[Event], logged: &[Event], gap_end: Option<i64>) -> History {
-    let [mut reader, mut log] = [polls, logged].map(|events| {
+    let [reader, mut log] = [polls, logged].map(|events| {
         let mut reader = Reader::new(Query::default());
         for event in events {
             reader.take_event(event.clone());
@@ -537,8 +535,15 @@ fn merged(polls: &[Event], logged: &[Event], gap_end: Option<i64>) -> History {
     if let Some(second) = gap_end {
         log.take_damage(Damage { tier: Tier::Events, until: Timestamp(second * 1000) });
     }
-    reader.replace_polls(log);
-    reader.finish()
+    let sources = [(Rank::Polls, reader), (Rank::Log, log)];
+    merge(
+        sources.map(|(rank, reader)| Evidence::new(rank, reader, Some(Evidence::PRESENT))).into(),
+        Vec::new(),
+    )
+}
+
+fn with_operation(reader: Reader, operation: OwnChange) -> History {
+    merge(vec![Evidence::new(Rank::Polls, reader, None)], vec![operation])
 }
 
 #[test]
@@ -546,9 +551,9 @@ fn events_that_both_polls_and_the_offsets_topic_show_count_once() {
     let polls = [polled(1, 11, 10, 100), polled(11, 21, 100, 10)];
     let logged = [moved(10, 10, 100), moved(20, 100, 10)];
     assert_eq!(undone(&merged(&polls, &logged, None), 10, (0, 200)).1.skipped_again, 90);
-    for (gap_end, expected) in [(None, [10, 20]), (Some(10), [11, 20]), (Some(20), [11, 21])] {
+    for gap_end in [None, Some(10), Some(20)] {
         let history = merged(&polls, &logged, gap_end);
-        assert_eq!(Vec::from_iter(history.events.iter().map(|event| event.time.0 / 1000)), expected);
+        assert_eq!(Vec::from_iter(history.events.iter().map(|event| event.time.0 / 1000)), [10, 20]);
     }
 }
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use milepost_kafka_admin::history::kept::HistoryError;
 
-use super::ClusterFolder;
+use super::{ClusterFolder, own_history_folder};
+use crate::Session;
 use crate::state::{Files, stable_hash};
 
 /// If the side file is newer by this much, no process writes the main file any more.
@@ -35,12 +36,18 @@ impl Baselines {
     /// Version 1 has no clocks.
     pub(crate) const VERSION: u32 = 2;
 
-    /// `selection` stands for the watched groups. It is empty for all groups.
-    pub(crate) fn new(folder: ClusterFolder, selection: &str) -> Self {
-        let main = match selection {
-            "" => "all".to_owned(),
-            _ => format!("selection-{:016x}", stable_hash([selection])),
-        };
+    /// `selection` stands for the watched groups. It is empty for all groups. A history folder that the user
+    /// has named tells two clusters with one id apart.
+    pub(crate) fn find(session: &Session, folder: ClusterFolder, selection: &str) -> Self {
+        let history_folder = own_history_folder(session, session.named_history(), &folder.cluster_id);
+        if selection.is_empty() && history_folder.is_none() {
+            return Self::new(folder, "all".to_owned());
+        }
+        let hash = stable_hash([selection].into_iter().chain(history_folder.as_deref()));
+        Self::new(folder, format!("selection-{hash:016x}"))
+    }
+
+    fn new(folder: ClusterFolder, main: String) -> Self {
         let files = Files::at(folder.path.clone(), Self::EXTENSION).with_version(Self::VERSION);
         Self { folder, files, side: format!("{main}-side"), main }
     }
@@ -80,7 +87,8 @@ mod tests {
     #[test]
     fn the_side_file_is_read_unless_a_process_that_alerts_has_a_better_one() {
         let root = tempfile::tempdir().unwrap();
-        let names = Baselines::new(ClusterFolder::below(root.path(), "eu", "eu".to_owned(), None), "");
+        let names =
+            Baselines::new(ClusterFolder::below(root.path(), "eu", "eu".to_owned(), None), "all".to_owned());
         let write = |writes: Writes, minute: u64| {
             let file = File::create(names.files.path(names.to_write(writes).unwrap().unwrap())).unwrap();
             file.set_modified(UNIX_EPOCH + Duration::from_secs(minute * 60)).unwrap();

@@ -12,7 +12,7 @@ use milepost_history::Memory;
 use milepost_kafka_admin::history::kept::HistoryError;
 use twox_hash::XxHash64;
 
-use super::{Baselines, ClusterFolder, MemoryFile, is_damaged, named_history_folder, read};
+use super::{Baselines, ClusterFolder, MemoryFile, is_damaged, own_history_folder, read};
 use crate::assess::{Behaviour, ReleasedReader};
 use crate::select::Filter;
 use crate::state::{Files, Unread, stable_hash};
@@ -91,7 +91,7 @@ pub(crate) fn adopt_baselines(
 ) -> Result<(), HistoryError> {
     let Ok(old_files) = Files::in_session(session, Baselines::EXTENSION) else { return Ok(()) };
     let Baselines { folder, files, main, side } = baselines;
-    let history_folder = named_history_folder(session, &folder.cluster_id);
+    let history_folder = own_history_folder(session, session.named_history(), &folder.cluster_id);
     let by_id = stable_hash([&folder.cluster_id, old_selection].into_iter().chain(history_folder.as_deref()));
     let without_id = stable_hash([brokers, old_selection]);
     let of_version_1 = stable_hash([format!("{brokers}{old_selection}").as_str()]);

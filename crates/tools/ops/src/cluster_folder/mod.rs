@@ -2,7 +2,7 @@
 //! baselines of its groups. Only its owner can read it.
 //!
 //! The folder goes by the cluster's id, so every login and every list of brokers leads to it. Restored backups
-//! and copied images share an id. So a history folder that the user has named gets a folder of its own, and so
+//! and copied images share an id. So a profile with its own history folder gets a folder of its own, and so
 //! does a `__consumer_offsets` with another topic id than the first one seen.
 //!
 //! The groups are spread over a few files. So a command about one group reads only a part, and a check of all
@@ -16,6 +16,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use milepost_client::{ClientError, Cluster};
@@ -26,9 +27,9 @@ use milepost_kafka_admin::snapshot::Store;
 use milepost_model::{Timestamp, TopicId};
 use twox_hash::XxHash64;
 
-use crate::Session;
 use crate::session::folder_name;
 use crate::state::stable_hash;
+use crate::{Error, Session, ledger};
 
 pub(crate) use baselines::{Baselines, Writes};
 
@@ -69,7 +70,12 @@ impl ClusterFolder {
     /// a home folder.
     pub(crate) fn open(session: &Session, cluster: &mut Cluster) -> Result<Option<Self>, ClientError> {
         let Some(root) = session.environment.data_folder("clusters") else { return Ok(None) };
-        let metadata = cluster.recent_metadata(&[TOPIC])?;
+        let is_id_hidden = ledger::shared(session, cluster).is_id_hidden;
+        let topics: &[&str] = if is_id_hidden.load(Ordering::Relaxed) { &[] } else { &[TOPIC] };
+        let metadata = cluster.recent_metadata(topics)?;
+        if metadata.existing_topic(TOPIC).is_err_and(|error| offsets_log::is_forbidden(&error)) {
+            is_id_hidden.store(true, Ordering::Relaxed);
+        }
         let cluster_id = offsets_log::cluster_id(&metadata).to_owned();
         let log_id = metadata.topic(TOPIC).and_then(|topic| topic.id);
 
@@ -81,7 +87,7 @@ impl ClusterFolder {
             }
             Some(id) => folder_name(id),
         };
-        if let Some(history_folder) = named_history_folder(session, &cluster_id) {
+        if let Some(history_folder) = own_history_folder(session, session.history_of_profile(), &cluster_id) {
             name = format!("{name}.{:016x}", stable_hash([history_folder.as_str()]));
         }
 
@@ -103,10 +109,14 @@ impl ClusterFolder {
 
     fn below(root: &Path, name: &str, cluster_id: String, log_id: Option<TopicId>) -> Self {
         let mut path = root.join(name);
-        if let Some(id) = log_id
-            && fs::read_to_string(path.join(LOG_ID_FILE)).is_ok_and(|owner| owner != id.to_string())
-        {
-            path = root.join(format!("{name}.{id}"));
+        if let Some(id) = log_id {
+            // The first folder may have been removed since a second one was needed.
+            let own_path = root.join(format!("{name}.{id}"));
+            let is_taken =
+                fs::read_to_string(path.join(LOG_ID_FILE)).is_ok_and(|owner| owner != id.to_string());
+            if is_taken || own_path.exists() {
+                path = own_path;
+            }
         }
         Self { path, cluster_id, log_id }
     }
@@ -226,10 +236,14 @@ fn is_damaged(error: &HistoryError) -> bool {
     matches!(error, HistoryError::Format { source, .. } if !matches!(source, FormatError::Newer(_)))
 }
 
-/// Returns the folder of the session's history, unless that is the default for the cluster with this id.
-fn named_history_folder(session: &Session, cluster_id: &str) -> Option<String> {
+/// Returns the folder of a named history, unless that is the default for the cluster with this id.
+fn own_history_folder(
+    session: &Session,
+    named: Result<Option<Location>, Error>,
+    cluster_id: &str,
+) -> Option<String> {
     // A profile that cannot be read has already failed the connection to the cluster.
-    let Ok(Some(Location::Folder(folder))) = session.named_history() else { return None };
+    let Ok(Some(Location::Folder(folder))) = named else { return None };
     let folder = std::path::absolute(&folder).unwrap_or(folder);
     if session.history_folder(cluster_id).as_ref() == Some(&folder) {
         return None;
@@ -255,6 +269,7 @@ mod tests {
         let copy = open(Some(2));
         copy.lock().unwrap();
         assert_ne!(copy.path, first.path);
+        fs::remove_dir_all(&first.path).unwrap();
         assert_eq!(open(Some(2)).path, copy.path);
     }
 

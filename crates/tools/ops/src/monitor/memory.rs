@@ -213,7 +213,7 @@ impl Memory {
         let session = source.session.clone();
         let writes = source.writes;
         let folder = ClusterFolder::open(&session, cluster)?;
-        let baselines = folder.map(|folder| Baselines::new(folder, &source.selection));
+        let baselines = folder.map(|folder| Baselines::find(&session, folder, &source.selection));
         if let Some(baselines) = &baselines
             && let Err(error) =
                 migrate::adopt_baselines(&session, baselines, &source.brokers, &source.old_selection)

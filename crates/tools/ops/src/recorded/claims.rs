@@ -47,7 +47,7 @@ impl Found {
         let polls = if is_cut_short {
             memory.polls().without_events()
         } else {
-            local::permitted_polls(cluster, memory)
+            local::permitted_polls(session, cluster, memory)
         };
         let remembered = [earlier_log, polls];
         let adds = AddsOperations::beside(&remembered);

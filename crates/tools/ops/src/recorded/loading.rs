@@ -229,6 +229,7 @@ impl Loading<'_> {
     ) -> Result<(), Error> {
         let mut reader = self.wanted.reader(&self.cluster_id);
         let mut until = None;
+        let mut unseen_groups = Vec::new();
         if let Some(kept) = &mut kept {
             let extent = self.read_kept(kept, &mut reader)?;
             until = extent.through;
@@ -253,12 +254,13 @@ impl Loading<'_> {
                 self.note_unseen(&tail.unseen_groups);
             }
             // Where `__consumer_offsets` is hidden, the empty history of a deleted group passes for current.
-            if self.found.is_current() && self.has_read_log {
+            if self.has_read_log {
                 until = Some(Evidence::PRESENT);
+                unseen_groups = tail.unseen_groups;
             }
         }
         let rank = if self.is_polled { Rank::Polls } else { Rank::Log };
-        self.sources.push(Evidence::new(rank, reader, until));
+        self.sources.push(Evidence::new(rank, reader, until).except(unseen_groups));
         Ok(())
     }
 
@@ -278,15 +280,14 @@ impl Loading<'_> {
         let mut reader = wanted.reader(&self.cluster_id);
         match self.read_tail(&wanted, None, &mut reader, time_limit)? {
             Some(tail) => {
-                let has_all_groups = tail.unseen_groups.is_empty() && !tail.partitions.is_empty();
-                self.sources.push(Evidence::new(
-                    Rank::Log,
-                    reader,
-                    has_all_groups.then_some(Evidence::PRESENT),
-                ));
+                let until = if tail.partitions.is_empty() { None } else { Some(Evidence::PRESENT) };
+                self.sources.push(Evidence::new(Rank::Log, reader, until).except(tail.unseen_groups));
             }
             // Polls alone are not what the log would show.
-            None if self.is_polled => self.found.reaches.retain(|reach| *reach != Reach::Present),
+            None if self.is_polled => {
+                self.found.reaches.retain(|reach| *reach != Reach::Present);
+                self.through = None;
+            }
             None => {}
         }
         Ok(())
@@ -353,7 +354,7 @@ impl Loading<'_> {
             return Ok(remembered);
         }
 
-        let polls = local::permitted_polls(self.cluster, memory);
+        let polls = local::permitted_polls(session, self.cluster, memory);
         if polls.groups_with_events().next().is_some() && !found.sources.contains(&HistoryOrigin::OffsetsLog)
         {
             found.sources.push(HistoryOrigin::Polls);

@@ -36,15 +36,21 @@ pub(super) fn read(session: &Session, folder: &ClusterFolder, groups: Option<&BT
 
 /// Returns the evidence of the commands' polls. All logins share them, so the events of a group count only
 /// if the cluster tells this login its offsets.
-pub(super) fn permitted_polls(cluster: &mut Cluster, mut memory: Memory) -> Evidence {
+pub(super) fn permitted_polls(session: &Session, cluster: &mut Cluster, mut memory: Memory) -> Evidence {
     let mut hidden: BTreeSet<String> = memory.changed_groups().map(str::to_owned).collect();
+    let mut refused_count = 0;
     for part in memory.changed_groups().collect::<Vec<_>>().chunks(GROUPS_AT_ONCE) {
-        // The command's own requests report a cluster that does not answer.
+        // The note below covers a cluster that does not answer.
         for (group, answer) in groups::committed(cluster, part, Pending::Passed).unwrap_or_default() {
-            if answer.is_ok() {
-                hidden.remove(&group);
+            match answer {
+                Ok(_) => _ = hidden.remove(&group),
+                Err(error) if !error.is_transient() => refused_count += 1,
+                Err(_) => {}
             }
         }
+    }
+    if refused_count < hidden.len() {
+        session.note("the history may lack events that this machine has seen, because the cluster has not answered for their groups");
     }
     memory.retain(|group| !hidden.contains(group));
     memory.polls()

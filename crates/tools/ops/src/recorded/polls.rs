@@ -100,11 +100,12 @@ fn has_no_place(error: &HistoryError) -> bool {
     matches!(source.kind(), ReadOnlyFilesystem | PermissionDenied | NotADirectory | NotFound)
 }
 
-/// Brokers leave out the offsets in topics that the user may not describe. Those stay as they were.
+/// Brokers leave out the offsets in topics that the user may not describe. Those stay as they were. A poll
+/// that has also found a removal is dropped, because it would split that event, and its undo.
 fn keep_hidden_offsets(
     cluster: &mut Cluster,
     earlier: &Memory,
-    polls: &mut [GroupPoll],
+    polls: &mut Vec<GroupPoll>,
 ) -> Result<(), ClientError> {
     let mut missing = Vec::new();
     for (index, poll) in polls.iter().enumerate() {
@@ -118,11 +119,20 @@ fn keep_hidden_offsets(
 
     let topics: BTreeSet<&str> = missing.iter().map(|(_, place, _)| &*place.topic).collect();
     let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+    let mut with_hidden = BTreeSet::new();
+    let mut with_removal = BTreeSet::new();
     for (index, place, position) in missing {
-        if metadata.existing_topic(&place.topic).is_err_and(|error| is_forbidden(&error)) {
-            polls[index].positions.insert(place.clone(), position.clone());
+        let poll = &mut polls[index];
+        if !metadata.existing_topic(&place.topic).is_err_and(|error| is_forbidden(&error)) {
+            with_removal.insert(poll.group.clone());
+            continue;
         }
+        let log_start = earlier.last_poll(&poll.group).and_then(|last| last.log_starts.get(place));
+        poll.log_starts.extend(log_start.map(|start| (place.clone(), *start)));
+        poll.positions.insert(place.clone(), position.clone());
+        with_hidden.insert(poll.group.clone());
     }
+    polls.retain(|poll| !(with_hidden.contains(&poll.group) && with_removal.contains(&poll.group)));
     Ok(())
 }
 

@@ -64,6 +64,8 @@ pub(super) fn refuse_after_unfinished_change(
     )))
 }
 
+/// The first part of an event that a recorder has split has at least this many partitions.
+const WIDE_MOVES_MIN: usize = 100;
 /// The end of a time that has no end.
 const FOREVER: Timestamp = Timestamp(i64::MAX);
 
@@ -74,11 +76,24 @@ fn may_lack_events(history: &History, group: &str, from: Timestamp, until: Times
     gaps.any(|gap| history.may_lack_events(group, gap.from.unwrap_or(from).max(from), gap.until.min(until)))
 }
 
+/// Whether damage or a lack of memory may have taken parts of an event. Only a wide event has parts, and its
+/// last part follows the gap at once.
+fn may_have_lost_parts(history: &History, event: &Event) -> bool {
+    let earliest_part = event.time.plus_ms(-PARTS_WITHIN_MS);
+    let latest_part = event.time.plus_ms(PARTS_WITHIN_MS);
+    let mut gaps = history.gaps_of(&event.group).filter(|gap| gap.overlaps(earliest_part, latest_part));
+    let is_cut = gaps.any(|gap| {
+        matches!(gap.reason, GapReason::Memory | GapReason::Damaged)
+            && (event.moves.len() >= WIDE_MOVES_MIN || gap.until <= latest_part)
+    });
+    is_cut && history.may_lack_events(&event.group, earliest_part, latest_part)
+}
+
 /// Asks for consent to restore what may be only a part. Returns the error with which the change ends.
 fn warn_of_incomplete_event(session: &Session, group: &str) -> String {
     let name = shown_name(group);
     let message = format!(
-        "{name}: the group has caused more events than the history keeps, so a part of this event, or a later one, may be missing"
+        "{name}: the history has a gap at this event, so a part of it, or a later one, may be missing"
     );
     session.warn(Remark::manual(Code::IncompleteEvent, message, "check that the plan has all partitions"));
     format!(
@@ -147,8 +162,9 @@ impl<'a> GroupPast<'a> {
         let earliest_part = event.time.plus_ms(-PARTS_WITHIN_MS);
         let latest_part = event.time.plus_ms(PARTS_WITHIN_MS);
         // The log of operations has all partitions of a command.
-        let may_be_incomplete =
-            !event.is_from_operation() && may_lack_events(history, &event.group, earliest_part, latest_part);
+        let may_be_incomplete = !event.is_from_operation()
+            && (may_lack_events(history, &event.group, earliest_part, latest_part)
+                || may_have_lost_parts(history, event));
 
         let may_lack_last = !is_named && may_lack_events(history, &event.group, event.time, FOREVER);
         if may_lack_last && (plan.is_noop() || !may_be_incomplete) {
