@@ -98,7 +98,7 @@ def test_the_sweep_finds_no_mistake_in_an_example(
         create = f'{server.psql} -Xq {server.address}/postgres -c "CREATE DATABASE {name}" 2>/dev/null'
         prepare = f"{create}; export DATABASE={server.address}/{name}"
     script = f"{prepare}; exec {shlex.join([str(examples / f'consumer_{example}'), *SETTINGS])}"
-    flags = ("--each-fault", "--jobs", "7", "--forbid", "no_reports", "--consumer", shlex.join(["sh", "-c", script]))
+    flags = ("--each-fault", "--jobs", "7", "--consumer", shlex.join(["sh", "-c", script]))
     # With pauses there are several commits, which the sweep needs to judge their order.
     said = cli.run("test", *flags, "--also=new-leader,truncated-log", "--", sys.executable, "-c", PRODUCE, "0.8")
     print(said)
@@ -221,6 +221,29 @@ def test_postgres_fences_a_worker_whose_row_has_changed(
     finally:
         worker.kill()
     assert worker.log.read_text().count("drops a batch") == 2
+
+
+@pytest.mark.parametrize("example", ["consumer_postgres", "consumer_tokio_postgres"])
+def test_postgres_gets_the_last_record_and_works_without_its_table(
+    example: str, examples: pathlib.Path, own_server: Server, postgres: Postgres, tmp_path: pathlib.Path
+) -> None:
+    postgres.ask("CREATE TABLE orders (payload BYTEA); SELECT 1")
+    with own_server.connect() as connection:
+        assert wire.create_topic(connection, "orders") == wire.NO_ERROR
+    worker = Worker(examples / example, own_server, postgres, tmp_path / "worker.log", settings=())
+
+    try:
+        subprocess.run([sys.executable, "-c", PRODUCE], env=worker.environment, check=True)
+        wait_until(lambda: postgres.ask("SELECT count(*) FROM orders") == "60")
+        assert postgres.ask("SELECT max(record_offset) FROM milepost_last_records") == "59"
+
+        # The example has created both tables. Without the second, the database is that of 0.1.7 at the worker's next claim.
+        postgres.ask("DROP TABLE milepost_last_records; UPDATE milepost_offsets SET claim = claim + 1 RETURNING 1")
+        subprocess.run([sys.executable, "-c", PRODUCE], env=worker.environment, check=True)
+        wait_until(lambda: postgres.ask("SELECT count(*) FROM orders") == "120")
+    finally:
+        worker.kill()
+    assert worker.log.read_text().count("milepost_last_records is missing") == 1
 
 
 def test_a_consumer_at_the_end_of_its_log_commits_the_leader_epoch(

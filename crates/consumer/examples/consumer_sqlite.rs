@@ -10,11 +10,10 @@ use rdkafka::Message;
 fn main() -> Result<(), Cause> {
     let path = std::env::var("DATABASE").map_err(|_| "set DATABASE to the path of an SQLite file")?;
     let mut database = rusqlite::Connection::open(path)?;
-    database.execute(sql::CREATE_TABLE, ())?;
-    database.execute(sql::CREATE_LAST_RECORDS, ())?;
+    database.execute_batch(sql::CREATE_TABLE)?;
     database.execute("CREATE TABLE IF NOT EXISTS orders (payload BLOB)", ())?;
 
-    let options = Options::new(Start::Earliest).check_last_record();
+    let options = Options::new(Start::Earliest);
     let consumer = Arc::new(SqlConsumer::start(&support::config()?, &["orders"], options)?);
     let stopping = Arc::clone(&consumer);
     support::on_signal(move || stopping.stop())?;
@@ -25,8 +24,9 @@ fn main() -> Result<(), Cause> {
         for order in batch.records() {
             transaction.execute("INSERT INTO orders VALUES ($1)", [order.payload()])?;
         }
-        transaction.commit()?;
+        // After the commit, a failed report could no longer undo the work.
         support::report(batch.records())?;
+        transaction.commit()?;
         batch.finish();
     }
     Ok(())

@@ -13,13 +13,12 @@ async fn main() -> Result<(), Cause> {
     let (mut database, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await?;
     tokio::spawn(connection);
     database.batch_execute(sql::CREATE_TABLE).await?;
-    database.batch_execute(sql::CREATE_LAST_RECORDS).await?;
     database.batch_execute("CREATE TABLE IF NOT EXISTS orders (payload BYTEA)").await?;
     // A frozen worker would otherwise keep the lock on its row, and its successor would wait.
     database.batch_execute("SET idle_in_transaction_session_timeout = '15s'").await?;
     let insert = database.prepare("INSERT INTO orders VALUES ($1)").await?;
 
-    let options = Options::new(Start::Earliest).check_last_record();
+    let options = Options::new(Start::Earliest);
     let consumer = Arc::new(SqlConsumer::start(&support::config()?, &["orders"], options)?);
     let stopping = Arc::clone(&consumer);
     support::on_signal(move || stopping.stop())?;
@@ -30,9 +29,11 @@ async fn main() -> Result<(), Cause> {
         for order in batch.records() {
             transaction.execute(&insert, &[&order.payload()]).await?;
         }
+        // After the commit, a failed report could no longer undo the work.
+        let report = move || support::report(batch.records()).map(|()| batch);
+        let batch = tokio::task::spawn_blocking(report).await??;
         transaction.commit().await?;
-        tokio::task::spawn_blocking(move || support::report(batch.records()).map(|()| batch.finish()))
-            .await??;
+        batch.finish();
     }
     Ok(())
 }

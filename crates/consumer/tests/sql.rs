@@ -32,6 +32,17 @@ impl Database {
         Self(connection)
     }
 
+    /// The database of a program that has used 0.1.7 with its default options. The table had not changed since
+    /// 66985419.
+    fn with_only_positions() -> Self {
+        let connection = Connection::open_in_memory().unwrap();
+        connection
+            .execute_batch(include_str!("../../../tests/released/66985419/consumer-table.sql"))
+            .unwrap();
+        connection.execute_batch("CREATE TABLE orders (number INTEGER)").unwrap();
+        Self(connection)
+    }
+
     /// Returns the number of records, or `None` if the batch is fenced.
     fn write(&mut self, batch: Batch, ending: Ending) -> Option<usize> {
         let transaction = self.0.transaction().unwrap();
@@ -137,13 +148,38 @@ fn a_start_at_the_end_is_stored_so_that_a_restart_skips_nothing() {
 }
 
 #[test]
-fn a_table_of_66985419_keeps_its_position() {
-    let mut database = Database(Connection::open_in_memory().unwrap());
-    database.0.execute_batch(include_str!("../../../tests/released/66985419/consumer-table.sql")).unwrap();
-    database.0.execute_batch(&format!("{CREATE_TABLE}; CREATE TABLE orders (number INTEGER)")).unwrap();
+fn a_released_table_works_alone_and_gets_the_check_with_the_second_one() {
+    for migration in [CREATE_TABLE, CREATE_LAST_RECORDS] {
+        let mut database = Database::with_only_positions();
+        let kafka = Kafka::with_records(10);
+        let consumer = start(&kafka, options());
+        database.write(next(&consumer), Ending::Commit);
+        assert!(consumer.status().last_problem.unwrap().text.contains("milepost_last_records is missing"));
+        database.run_to(&consumer, 10);
+        drop(consumer);
+
+        database.0.execute_batch(migration).unwrap();
+        kafka.produce(2, None);
+        database.run_to(&start(&kafka, options()), 12);
+        assert_eq!(database.orders(), [7, 8, 9, 10, 11]);
+
+        kafka.commit_with_metadata(2, MARK);
+        kafka.truncate(10, 4, None);
+        let consumer = start(&kafka, options());
+        while let Ok(batch) = consumer.recv() {
+            assert_eq!(database.write(batch.unwrap(), Ending::Commit), Some(0));
+        }
+        assert!(matches!(consumer.recv(), Err(Error::Truncated { .. })));
+    }
+}
+
+#[test]
+fn check_last_record_insists_on_the_second_table() {
+    let mut database = Database::with_only_positions();
     let kafka = Kafka::with_records(10);
-    database.run_to(&start(&kafka, options()), 10);
-    assert_eq!(database.orders(), [7, 8, 9]);
+    let consumer = start(&kafka, options().check_last_record());
+    let error = next(&consumer).save_rusqlite(&database.0.transaction().unwrap()).err().unwrap();
+    assert!(error.to_string().contains("no such table: milepost_last_records"), "{error}");
 }
 
 #[test]
@@ -177,11 +213,10 @@ fn a_start_at_the_end_never_replaces_the_offset_of_another_consumer() {
     assert_eq!((kafka.committed_with_metadata(), database.position()), (Some((5, String::new())), None));
 }
 
-/// A database with the second table, which has stored the records before this offset.
+/// A database that has stored the records before this offset.
 fn checked_database(kafka: &Kafka, offset: i64) -> Database {
     let mut database = Database::new();
-    database.0.execute_batch(CREATE_LAST_RECORDS).unwrap();
-    database.run_to(&start(kafka, options().check_last_record()), offset);
+    database.run_to(&start(kafka, options()), offset);
     database
 }
 
@@ -193,7 +228,7 @@ fn each_start_notices_another_last_record_until_an_operator_moves_the_row() {
     kafka.commit_with_metadata(2, MARK);
     kafka.truncate(8, 4, None);
     for _ in 0..2 {
-        let consumer = start(&kafka, options().check_last_record());
+        let consumer = start(&kafka, options());
         while let Ok(batch) = consumer.recv() {
             assert_eq!(database.write(batch.unwrap(), Ending::Commit), Some(0));
         }
@@ -201,14 +236,14 @@ fn each_start_notices_another_last_record_until_an_operator_moves_the_row() {
     }
 
     database.0.execute("UPDATE milepost_offsets SET next_offset = 8", ()).unwrap();
-    database.run_to(&start(&kafka, options().check_last_record()), 12);
+    database.run_to(&start(&kafka, options()), 12);
     assert_eq!(database.orders(), Vec::from_iter((0..10).chain(8..12)));
 }
 
 /// Both tables as SQL, after ten records.
 fn dump_checked_database(kafka: &Kafka) -> String {
     let database = checked_database(kafka, 10);
-    let mut dump = format!("{CREATE_TABLE};\n{CREATE_LAST_RECORDS};\n");
+    let mut dump = format!("{CREATE_TABLE};\n");
     for (table, columns) in
         [("milepost_offsets", "claim"), ("milepost_last_records", "record_offset, checksum")]
     {
@@ -239,7 +274,7 @@ fn a_released_last_record_tells_the_same_log_from_another() {
 
     let other = with_records_at(TIME_MS + 1);
     other.produce(2, None);
-    let consumer = start(&other, options().check_last_record());
+    let consumer = start(&other, options());
     while let Ok(batch) = consumer.recv() {
         assert_eq!(database.write(batch.unwrap(), Ending::Commit), Some(0));
     }
@@ -247,7 +282,7 @@ fn a_released_last_record_tells_the_same_log_from_another() {
 
     let same = with_records_at(TIME_MS);
     same.produce(2, None);
-    database.run_to(&start(&same, options().check_last_record()), 12);
+    database.run_to(&start(&same, options()), 12);
     assert_eq!(database.orders(), [10, 11]);
 }
 
@@ -274,7 +309,7 @@ fn a_last_record_that_is_unchanged_expired_or_compacted_is_no_truncation() {
             kafka.oldest_record() == oldest
         });
 
-        let consumer = start(&kafka, Options::new(Start::Fail).check_last_record().window(1));
+        let consumer = start(&kafka, Options::new(Start::Fail).window(1));
         database.run_to(&consumer, 6);
         assert_eq!(database.orders(), Vec::from_iter(0..6), "{policy}");
     }
@@ -283,7 +318,7 @@ fn a_last_record_that_is_unchanged_expired_or_compacted_is_no_truncation() {
 #[test]
 fn another_driver_cannot_forget_the_last_record() {
     let kafka = Kafka::with_records(1);
-    let consumer = start(&kafka, options().check_last_record());
+    let consumer = start(&kafka, options());
     next(&consumer).saved(Some((1, None))).unwrap().finish();
     assert!(matches!(consumer.recv(), Err(Error::Config(why)) if why.contains("last_record_statement")));
 }
@@ -291,7 +326,7 @@ fn another_driver_cannot_forget_the_last_record() {
 #[test]
 fn the_epoch_of_the_copy_shows_a_truncation_without_the_second_table() {
     let kafka = Kafka::with_records(10);
-    let mut database = Database::new();
+    let mut database = Database::with_only_positions();
     let first = start(&kafka, options());
     database.run_to(&first, 10);
     database.write(next(&first), Ending::Commit);

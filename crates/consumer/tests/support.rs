@@ -57,7 +57,8 @@ impl Kafka {
         let producer = config.create().expect("a producer");
         config.set("group.id", "billing").set("fetch.wait.max.ms", "50");
         let observer = config.create().expect("a consumer");
-        config.set("heartbeat.interval.ms", "100");
+        // The library must protect its own clients.
+        config.remove("metadata.recovery.strategy").set("heartbeat.interval.ms", "100");
         let kafka = Self { producer, observer, config, server };
         (0..partitions).for_each(|partition| kafka.produce_to(partition, count, None));
         kafka
@@ -65,6 +66,14 @@ impl Kafka {
 
     pub(crate) fn produce(&self, count: usize, time_ms: Option<i64>) {
         self.produce_to(0, count, time_ms);
+    }
+
+    pub(crate) fn produce_large(&self, count: usize, bytes: usize) {
+        let payload = vec![0_u8; bytes];
+        for _ in 0..count {
+            self.producer.send(BaseRecord::to("orders").key("a").payload(&payload)).expect("room");
+            self.producer.flush(TIMEOUT).expect("a written record");
+        }
     }
 
     /// The records have three keys in turn.

@@ -50,6 +50,32 @@ fn a_partition_that_hangs_at_the_limit_on_bytes_is_reported_and_starves_no_other
     eventually(|| consumer.status().stuck_partitions == [Partition::new("orders", 0)]);
 }
 
+#[test]
+fn recv_holds_64_mib_by_default() {
+    const LIMIT_BYTES: usize = 64 << 20;
+    const PAYLOAD_BYTES: usize = 900_000;
+    const RECORDS: usize = 100;
+    let kafka = Kafka::with_records(0);
+    kafka.produce_large(RECORDS, PAYLOAD_BYTES);
+    let consumer = kafka.consumer(options());
+
+    let held = receive(&consumer, LIMIT_BYTES.div_ceil(PAYLOAD_BYTES));
+    // Each finished record makes room for exactly one more.
+    let mut received = Vec::new();
+    let left = RECORDS - held.len();
+    for (index, record) in held.into_iter().enumerate() {
+        assert!(consumer.status().held_bytes < LIMIT_BYTES + PAYLOAD_BYTES);
+        record.finish();
+        if index < left {
+            received.extend(receive(&consumer, 1));
+        }
+    }
+    assert_eq!(received.last().unwrap().offset(), 99);
+    for record in received {
+        record.finish();
+    }
+}
+
 #[tokio::test]
 async fn async_work_is_limited_and_cancelled_at_the_deadline() {
     let kafka = Kafka::with_records(40);

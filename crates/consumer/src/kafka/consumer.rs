@@ -46,6 +46,9 @@ const MAX_TOPIC_BYTES: usize = 249;
 /// with an `Error` if it lacks a permission or a compression codec, and by default also if your handler
 /// fails.
 ///
+/// The client gets `metadata.recovery.strategy=none` unless you set that property, because librdkafka can
+/// otherwise deadlock. So at least one broker that it knows must keep its address.
+///
 /// If retention has deleted the next record that the consumer needs, the consumer continues at the oldest
 /// remaining record. With the option `Start::Fail`, it stops with an error instead.
 ///
@@ -303,7 +306,7 @@ impl Consumer {
     /// The error that stopped the consumer, at the same point.
     pub fn recv(&self) -> Result<Option<Record>, Error> {
         let shared = &self.running.shared;
-        let work = shared.wait(take_record)?;
+        let work = shared.wait(Dispatch::take_record)?;
         Ok(work.map(|work| Record::new(shared, work)))
     }
 
@@ -313,7 +316,7 @@ impl Consumer {
     /// As [`Self::recv`].
     pub async fn recv_async(&self) -> Result<Option<Record>, Error> {
         let shared = &self.running.shared;
-        let work = shared.wait_async(take_record).await?;
+        let work = shared.wait_async(Dispatch::take_record).await?;
         Ok(work.map(|work| Record::new(shared, work)))
     }
 
@@ -374,13 +377,6 @@ impl Consumer {
     pub fn status(&self) -> Status {
         self.running.status()
     }
-}
-
-/// Takes the next record for `recv` and `recv_async`, which have no limit on bytes unless the caller sets
-/// one.
-fn take_record(dispatch: &mut Dispatch) -> Option<(Lease, Delivered)> {
-    dispatch.lift_default_byte_limit();
-    dispatch.take_record()
 }
 
 /// Stops the consumer when it is dropped.

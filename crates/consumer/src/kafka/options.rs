@@ -76,7 +76,7 @@ pub struct Options {
     pub(crate) stuck_after: Duration,
     pub(crate) max_attempts: Option<u32>,
     pub(crate) catches_panics: bool,
-    pub(crate) checks_last_record: bool,
+    pub(crate) requires_last_records: bool,
     pub(crate) max_in_work: usize,
     pub(crate) max_bytes: Option<usize>,
     batch_records: Option<usize>,
@@ -96,7 +96,7 @@ impl Options {
             stuck_after: Duration::from_secs(60),
             max_attempts: None,
             catches_panics: false,
-            checks_last_record: false,
+            requires_last_records: false,
             max_in_work: usize::MAX,
             max_bytes: None,
             batch_records: None,
@@ -150,14 +150,11 @@ impl Options {
         Self { catches_panics: true, ..self }
     }
 
-    /// Lets a [`crate::SqlConsumer`] notice a log that was truncated, even if the copy in its group lags
-    /// behind. The table of [`crate::sql::CREATE_LAST_RECORDS`] must exist. A [`crate::Consumer`] does not
-    /// need this, because its commits have a leader epoch.
-    ///
-    /// The check compares the last processed record with the one now at that offset. If the record is gone,
-    /// as after compaction, the check only logs a warning.
+    /// Lets the batches of a [`crate::SqlConsumer`] fail if the database lacks the table of
+    /// [`crate::sql::CREATE_LAST_RECORDS`]. By default, the consumer then warns, and notices a truncation
+    /// only by the leader epoch of the copy in its group.
     pub fn check_last_record(self) -> Self {
-        Self { checks_last_record: true, ..self }
+        Self { requires_last_records: true, ..self }
     }
 
     /// How many records of all partitions may be handed out and not back. The default is no limit beside the
@@ -169,8 +166,7 @@ impl Options {
     /// The size of the records of all partitions that wait or are in work: their keys, their values, and 256
     /// bytes for each. Each partition may exceed it by one record.
     ///
-    /// The default is 64 MiB for `process_async` and the batches of a `Consumer`, and no limit for the other
-    /// calls.
+    /// The default is 64 MiB. No further record comes while unfinished ones fill the limit.
     pub fn max_bytes(self, bytes: usize) -> Self {
         Self { max_bytes: Some(bytes), ..self }
     }

@@ -15,6 +15,9 @@ pub(crate) enum Subject {
     Group,
     /// A connection, or a fetch.
     Client,
+    /// The tables in the caller's database.
+    #[cfg(any(feature = "tokio-postgres", feature = "rusqlite"))]
+    Tables,
 }
 
 /// The problems since the last line about a subject.

@@ -16,10 +16,15 @@ use crate::MAX_WINDOW;
 /// The longest wait for an answer of a broker.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Each partition has a queue of its own in the client, so its default of 64 MB would apply to each. A full
-/// queue is usual here, and the client's pause of 1 s after it would starve the workers.
-const DEFAULTS: [(&str, &str); 2] =
-    [("queued.max.messages.kbytes", "4096"), ("fetch.queue.backoff.ms", "10")];
+/// The settings of the client that apply unless the caller has set them.
+const DEFAULTS: [(&str, &str); 3] = [
+    // Each partition has a queue of its own in the client, so its default of 64 MB would apply to each.
+    ("queued.max.messages.kbytes", "4096"),
+    // A full queue is usual here, and the client's pause of 1 s after it would starve the workers.
+    ("fetch.queue.backoff.ms", "10"),
+    // A client that bootstraps again while it checks a leader epoch can deadlock (librdkafka#5476).
+    ("metadata.recovery.strategy", "none"),
+];
 /// The defaults for a caller who limits memory. A short queue runs empty sooner, so a fetch of idle
 /// partitions must not delay it for long.
 const SMALL_DEFAULTS: [(&str, &str); 2] =
@@ -178,5 +183,24 @@ fn check_settings(config: &ClientConfig, topics: &[&str], options: &Options) -> 
             Err(format!("the first delay is {first:?}; choose one above 0 and up to the longest, {max:?}"))
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_client_bootstraps_again_unless_the_caller_asks_for_that() {
+        const STRATEGY: &str = "metadata.recovery.strategy";
+        let mut given = ClientConfig::new();
+        given.set("group.id", "billing");
+        for expected in ["none", "rebootstrap"] {
+            let options = Options::new(Start::Earliest);
+            let settings = Settings::new(&given, &["orders"], options, PositionStore::Group).unwrap();
+            assert_eq!(settings.config.get(STRATEGY), Some(expected));
+            assert_eq!(settings.helper_config().get(STRATEGY), Some(expected));
+            given.set(STRATEGY, "rebootstrap");
+        }
     }
 }

@@ -65,8 +65,10 @@ impl Batch {
     ///     };
     /// }
     /// let row: Option<(i64, Option<i64>)> = query.fetch_optional(&mut *transaction).await?;
-    /// let Some(batch) = batch.saved(row) else { continue };
+    /// let Some(mut batch) = batch.saved(row) else { continue };
     /// ```
+    ///
+    /// Then run [`Saved::last_record_statement`] in the same way.
     pub fn statement(&self) -> Statement<'_> {
         Statement::new(&self.group, self.partition(), self.chunk.advance)
     }
@@ -87,7 +89,7 @@ impl Batch {
         // The offset in the row proves that an earlier transaction was committed, so the group may get a copy
         // of it.
         self.shared.with(|dispatch| dispatch.read_back(&self.chunk.lease, found));
-        let needs_last_record = self.shared.with(|dispatch| dispatch.options.checks_last_record);
+        let needs_last_record = self.shared.with(|dispatch| !dispatch.lacks_last_records);
         Some(Saved { batch: self, row: Row { claim, next_offset, last_record: None }, needs_last_record })
     }
 }
@@ -134,8 +136,8 @@ impl Saved {
         self.batch.chunk.records.iter().map(|record| &*record.message)
     }
 
-    /// With [`crate::Options::check_last_record`], the second statement for a driver that has no method here.
-    /// Run it in the same transaction, and pass its result to [`Self::last_record_saved`].
+    /// The second statement for a driver that has no method here. Run it in the same transaction, and pass
+    /// its result to [`Self::last_record_saved`].
     pub fn last_record_statement(&self) -> Option<Statement<'_>> {
         if !self.needs_last_record {
             return None;
@@ -151,11 +153,34 @@ impl Saved {
         }
     }
 
+    /// Whether the driver must look for the table of last records. A database of 0.1.7 may lack it, and a
+    /// failed statement would abort the transaction. Each claim looks again, so an added table takes effect.
+    #[cfg(any(feature = "tokio-postgres", feature = "rusqlite"))]
+    pub(super) fn must_look_for_table(&self) -> bool {
+        let is_claim = self.batch.chunk.advance.is_none();
+        is_claim && self.batch.shared.with(|dispatch| !dispatch.options.requires_last_records)
+    }
+
+    /// Takes the result of the search for the table of last records.
+    #[cfg(any(feature = "tokio-postgres", feature = "rusqlite"))]
+    pub(super) fn note_table(&mut self, is_usable: bool) {
+        const WARNING: &str = "the table milepost_last_records is missing or forbidden, so a truncated log can go \
+            unnoticed; run `sql::CREATE_LAST_RECORDS`, and grant SELECT, INSERT and UPDATE on that table";
+
+        self.needs_last_record = is_usable;
+        self.batch.shared.with(|dispatch| {
+            if !is_usable && !dispatch.lacks_last_records {
+                dispatch.totals.warn(Subject::Tables, WARNING.to_owned(), Instant::now());
+            }
+            dispatch.lacks_last_records = !is_usable;
+        });
+    }
+
     /// Reports that the transaction is committed. If it is not, the database fences the next batch, and the
     /// records come again.
     pub fn finish(mut self) {
         if self.needs_last_record {
-            let why = "check_last_record is set, but a batch was finished without it; run `last_record_statement` too";
+            let why = "a batch was finished without its last record; run `last_record_statement` too";
             self.batch.shared.with(|dispatch| dispatch.stop(Err(Error::Config(why.to_owned()))));
         }
         self.batch.end = End::Committed(self.row);

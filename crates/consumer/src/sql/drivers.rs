@@ -6,6 +6,16 @@ use tokio_postgres::types::{ToSql, Type};
 use super::batch::{Batch, Saved};
 use super::statement::Parameter;
 
+/// Whether the table of last records exists, and this role may use it. A missing table makes each privilege
+/// NULL.
+#[cfg(feature = "tokio-postgres")]
+const FIND_TABLE_IN_POSTGRES: &str = "SELECT coalesce(bool_and(\
+    has_table_privilege(to_regclass('milepost_last_records')::oid, privilege)), false) \
+    FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE']) AS privilege";
+
+#[cfg(feature = "rusqlite")]
+const FIND_TABLE_IN_SQLITE: &str = "SELECT count(*) > 0 FROM pragma_table_info('milepost_last_records')";
+
 impl Batch {
     /// Writes the position in a transaction of `postgres`. `None` if the database has fenced the batch: roll
     /// back then.
@@ -21,6 +31,9 @@ impl Batch {
         let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters))?;
         let Some(mut saved) = self.saved(row.as_ref().map(columns).transpose()?) else { return Ok(None) };
 
+        if saved.must_look_for_table() {
+            saved.note_table(transaction.query_typed_one(FIND_TABLE_IN_POSTGRES, &[])?.try_get(0)?);
+        }
         if let Some(statement) = saved.last_record_statement() {
             let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters))?;
             saved.last_record_saved(row.as_ref().map(columns).transpose()?);
@@ -42,6 +55,10 @@ impl Batch {
         let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters)).await?;
         let Some(mut saved) = self.saved(row.as_ref().map(columns).transpose()?) else { return Ok(None) };
 
+        if saved.must_look_for_table() {
+            let row = transaction.query_typed_one(FIND_TABLE_IN_POSTGRES, &[]).await?;
+            saved.note_table(row.try_get(0)?);
+        }
         if let Some(statement) = saved.last_record_statement() {
             let row = transaction.query_typed_opt(statement.text, &with_types(&statement.parameters)).await?;
             saved.last_record_saved(row.as_ref().map(columns).transpose()?);
@@ -69,6 +86,9 @@ impl Batch {
 
         let row = run(self.statement())?;
         let Some(mut saved) = self.saved(row) else { return Ok(None) };
+        if saved.must_look_for_table() {
+            saved.note_table(transaction.query_row(FIND_TABLE_IN_SQLITE, (), |row| row.get(0))?);
+        }
         if let Some(statement) = saved.last_record_statement() {
             let row = run(statement)?;
             saved.last_record_saved(row);

@@ -36,6 +36,10 @@ pub const MARK: &str = "milepost:copy-of-table=milepost_offsets";
 /// To process several partitions in parallel, run the `recv` loop on several threads or tasks, each with its
 /// own database connection.
 ///
+/// At each start of a partition, it compares the last processed record with the one now at that offset, and
+/// stops with [`Error::Truncated`] if they differ. If the record is gone, as after compaction, it only logs a
+/// warning.
+///
 /// It has no retry limit and no dead-letter topic. When a statement fails, PostgreSQL rolls back the
 /// transaction, and the same records come again. To skip a record that always fails, wrap its statement in a
 /// savepoint:
@@ -54,7 +58,7 @@ pub struct SqlConsumer {
 }
 
 impl SqlConsumer {
-    /// Joins the group `group.id` of the configuration, and subscribes to the topics. The table of
+    /// Joins the group `group.id` of the configuration, and subscribes to the topics. The tables of
     /// [`CREATE_TABLE`] must exist.
     ///
     /// # Errors
@@ -138,8 +142,5 @@ impl SqlConsumer {
 
 /// Takes the work for the next transaction, if there is any.
 fn take_chunk(dispatch: &mut Dispatch) -> Option<Chunk> {
-    // Callers of `SqlConsumer` may hold a whole window of records, so only a limit that they have set
-    // applies.
-    dispatch.lift_default_byte_limit();
     dispatch.take_chunk(Instant::now())
 }

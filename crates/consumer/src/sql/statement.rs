@@ -7,15 +7,38 @@ use self::Parameter::{Integer, Text};
 use crate::Partition;
 use crate::kafka::dispatch::{Advance, Chunk, Fingerprint};
 
-/// Creates the table of positions, unless it exists.
-pub const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS milepost_offsets (
+/// A macro, because `concat!` takes no constant.
+macro_rules! create_last_records {
+    () => {
+        "CREATE TABLE IF NOT EXISTS milepost_last_records (
+    group_id      TEXT NOT NULL,
+    topic         TEXT NOT NULL,
+    partition_id  BIGINT NOT NULL,
+    next_offset   BIGINT NOT NULL,
+    record_offset BIGINT NOT NULL,
+    checksum      BIGINT NOT NULL,
+    PRIMARY KEY (group_id, topic, partition_id)
+)"
+    };
+}
+
+/// Creates the table of positions and the table of their last records, unless they exist. These are two
+/// statements, so use the driver's method for a batch.
+pub const CREATE_TABLE: &str = concat!(
+    "CREATE TABLE IF NOT EXISTS milepost_offsets (
     group_id     TEXT NOT NULL,
     topic        TEXT NOT NULL,
     partition_id BIGINT NOT NULL,
     next_offset  BIGINT CHECK (next_offset >= 0),
     claim        BIGINT NOT NULL DEFAULT 0,
     PRIMARY KEY (group_id, topic, partition_id)
-)";
+);
+",
+    create_last_records!()
+);
+
+/// The second statement of [`CREATE_TABLE`], for a migration of a database that has only the positions.
+pub const CREATE_LAST_RECORDS: &str = create_last_records!();
 
 /// Makes the consumer the owner of a row, by raising the counter `claim`. The database then refuses the
 /// writes of earlier owners.
@@ -28,17 +51,6 @@ const CLAIM: &str = "INSERT INTO milepost_offsets (group_id, topic, partition_id
 const ADVANCE: &str = "UPDATE milepost_offsets SET next_offset = $1 \
     WHERE group_id = $2 AND topic = $3 AND partition_id = $4 AND claim = $5 AND next_offset IS NOT DISTINCT FROM $6 \
     RETURNING claim, next_offset";
-
-/// Creates the table for [`crate::Options::check_last_record`], unless it exists.
-pub const CREATE_LAST_RECORDS: &str = "CREATE TABLE IF NOT EXISTS milepost_last_records (
-    group_id      TEXT NOT NULL,
-    topic         TEXT NOT NULL,
-    partition_id  BIGINT NOT NULL,
-    next_offset   BIGINT NOT NULL,
-    record_offset BIGINT NOT NULL,
-    checksum      BIGINT NOT NULL,
-    PRIMARY KEY (group_id, topic, partition_id)
-)";
 
 /// A last record counts only for the position with which it was stored. An operator or an older consumer may
 /// have moved that since.

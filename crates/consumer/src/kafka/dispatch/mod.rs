@@ -84,6 +84,8 @@ pub(crate) struct Dispatch {
     pub(super) max_metadata_bytes: usize,
     /// Whether a topic may have been created again since the consumer looked its starts up.
     pub(super) has_deleted_offsets: bool,
+    /// Whether the last claim has found no usable table of last records in the caller's database.
+    pub(crate) lacks_last_records: bool,
     /// Whether any work was finished since the last look for stuck partitions.
     has_finished_work: bool,
     group: Arc<str>,
@@ -111,6 +113,7 @@ impl Dispatch {
             has_batch_waiters: false,
             max_metadata_bytes: MAX_METADATA_BYTES,
             has_deleted_offsets: false,
+            lacks_last_records: false,
             has_finished_work: false,
             group,
             store,

@@ -61,14 +61,6 @@ impl Dispatch {
         self.ready.len() <= enough_jobs || !self.letters.is_empty()
     }
 
-    /// Removes the default limit on bytes. A limit that the caller has set stays.
-    ///
-    /// Some calls of the API have the window as their only limit, so their callers may hold a
-    /// whole window of records.
-    pub(crate) fn lift_default_byte_limit(&mut self) {
-        self.options.max_bytes.get_or_insert(usize::MAX);
-    }
-
     /// Moves the delayed jobs that are due into the ready queue.
     pub(crate) fn release_delayed(&mut self, now: Instant) {
         let mut due_jobs = Vec::new();
