@@ -14,6 +14,7 @@ class Proxy:
     def __init__(self, target):
         self.target = target
         self.sent = bytearray()
+        self.answer_sizes = []
         self.delay_seconds = 0
         # A request with these bytes never arrives.
         self.lost = None
@@ -43,8 +44,10 @@ class Proxy:
                     record.extend(data)
                     if (lost := self.lost) and lost in data:
                         continue
-                elif self.delay_seconds:
-                    time.sleep(self.delay_seconds)
+                else:
+                    self.answer_sizes.append(len(data))
+                    if self.delay_seconds:
+                        time.sleep(self.delay_seconds)
                 sink.sendall(data)
         except OSError:
             pass

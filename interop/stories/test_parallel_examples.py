@@ -1,6 +1,7 @@
 """The consumers in `examples/parallel` pass the sweep with the commands of their guide, and their faulty twins get the right name."""
 
 import contextlib
+import functools
 import http.server
 import json
 import pathlib
@@ -10,12 +11,15 @@ import shutil
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
+from typing import BinaryIO
 
 import pytest
 
 from harness import batches, recipes, wire
 from harness.page import BLOCK, DOCS
 from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.proxy import Proxy
+from harness.server import Server
 from harness.tested import ControlledServer
 from stories.test_sweep_frameworks import rows
 
@@ -27,6 +31,7 @@ ROW = re.compile(r"^\| `examples/parallel/(\w+)` \| .+ \| `(.+)` \| `(.+)` \|$",
 COMMANDS = {language: (build, consumer) for language, build, consumer in ROW.findall(GUIDE)}
 [(_, SWEEP)] = BLOCK.findall(GUIDE)
 PENDING_MAX = 100
+SMALL_ANSWER_BYTES = 200
 
 # The file, the text and the replacement that make an example commit its highest finished offset.
 TWINS = {
@@ -115,9 +120,10 @@ def bills() -> Iterator[Bills]:
 
 
 @contextlib.contextmanager
-def running(recipe: recipes.Recipe, tested: ControlledServer, bills: Bills) -> Iterator[subprocess.Popen[bytes]]:
-    addresses = {"KAFKA_BOOTSTRAP_SERVERS": tested.bootstrap, "MILEPOST_CONTROL": f"http://127.0.0.1:{bills.server_port}"}
-    with subprocess.Popen(shlex.split(recipe.consumer_command), cwd=recipe.folder, env=recipe.environment | addresses) as process:
+def running(recipe: recipes.Recipe, bootstrap: str, bills: Bills, log: BinaryIO | None = None) -> Iterator[subprocess.Popen[bytes]]:
+    addresses = {"KAFKA_BOOTSTRAP_SERVERS": bootstrap, "MILEPOST_CONTROL": f"http://127.0.0.1:{bills.server_port}"}
+    command = shlex.split(recipe.consumer_command)
+    with subprocess.Popen(command, cwd=recipe.folder, env=recipe.environment | addresses, stdout=log, stderr=log) as process:
         try:
             yield process
         finally:
@@ -132,7 +138,7 @@ def test_a_failing_record_bounds_the_work_and_the_final_commit(install: Install,
     bills.failing = {0, 251}
     bills.held = {250}
 
-    with running(recipe, tested, bills) as consumer:
+    with running(recipe, tested.bootstrap, bills) as consumer:
         bills.wait_for_attempts(PENDING_MAX - 1, 1)
         # The further retries give a consumer without a bound the time to go on.
         bills.wait_for_attempts(0, bills.attempts.count(0) + 3)
@@ -151,3 +157,48 @@ def test_a_failing_record_bounds_the_work_and_the_final_commit(install: Install,
     assert set(bills.attempts) >= set(range(252))
     with tested.connect() as connection:
         assert wire.committed(connection, "billing", "orders") == 251
+
+
+def test_a_refused_commit_is_logged(install: Install, tested: ControlledServer, bills: Bills, tmp_path: pathlib.Path) -> None:
+    recipe = install()
+    with tested.connect() as connection:
+        assert wire.create_topic(connection, "orders") == wire.NO_ERROR
+        assert wire.produce(connection, "orders", 0, batches.batch([b"order"] * 300))[0] == wire.NO_ERROR
+    tested.fault("refuse-commits", group="billing", count=100_000, error="GROUP_AUTHORIZATION_FAILED")
+
+    path = tmp_path / "consumer.log"
+    with path.open("wb") as log, running(recipe, tested.bootstrap, bills, log):
+        wait_until(lambda: re.search("not authorized|authorization failed", path.read_text(), re.IGNORECASE), "no line names the refusal")
+
+
+@pytest.mark.parametrize("value_bytes", [20, 1000])
+def test_a_backlog_is_downloaded_at_most_twice(value_bytes: int, install: Install, new_server: Callable[..., Server], bills: Bills) -> None:
+    recipe = install()
+    records = 2700
+    # A broker returns whole batches, so their size decides how much a client discards. Each partition has another.
+    batch_sizes = [10, 100, 900]
+    server = new_server()
+    with contextlib.closing(Proxy(lambda: ("127.0.0.1", server.port))) as proxy:
+        server.settings["advertised.listeners"] = f"PLAINTEXT://127.0.0.1:{proxy.port}"
+        server.start()
+        stored_bytes = 0
+        with server.connect() as connection:
+            assert wire.create_topic(connection, "orders", len(batch_sizes)) == wire.NO_ERROR
+            for partition, size in enumerate(batch_sizes):
+                batch = batches.batch([b"o" * value_bytes] * size)
+                for _ in range(records // size):
+                    assert wire.produce(connection, "orders", partition, batch)[0] == wire.NO_ERROR
+                    stored_bytes += len(batch)
+
+        def is_committed(partition: int) -> bool:
+            with server.connect() as connection:
+                return bool(wire.committed(connection, "billing", "orders", partition) == records)
+
+        with running(recipe, f"127.0.0.1:{proxy.port}", bills):
+            for partition in range(len(batch_sizes)):
+                wait_until(functools.partial(is_committed, partition), pause_seconds=0.5)
+
+    # The answers to heartbeats and commits grow with the time that the run takes, so only larger pieces count.
+    factor = sum(size for size in proxy.answer_sizes if size > SMALL_ANSWER_BYTES) / stored_bytes
+    print(f"downloads of each record: {factor:.2f}")
+    assert 0.9 < factor <= 2

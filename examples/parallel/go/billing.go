@@ -106,6 +106,8 @@ func (handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.Co
 func main() {
 	config := sarama.NewConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	// Sarama otherwise discards its errors, such as a refused commit.
+	config.Consumer.Return.Errors = true
 	// These short times only make a sweep quick. Remove them in production.
 	config.Consumer.Offsets.AutoCommit.Interval = 200 * time.Millisecond
 	config.Consumer.Group.Rebalance.Timeout = 6 * time.Second
@@ -115,6 +117,11 @@ func main() {
 		log.Fatal(err)
 	}
 	defer group.Close()
+	go func() {
+		for err := range group.Errors() {
+			log.Print(err)
+		}
+	}()
 
 	process, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()

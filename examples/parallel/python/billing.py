@@ -34,14 +34,14 @@ class Partition:
         self.workers = ThreadPoolExecutor(WORKERS)
         self.stopping = threading.Event()
         self.is_paused = False
+        self.waiting: deque[Message] = deque()
         # Offsets have gaps, so the order of arrival decides which order is next.
         self.pending: deque[tuple[Message, Future[bool]]] = deque()
 
-    def start(self, order: Message) -> None:
-        self.pending.append((order, self.workers.submit(self.bill_until_done, order)))
-        if len(self.pending) >= PENDING_MAX:
-            self.consumer.pause([self.topic_partition])
-            self.is_paused = True
+    def start_waiting(self) -> None:
+        while self.waiting and len(self.pending) < PENDING_MAX:
+            order = self.waiting.popleft()
+            self.pending.append((order, self.workers.submit(self.bill_until_done, order)))
 
     def bill_until_done(self, order: Message) -> bool:
         while not self.stopping.is_set():
@@ -62,10 +62,13 @@ class Partition:
             self.consumer.store_offsets(order)
             self.pending.popleft()
 
-    def resume_if_room(self) -> None:
-        if self.is_paused and len(self.pending) <= PENDING_MAX // 2:
+    def pause_or_resume(self) -> None:
+        has_enough = len(self.waiting) >= PENDING_MAX
+        if has_enough and not self.is_paused:
+            self.consumer.pause([self.topic_partition])
+        elif self.is_paused and not has_enough:
             self.consumer.resume([self.topic_partition])
-            self.is_paused = False
+        self.is_paused = has_enough
 
 
 partitions: dict[int | None, Partition] = {}
@@ -98,10 +101,19 @@ def on_lost(consumer: Consumer, lost: list[TopicPartition]) -> None:
     stop_work(consumer, lost)
 
 
+def on_commit(error: KafkaError | None, offsets: list[TopicPartition]) -> None:
+    """The client itself logs no refused commit."""
+    errors = [error, *(topic_partition.error for topic_partition in offsets)]
+    # `_NO_OFFSET` only says that there was nothing to commit.
+    refusals = [refusal for refusal in errors if refusal and refusal.code() != KafkaError._NO_OFFSET]
+    if refusals:
+        logging.error("not committed: %s", refusals[0])
+
+
 def receive(message: Message) -> None:
     error = message.error()
     if error is None:
-        partitions[message.partition()].start(message)
+        partitions[message.partition()].waiting.append(message)
     elif error.code() == KafkaError._FATAL:  # `fatal()` is false for a polled error.
         raise KafkaException(error)
     else:
@@ -113,19 +125,24 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     consumer = Consumer({
         "bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "group.id": "billing",
-        "auto.offset.reset": "earliest", "enable.auto.offset.store": False,
+        "auto.offset.reset": "earliest", "enable.auto.offset.store": False, "on_commit": on_commit,
+        # The client fetches only when its queue is empty, so that a pause has no fetch to discard.
+        "queued.min.messages": 1, "fetch.queue.backoff.ms": 100,
         # These short times only make a sweep quick. Remove them in production.
         "max.poll.interval.ms": 6000, "session.timeout.ms": 6000, "heartbeat.interval.ms": 100, "auto.commit.interval.ms": 200,
     })
     consumer.subscribe([TOPIC], on_assign=on_assign, on_revoke=on_revoke, on_lost=on_lost)
     try:
         while not stopping.is_set():
+            # A pause discards what the client has queued, and that would be downloaded again. So take all of it first.
             message = consumer.poll(0.1)
-            if message is not None:
+            while message is not None:
                 receive(message)
+                message = consumer.poll(0)
             for partition in partitions.values():
                 partition.store_finished()
-                partition.resume_if_room()
+                partition.start_waiting()
+                partition.pause_or_resume()
     finally:
         # After a fatal error, closing may revoke nothing, and a retrying worker would keep the process alive.
         for partition in partitions.values():
