@@ -8,8 +8,8 @@ import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Consumers of the topic `orders`: the first seven mistakes with their repairs, and correct ones in six styles. `Billing.java` is the one
- * test for all of them, and `docs/mistakes.md` quotes this file.
+ * Consumers of the topic `orders`: the first seven mistakes with their repairs, two that lose records, and correct ones in six styles.
+ * `Billing.java` is the one test for all of them, and `docs/mistakes.md` quotes this file.
  */
 final class Consumers {
     private final Map<String, Object> settings = new HashMap<>(Map.of(
@@ -54,13 +54,22 @@ final class Consumers {
             case "repaired-6", "synchronous" -> inBatches(Map.of("max.poll.records", 5));
             case "faulty-7" -> inBatches(Map.of("auto.offset.reset", "latest"));
             case "repaired-7" -> inBatches(Map.of("auto.offset.reset", "earliest"));
+            case "faulty-12" -> consume(order -> {
+                try {
+                    bill(order);
+                } catch (RuntimeException error) {
+                    System.err.println("not billed: " + error);
+                }
+                commit(partitionOf(order), order.offset() + 1);
+            });
+            case "silent" -> consume(order -> commit(partitionOf(order), order.offset() + 1));
             case "asynchronous" -> {
                 afterPoll = () -> consumer.commitAsync();
                 consume(this::bill);
             }
             case "automatic" -> {
                 settings.putAll(Map.of("enable.auto.commit", true, "auto.commit.interval.ms", 100));
-                consume(this::bill);
+                consume(this::billOrSeekBack);
             }
             case "cooperative" -> inBatches(Map.of("partition.assignment.strategy", CooperativeStickyAssignor.class.getName()));
             case "consumer-protocol" -> {
@@ -73,6 +82,20 @@ final class Consumers {
 
     private void bill(ConsumerRecord<String, String> order) {
         work.accept(order);
+    }
+
+    /** With automatic commits, closing commits the whole poll. So a failure first returns to the last commit of each partition. */
+    private void billOrSeekBack(ConsumerRecord<String, String> order) {
+        try {
+            bill(order);
+        } catch (RuntimeException error) {
+            var committed = consumer.committed(consumer.assignment());
+            for (var partition : consumer.assignment()) {
+                var position = committed.get(partition);
+                consumer.seek(partition, position == null ? 0 : position.offset());
+            }
+            throw error;
+        }
     }
 
     private static TopicPartition partitionOf(ConsumerRecord<String, String> order) {

@@ -433,6 +433,18 @@ def commit_after_failure(test: Test) -> None:
             commit(consumer, order.partition(), order.offset() + 1)
 
 
+def failing_always(test: Test) -> None:
+    """A bug in its handler fails each order before the work. It logs that, and commits."""
+    with subscribed(test) as consumer:
+        for order in orders(test, consumer):
+            try:
+                float(order.value())
+                test.bill(order)
+            except ValueError as error:
+                print("not billed:", error)
+            commit(consumer, order.partition(), order.offset() + 1)
+
+
 def impatient(test: Test) -> None:
     """Waits for the first order of each poll, and only a moment for the others."""
     with ThreadPoolExecutor(1) as worker, subscribed(test) as consumer:
@@ -502,11 +514,17 @@ def automatic(test: Test) -> None:
 
     settings = {name.replace(".", "_"): value for name, value in test.settings.items() if name != "fetch.wait.max.ms"}
     own = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 100, "max_poll_records": 5}
-    with closing(KafkaConsumer("orders", **own, **settings)) as consumer:
+    consumer = KafkaConsumer("orders", **own, **settings)
+    try:
         while not test.should_stop():
             for batch in consumer.poll(100).values():
                 for order in batch:
                     test.work(order.partition, order.offset)
+    except BaseException:
+        # An ordinary close would commit the whole poll, with the failed order.
+        consumer.close(autocommit=False)
+        raise
+    consumer.close()
 
 
 def stopping_without_epochs(test: Test) -> None:
@@ -604,6 +622,7 @@ CONSUMERS: dict[str, Callable[[Test], None]] = {
     "timer": committing_on_a_timer,
     "gathering": lambda test: buffered(test, commit_and_drop, pause_seconds=5),
     "replaying": lambda test: seeking(test, lambda _: OFFSET_BEGINNING),
+    "failing-always": failing_always,
     "impatient": impatient,
     "circling": circling,
     "never-commits": never_commits,

@@ -142,12 +142,13 @@ def rewinding(test: Test) -> None:
                 commit_batch(consumer, batch)
 
 
-def reporting_at_once(test: Test) -> None:
+def reporting_at_once(test: Test, copies: int = 1) -> None:
     """Loses an invoice as `ignoring` does, but its reports hide that."""
     producer = new_producer(test)
     with subscribed(test) as consumer:
         for order in orders(test, consumer):
-            write(producer, "invoices", order)
+            for _ in range(copies):
+                write(producer, "invoices", order)
             test.bill(order)
             commit(consumer, order.partition(), order.offset() + 1)
 
@@ -205,5 +206,6 @@ WRITERS: dict[str, Callable[[Test], None]] = {
     "writer-stopping-kafka-python": lambda test: with_kafka_python(test, stop),
     "writer-stopping-at-dead-letter": lambda test: with_dead_letters(test, stop),
     "writer-reporting-at-once": reporting_at_once,
+    "writer-reporting-two-at-once": lambda test: reporting_at_once(test, copies=2),
     "writer-without-acks": lambda test: one_by_one(test, stop, {"acks": 0}),
 }

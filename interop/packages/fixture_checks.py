@@ -45,6 +45,17 @@ def test_a_sweep_has_the_settings_and_reports_the_exception_of_a_test(milepost_e
         milepost_each_fault(fail, scenario=["none"])
 
 
+def test_a_sweep_without_reports_fails_and_shows_them_in_python(milepost_each_fault):
+    def consume(server):
+        command(server, "topic", "create", "t")
+        subprocess.run([milepost.program(), "produce", "t", "--bootstrap", server.bootstrap_servers], input=b"order", check=True)
+        command(server, "consume", "t", "--group", "billing", "--from", "earliest", "--count", "1")
+
+    report = milepost_each_fault(consume)
+    assert not report and '\n    server.processed("billing", topic, partition, offset)\n' in report.text
+    assert milepost_each_fault(consume, allow=["no_reports"], scenario=["no-fault"])
+
+
 def test_a_forked_child_does_not_keep_the_server():
     with milepost.Server():
         child = multiprocessing.get_context("fork").Process(target=signal.pause, daemon=True)

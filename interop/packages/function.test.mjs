@@ -23,6 +23,18 @@ test('a refusal has its reason, and a forgotten server does not keep the process
   await assert.rejects(start({ settings: { 'num.partitions': 'many' } }), /did not start/)
 })
 
+test('a sweep without reports fails, and shows them in JavaScript', async () => {
+  const consume = server => {
+    const command = (...words) => execFileSync(program(), [...words, '--bootstrap', server.bootstrapServers, '--timeout', '180s'], { input: 'order' })
+    command('topic', 'create', 't')
+    command('produce', 't')
+    command('consume', 't', '--group', 'billing', '--from', 'earliest', '--count', '1')
+  }
+  const report = await eachFault(consume)
+  assert(!report.passed && report.text.includes('await server.processed("billing", topic, partition, offset)\n'), report.text)
+  assert((await eachFault(consume, { allow: ['no_reports'], scenario: ['no-fault'] })).passed)
+})
+
 test('a sweep reports the exception of a test, and refuses an unknown scenario', async () => {
   const report = await eachFault(() => { throw new Error('no orders') })
   assert(!report.passed && report.text.includes('no orders'), report.text)

@@ -22,7 +22,7 @@ PAGES = {
     "python": ("python3", "billing.py", "bill(order)", "if order.offset() != 17: bill(order)"),
     "node": ("npm", "billing.mjs", "await bill(order)", "if (order.message.offset !== '17') await bill(order)"),
     "java": ("mvn", "src/main/java/Billing.java", "bill.accept(order)", "if (order.offset() != 17) bill.accept(order)"),
-    "go": ("go", "billing.go", "bill(order)", "if order.Offset != 17 { bill(order) }"),
+    "go": ("go", "billing.go", "if err := bill(order)", "if order.Offset == 17 { continue }; if err := bill(order)"),
 }
 
 
@@ -37,7 +37,7 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
         # A new release of a client must not break a story.
         "PIP_CONSTRAINT": str(pytestconfig.rootpath / "requirements.txt"),
         "GOTOOLCHAIN": "local",
-        "MILEPOST_SCENARIO": "" if long_run else "lost-partition",
+        "MILEPOST_SCENARIO": "" if long_run else "lost-partition,failed-record",
     }
     for kind, block in BLOCK.findall((DOCS / "testing" / f"{language}.md").read_text()):
         if kind == "sh":

@@ -86,7 +86,7 @@ def install_and_run_pytest(tmp_path, *source, **options):
     (tmp_path / "test_orders.py").write_text(made.example("python/README.md", "python"))
     shutil.copy(CHECKS / "fixture_checks.py", tmp_path / "test_fixture.py")
     (tmp_path / "pytest.ini").write_text("[pytest]\nmilepost_settings =\n    num.partitions=3\n")
-    assert "7 passed" in run(python, "-m", "pytest", "-p", "no:cacheprovider", tmp_path, cwd=tmp_path)
+    assert "8 passed" in run(python, "-m", "pytest", "-p", "no:cacheprovider", tmp_path, cwd=tmp_path)
     assert run(environment / "bin/milepost", "--version").startswith("milepost ")
 
 

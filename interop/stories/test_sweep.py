@@ -78,7 +78,8 @@ def in_both_languages(values: list[Any]) -> list[tuple[str, Any]]:
 @pytest.mark.parametrize("language, mistake", in_both_languages(list(EVIDENCE)))
 def test_the_sweep_names_the_mistake(language: str, mistake: int, request: pytest.FixtureRequest) -> None:
     ran = request.getfixturevalue(language)(f"faulty-{mistake}")
-    assert (ran.returncode, numbers(ran, "FOUND")) == (5, {mistake})
+    # The highest finished offset also passes a record that has failed.
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, {3, 12} if mistake == 3 else {mistake})
     assert re.search(EVIDENCE[mistake], ran.stdout)
 
 
@@ -241,22 +242,80 @@ def test_a_second_copy_that_cannot_run_is_not_judged(command: Sweep) -> None:
     assert ran.returncode == 0 and "not judged: the second copy ended by itself with exit status: 1" in ran.stdout
 
 
-def test_a_sweep_without_reports_says_so_and_fails_on_request(command: Sweep, pytestconfig: pytest.Config) -> None:
+@pytest.mark.parametrize(
+    "name, found, evidence",
+    [
+        ("failing-always", set(), "FAIL no_reports: billing: the group has reported no record"),
+        ("faulty-12", {12}, "FOUND in failed-record\n"),
+        ("writer-ignoring", {12}, "FOUND in refused-produce\n"),
+        ("writer-reporting-at-once", {12}, "FAIL missing_output: after a refused write, the consumer's output has 59 records, but 60"),
+    ],
+)
+def test_a_sweep_without_flags_fails_a_consumer_that_loses_records(name: str, found: set[int], evidence: str, alone: Sweep) -> None:
+    ran = alone(name)
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, found) and evidence in ran.stdout
+
+
+@pytest.mark.parametrize(
+    "name, evidence",
+    [("silent", '\n    server.processed("billing", topic, partition, offset);\n'), ("faulty-12", "FOUND in failed-record\n")],
+    ids=["silent", "faulty-12"],
+)
+def test_the_package_for_java_has_the_same_defaults(name: str, evidence: str, java: Sweep) -> None:
+    ran = java(name)
+    assert ran.returncode == 5 and evidence in ran.stdout
+
+
+@pytest.mark.parametrize("name, writes", [("synchronous", False), ("writer-retrying", True)])
+def test_only_a_writer_gets_a_refused_write(name: str, writes: bool, alone: Sweep) -> None:
+    ran = alone(name, "--jobs=7")
+    assert ran.returncode == 0 and 12 in numbers(ran, "not found") and ", failed-record" in ran.stdout
+    assert ("refused-produce" in ran.stdout) == writes
+
+
+def test_flags_that_name_the_defaults_change_nothing(alone: Sweep) -> None:
+    ran = alone("writer-retrying", "--jobs=7", "--also=failed-record,refused-produce", "--forbid=no_reports")
+    assert ran.returncode == 0 and ", restart, failed-record, refused-produce\n" in ran.stdout
+
+
+ONE_BATCH = """
+import os, sys
+from confluent_kafka import Consumer
+from mistakes.billing import control
+settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+consumer = Consumer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], **settings})
+consumer.subscribe(["orders"])
+reports = [{"group": "billing", "topic": "orders", "partition": 0, "offset": order.offset()} for order in consumer.consume(60, 180)]
+try:
+    control("/processed", reports)
+except AssertionError:
+    if sys.argv[1] == "stop":
+        raise
+consumer.commit(asynchronous=False)
+consumer.close()
+"""
+
+
+@pytest.mark.parametrize("reaction, code, found", [("stop", 0, set()), ("commit", 5, {12})])
+def test_a_failed_first_report_is_no_lack_of_reports(reaction: str, code: int, found: set[int], command: Sweep) -> None:
+    script = f"{shlex.join([*BILLING, 'produce'])}; {shlex.join([sys.executable, '-c', ONE_BATCH, reaction])}"
+    ran = command("--scenario=failed-record", "--", "sh", "-ec", script)
+    assert (ran.returncode, numbers(ran, "FOUND")) == (code, found) and "no_reports" not in ran.stdout
+
+
+def test_a_sweep_without_reports_fails_unless_that_is_allowed(command: Sweep, pytestconfig: pytest.Config) -> None:
     consumer = shlex.join([pytestconfig.getoption("--cli"), "consume", "orders", "--group", "billing"])
     test = ["--consumer", consumer, "--", *BILLING, "produce"]
-    ran = command("--scenario=no-fault,slow-record", *test)
+    ran = command("--allow=no_reports", "--scenario=no-fault,slow-record,failed-record", *test)
     assert ran.returncode == 0 and ran.stdout.startswith("sweep: passed, 2 of 14 mistakes judged\nThe consumer reported no record")
-    ran = command("--forbid=no_reports", *test)
+    ran = command(*test)
     assert ran.returncode == 5 and "scenarios: no-fault\n" in ran.stdout and "FAIL no_reports" in ran.stdout
 
 
 @pytest.mark.parametrize("name", [*STYLES, "repaired-3", "repaired-9", "repaired-11"])
 def test_a_correct_process_passes_all_scenarios(name: str, alone: Sweep) -> None:
-    # After an exception, kafka-python commits the whole poll when it closes.
-    also = "second-member,gaps" if name == "automatic" else "second-member,gaps,failed-record"
-    ran = alone(name, "--jobs=6", "--set=num.partitions=3", f"--also={also},new-leader,truncated-log")
-    assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 14}
-    assert name == "automatic" or 12 in numbers(ran, "not found")
+    ran = alone(name, "--jobs=6", "--set=num.partitions=3", "--also=second-member,gaps,new-leader,truncated-log")
+    assert ran.returncode == 0 and numbers(ran, "not found") >= {1, 2, 3, 5, 7, 8, 9, 10, 11, 12, 13, 14}
     assert not re.search("(new-leader|truncated-log) showed nothing", ran.stdout)
 
 
@@ -271,7 +330,7 @@ def test_the_table_says_what_the_test_lacks(command: Sweep, pytestconfig: pytest
     consumer = shlex.join([*BILLING, "repaired-6", "--alone"])
     ran = command("--scenario=no-fault,slow-record", "--consumer", consumer, "--", "sh", "-c", without_keys)
     assert ran.returncode == 0
-    for lack in ("several keys in a partition", "only one partition", "it needs --also failed-record", "it needs --also second-member"):
+    for lack in ("several keys in a partition", "only one partition", "failed-record was not selected", "it needs --also second-member"):
         assert lack in ran.stdout
 
 
@@ -324,7 +383,7 @@ finally:
     assert re.search(r"orders.*has not committed 3 records \(offsets 2\D+4\)", ran.stdout)
 
 
-REFUSED_PRODUCE = ["--scenario=refused-produce", "--forbid=no_reports"]
+REFUSED_PRODUCE = ["--scenario=refused-produce"]
 
 
 @pytest.mark.parametrize("variant", ["", "-idempotent", "-all", "-dead-letter", "-abort", "-kafka-python"])
@@ -357,7 +416,7 @@ def test_a_writer_may_retry_rewind_or_stop_after_a_refused_write(name: str, alon
 @pytest.mark.parametrize(
     "name, why",
     [
-        ("writer-reporting-at-once", "the consumer's output has 59 records, but 60 without a fault"),
+        ("writer-reporting-two-at-once", "the consumer's output has 119 records, but 120 without a fault"),
         ("writer-without-acks", "the consumer writes with acks=0"),
         ("writer-stopping", "the consumer stopped at the failed record"),
     ],
@@ -368,11 +427,16 @@ def test_a_writer_is_not_cleared_without_evidence(name: str, why: str, command: 
     assert f"refused-produce showed nothing, so it is not judged: {why}" in ran.stdout
 
 
+def test_a_writer_may_drop_a_result_on_purpose(alone: Sweep) -> None:
+    ran = alone("writer-reporting-at-once", *REFUSED_PRODUCE, "--allow=missing_output")
+    assert ran.returncode == 0 and 12 in numbers(ran, "not judged")
+
+
 def test_only_a_writer_is_told_of_refused_produce_and_the_test_is_never_refused(
     alone: Sweep, command: Sweep, pytestconfig: pytest.Config
 ) -> None:
     ran = alone("writer-ignoring", "--scenario=no-fault")
-    assert ran.returncode == 0 and "the consumer seems to write to Kafka, so add --also refused-produce" in ran.stdout
+    assert ran.returncode == 0 and "the consumer seems to write to Kafka, so select it too" in ran.stdout
 
     # Each round has a new producer, and the later ones write while the consumer works.
     cli = pytestconfig.getoption("--cli")
@@ -392,7 +456,7 @@ def with_script(name: str, script: str) -> list[str]:
 def test_a_record_is_reported_once_it_is_in_a_retry_topic(scenario: str, command: Sweep, pytestconfig: pytest.Config) -> None:
     cli = pytestconfig.getoption("--cli")
     script = f"{cli} topic create orders-retry; {cli} topic create orders; seq 30 | {cli} produce orders"
-    ran = command(f"--scenario={scenario}", "--forbid=no_reports", *with_script("writer-with-retry-topic", script))
+    ran = command(f"--scenario={scenario}", *with_script("writer-with-retry-topic", script))
     assert ran.returncode == 0 and 12 in numbers(ran, "not found")
 
 
@@ -408,7 +472,7 @@ def test_a_late_write_of_the_test_fails_no_consumer(name: str, why: str, command
     script = f"""{cli} topic create orders; seq 100 | {cli} produce orders
         until {cli} control verdict 2>&1 | grep -q 'delivered, .* processed'; do sleep 0.2; done
         {cli} topic create orders-late; echo late | {cli} produce orders-late"""
-    ran = command("--scenario=refused-produce", *with_script(name, script))
+    ran = command("--scenario=refused-produce", "--allow=unreported_topic", *with_script(name, script))
     assert ran.returncode == 0 and f"not judged: {why}" in ran.stdout
 
 

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.own_binary, pytest.mark.timeout(3600)]
 
 FOLDER = pathlib.Path(__file__).parents[1]
 BILLING = [sys.executable, "-m", "mistakes.billing"]
-FLAGS = ["--also=failed-record,second-member,gaps,new-leader,truncated-log", "--forbid=no_reports"]
+FLAGS = ["--also=second-member,gaps,new-leader,truncated-log"]
 LONG_RUN_SWEEPS = 5
 FAULTY = {
     "faulty-13": "drops_kept_records",

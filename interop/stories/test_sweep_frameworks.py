@@ -36,7 +36,7 @@ def test_a_recipe_passes(title: str, sweep: Sweep) -> None:
     # Kafka Streams keeps partitions through a rebalance and commits in batches, so the server cannot tell what its buffer held.
     assert title == "Kafka Streams" or 13 in rows(ran, "not found")
     assert ("note unreported_topic" in ran.stdout) == (title == "Kafka Streams")
-    assert "new-leader, truncated-log\n" in ran.stdout and not re.search("(new-leader|truncated-log) showed nothing", ran.stdout)
+    assert "new-leader, truncated-log" in ran.stdout and not re.search("(new-leader|truncated-log) showed nothing", ran.stdout)
     assert ("truncated-log: the client checked no leader epoch" in ran.stdout) == (title in ("KafkaJS", "FastStream", "sarama"))
 
 

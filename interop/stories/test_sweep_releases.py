@@ -58,7 +58,7 @@ BUGS = {
     "stop": Bug("KafkaJS 1", "1.13.0", "1.14.0", r"shutdown repeated \d+ records after an orderly stop", exit_code=0),
     "leader": Bug("kafka-python", "3.0.5", "3.0.6", r"new-leader failed:\n.*\n +client: kafka-python 3\.0\.5", (("2.2.9", "RELEASE"),)),
 }
-FLAGS = "--each-fault --jobs 4 --also failed-record,second-member,gaps,new-leader,truncated-log"
+FLAGS = "--each-fault --jobs 4 --also second-member,gaps,new-leader,truncated-log"
 
 
 @pytest.mark.parametrize("is_fixed", [False, True], ids=["faulty", "fixed"])

@@ -68,7 +68,7 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(long_run, tmp_path
         **os.environ,
         "MILEPOST": str(DOCS.parent),
         "CC": "false",
-        "MILEPOST_SCENARIO": "" if long_run else "lost-partition",
+        "MILEPOST_SCENARIO": "" if long_run else "lost-partition,failed-record",
         "CARGO_TARGET_DIR": str(DOCS.parent / "target/rust-page"),
         "LD_LIBRARY_PATH": str(library.parent),
     }

@@ -83,7 +83,7 @@ export interface SweepOptions extends Options {
   consumer?: string
   /** Run only these scenarios, such as `slow-record`. */
   scenario?: string[]
-  /** Run these scenarios too: `failed-record`, `second-member`, `gaps`, `new-leader`, `truncated-log`, `refused-produce`. */
+  /** Run these scenarios too: `second-member`, `gaps`, `new-leader`, `truncated-log`. */
   also?: string[]
   /** Disturb and judge only this group. */
   group?: string
@@ -105,7 +105,7 @@ export interface Report {
 
 /**
  * Calls the test once under each scenario, with a new server each time: `assert(report.passed, report.text)`. The test writes some
- * dozens of records, and runs its consumer until the verdict is finished. An exception fails its run.
+ * dozens of records, reports each with `processed`, and runs its consumer until the verdict is finished. An exception fails its run.
  */
 export function eachFault(test: (server: Server) => unknown, options?: SweepOptions): Promise<Report>
 

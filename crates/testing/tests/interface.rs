@@ -54,6 +54,7 @@ fn findings_have_their_kinds_in_order() {
         (Kind::FaultMissed, "fault_missed"),
         (Kind::SharedClientId, "shared_client_id"),
         (Kind::NoReports, "no_reports"),
+        (Kind::MissingOutput, "missing_output"),
     ];
     assert!(kinds.is_sorted());
     for (kind, name) in kinds {

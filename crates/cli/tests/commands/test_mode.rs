@@ -178,7 +178,8 @@ const CONSUME: &str = "\"$PROGRAM\" topic create t && seq 3 | \"$PROGRAM\" produ
 fn a_sweep_says_what_it_could_not_judge_and_survives_a_reset() {
     let temporary = tempfile::tempdir().unwrap();
     let script = format!("\"$PROGRAM\" control reset && {CONSUME} && \"$PROGRAM\" control reset");
-    let flags = ["--each-fault", "--scenario=no-fault,slow-record", "--", "sh", "-c", &script];
+    let flags =
+        ["--each-fault", "--allow=no_reports", "--scenario=no-fault,slow-record", "--", "sh", "-c", &script];
     let ran = Ran::from_output(&test(temporary.path(), &flags).output().unwrap());
     let text = ran.ok();
     let rows: Vec<_> =

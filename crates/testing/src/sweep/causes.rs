@@ -3,10 +3,13 @@
 
 use super::report::Run;
 use crate::verdict::words::{finding_line, trail_lines};
-use crate::{Finding, Kind, Mistake};
+use crate::{Finding, Kind, Mistake, Scenario};
 
 /// How many findings of a run the text shows.
 pub(super) const SHOWN_MAX: usize = 5;
+
+/// The server cannot tell a handler that ignores the answer to its report from one that ignores a real error.
+const FAILED_REPORT: &str = "this scenario fails some reports in place of the work, so the code that reports must pass their error on";
 
 #[derive(PartialEq, Eq)]
 enum Cause<'a> {
@@ -87,6 +90,10 @@ impl Section<'_> {
         }
         if !findings.is_empty() {
             lines.push(format!("and {} more", findings.len()));
+        }
+
+        if run.scenario == Scenario::FailedRecord {
+            lines.push(FAILED_REPORT.to_owned());
         }
 
         // Notes about timeouts explain why a consumer has stopped.

@@ -7,6 +7,7 @@
 mod causes;
 mod process;
 mod report;
+mod report_lines;
 mod scenario;
 mod supervise;
 mod table;
@@ -24,6 +25,8 @@ use crate::{Error, Options, Question, Server};
 use process::Output;
 pub(crate) use process::STOP_TIME;
 pub use report::{Judgement, Report, Run, Status};
+use report_lines::Access;
+pub(crate) use report_lines::Language;
 pub use scenario::Scenario;
 pub(crate) use scenario::{Ending, Facts, Outcome, Progress, interval_obstacle};
 pub(crate) use supervise::{COPY_VARIABLE, START_TIME};
@@ -44,7 +47,9 @@ type Test<'a> = &'a (dyn Fn(&Supervisor<'_>) -> Result<Failure, Error> + Sync);
 /// [mistakes](crate::Mistake) of its consumer.
 ///
 /// The test causes no faults. It writes some dozens of records, runs its consumer until the
-/// [verdict](Server::verdict) is finished, and [reports](Server::processed) each record.
+/// [verdict](Server::verdict) is finished, and [reports](Server::processed) each record. If a report
+/// fails, the handler must fail too. A group without reports fails the sweep, unless the
+/// [question](Sweep::question) allows [`Kind::NoReports`](crate::Kind::NoReports).
 ///
 /// "Not found" is no proof:
 ///
@@ -115,8 +120,8 @@ impl Sweep {
         Self { scenarios: scenarios.into_iter().collect(), ..self }
     }
 
-    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set. Those from [`Scenario::FailedRecord`] on
-    /// run only on request.
+    /// Runs these scenarios too, unless `MILEPOST_SCENARIO` is set. [`Scenario::SecondMember`],
+    /// [`Scenario::Gaps`], [`Scenario::NewLeader`] and [`Scenario::TruncatedLog`] run only on request.
     pub fn also(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
         Self { also: scenarios.into_iter().collect(), ..self }
     }
@@ -160,7 +165,8 @@ impl Sweep {
         &self,
         test: impl Fn(&Server) -> Result<(), Box<dyn std::error::Error>> + Sync,
     ) -> Result<Report, Error> {
-        self.sweep(&|supervisor| {
+        let access = if self.consumer.is_some() { Access::Variable } else { Access::Argument };
+        self.sweep(access, &|supervisor| {
             let failure = match catch_unwind(AssertUnwindSafe(|| test(supervisor.server))) {
                 Ok(Ok(())) => return Ok(None),
                 Ok(Err(error)) => format!("the test failed: {error}"),
@@ -182,7 +188,7 @@ impl Sweep {
     /// # Errors
     /// As for [`Sweep::run`], or the process cannot start.
     pub fn run_command(&self, command: impl Fn() -> Command + Sync) -> Result<Report, Error> {
-        self.sweep(&|supervisor| supervisor.run_test(command()))
+        self.sweep(Access::Variable, &|supervisor| supervisor.run_test(command()))
     }
 
     /// Whether the sweep has what a scenario needs. Some scenarios end the consumer, and so need its command.
@@ -192,9 +198,7 @@ impl Sweep {
 
     /// The scenarios that the environment names, or else those that the caller names, or else the usual ones.
     fn requested_scenarios(&self) -> Result<Vec<Scenario>, Error> {
-        if let Ok(names) = env::var(SCENARIO_VARIABLE)
-            && !names.is_empty()
-        {
+        if let Some(names) = names_in_environment() {
             return names.split(',').map(str::parse).collect();
         }
 
@@ -208,6 +212,16 @@ impl Sweep {
         }
         scenarios.extend(&self.also);
         Ok(scenarios)
+    }
+
+    /// Whether the user has asked for a scenario by its name.
+    fn is_named(&self, scenario: Scenario) -> bool {
+        match names_in_environment() {
+            Some(names) => {
+                names.split(',').any(|name| name.parse().is_ok_and(|named: Scenario| named == scenario))
+            }
+            None => self.scenarios.contains(&scenario) || self.also.contains(&scenario),
+        }
     }
 
     /// Checks the settings of the sweep, and returns the scenarios to run, each once and in their order.
@@ -245,7 +259,7 @@ impl Sweep {
     }
 
     /// Runs the test under each selected scenario, and builds the report.
-    fn sweep(&self, test: Test<'_>) -> Result<Report, Error> {
+    fn sweep(&self, access: Access, test: Test<'_>) -> Result<Report, Error> {
         let mut scenarios = self.selected_scenarios()?;
         // The output of several runs would bury the report, so only a single run shows it.
         let output = match scenarios[..] {
@@ -259,13 +273,22 @@ impl Sweep {
         }
         let repeat = self.repeat_command();
         let run = |scenario, first| self.run_scenario(scenario, first, test, output, repeat.trim_end());
-        let mut results = Results { has_process: self.consumer.is_some(), ..Results::default() };
+        let mut results = Results {
+            runs: Vec::new(),
+            skipped: Vec::new(),
+            has_process: self.consumer.is_some(),
+            access,
+            language_of_command: Language::of_command(&repeat),
+        };
 
         // The run without a fault goes first and alone. It shows which of the other scenarios are worth their
         // time.
         let mut first_facts = None;
         if scenarios.first() == Some(&Scenario::NoFault) {
             let (first_run, facts) = run(scenarios.remove(0), None)?;
+            if !facts.has_output && !self.is_named(Scenario::RefusedProduce) {
+                scenarios.retain(|scenario| *scenario != Scenario::RefusedProduce);
+            }
             let mut useful = Vec::new();
             for scenario in scenarios {
                 match reason_to_skip(scenario, &first_run, facts) {
@@ -387,6 +410,11 @@ impl Sweep {
             Ok(result)
         })
     }
+}
+
+/// The value of `MILEPOST_SCENARIO`, unless it is missing or empty.
+fn names_in_environment() -> Option<String> {
+    env::var(SCENARIO_VARIABLE).ok().filter(|names| !names.is_empty())
 }
 
 /// Why a scenario need not run, given the run without a fault and what that has shown of the test.

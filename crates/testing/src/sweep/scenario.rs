@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::report_lines::Language;
 use crate::verdict::Kinds;
 use crate::verdict::members::{JoinSettings, Protocol};
 use crate::verdict::work::Pace;
@@ -48,8 +49,7 @@ pub enum Scenario {
     /// The [process of the consumer](crate::Sweep::consumer) catches up and gets SIGTERM. When it starts
     /// again, new records are there, and the coordinator is slow to answer about offsets.
     Restart,
-    /// Up to five [reports](crate::Server::processed) get an error, with which the handler must fail. It runs
-    /// only [on request](crate::Sweep::also).
+    /// Up to five [reports](crate::Server::processed) get an error, with which the handler must fail.
     FailedRecord,
     /// A second copy of the [process of the consumer](crate::Sweep::consumer) takes some partitions while
     /// records wait, works, and gets SIGTERM. It runs only [on request](crate::Sweep::also).
@@ -64,7 +64,7 @@ pub enum Scenario {
     /// read those, or stop with an error about the truncation. It runs only [on request](crate::Sweep::also).
     TruncatedLog,
     /// The consumer's first write to each of up to three topics gets an error that clients do not retry. It
-    /// runs only [on request](crate::Sweep::also), and always after [`Scenario::NoFault`].
+    /// runs after [`Scenario::NoFault`], and by default only if the consumer has written there.
     ///
     /// kafka-python's idempotent producer fails every send after the refusal, so recreate it or stop.
     ///
@@ -96,15 +96,7 @@ impl Scenario {
 
     /// Whether a test has to be written with the scenario in mind.
     pub(super) fn is_on_request(self) -> bool {
-        matches!(
-            self,
-            Self::FailedRecord
-                | Self::SecondMember
-                | Self::Gaps
-                | Self::NewLeader
-                | Self::TruncatedLog
-                | Self::RefusedProduce
-        )
+        matches!(self, Self::SecondMember | Self::Gaps | Self::NewLeader | Self::TruncatedLog)
     }
 
     /// Whether the scenario lets the work on some records fail, so that a correct consumer may stop.
@@ -172,6 +164,10 @@ pub(crate) struct Facts {
     /// The settings with which the consumer has joined its group. `None` if no consumer has joined one.
     pub(crate) join_settings: Option<JoinSettings>,
     pub(crate) pace: Pace,
+    /// The number of different records that the groups have reported.
+    pub(crate) processed_records: u64,
+    /// The language of a group without reports, if its client tells.
+    pub(crate) language: Option<Language>,
     /// Whether each topic that a group has read has reports.
     pub(crate) reports_all: bool,
     /// The number of partitions with reports.

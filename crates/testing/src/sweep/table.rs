@@ -10,6 +10,7 @@ use milepost_model::words::counted;
 
 use super::causes;
 use super::report::{Judgement, Report, Run, Status};
+use super::report_lines::{self, Access, Language};
 use super::scenario::{Facts, Scenario};
 use crate::verdict::words::finding_line;
 use crate::{Finding, Kind, Mistake};
@@ -18,8 +19,10 @@ const VERSION: u32 = 1;
 /// The usual default of `auto.commit.interval.ms`.
 const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
 pub(super) const FAILS_ANYWAY: &str = "the test fails without a fault";
-const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed. Report each one, and add --forbid no_reports.";
-const OUTPUT_UNTESTED: &str = "the consumer seems to write to Kafka, so add --also refused-produce";
+const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed.";
+const OUTPUT_UNTESTED: &str = "the consumer seems to write to Kafka, so select it too";
+const OTHER_GROUPS: &str =
+    "If that group only helps the test, let the sweep judge the other one alone, with its option group.";
 const TRUNCATION_LIMIT: &str = "truncated-log tests only a consumer that runs and has caught up. With a backlog, or after a pause, \
     librdkafka and kafka-python can skip records, so leave unclean.leader.election.enable off";
 
@@ -132,12 +135,14 @@ fn is_cleared(run: &Run) -> bool {
 }
 
 /// The runs of a sweep, and why the others were left out.
-#[derive(Default)]
 pub(super) struct Results {
     pub(super) runs: Vec<(Run, Facts)>,
     pub(super) skipped: Vec<(Scenario, String)>,
     /// Whether the sweep knows the command of the consumer.
     pub(super) has_process: bool,
+    pub(super) access: Access,
+    /// The language that the command of the sweep suggests.
+    pub(super) language_of_command: Option<Language>,
 }
 
 impl Results {
@@ -147,11 +152,6 @@ impl Results {
             why.clone()
         } else if scenario == Scenario::SecondMember && !self.has_process {
             format!("it needs --consumer and --also {scenario}")
-        } else if scenario == Scenario::FailedRecord
-            && self.has_output()
-            && !self.has_run(Scenario::RefusedProduce)
-        {
-            format!("it needs --also {scenario} or {}", Scenario::RefusedProduce)
         } else if scenario.is_on_request() {
             format!("it needs --also {scenario}")
         } else if scenario.needs_process() && !self.has_process {
@@ -175,7 +175,7 @@ impl Results {
             return None;
         }
         match self.runs.iter().find(|(run, _)| run.scenario == Scenario::FailedRecord) {
-            None => Some("only a write has failed, so add --also failed-record to let the handler fail"),
+            None => Some("only a write has failed, because failed-record was not selected"),
             Some((run, _)) if run.passed && run.obstacle.is_some() => {
                 Some("only a write has failed, because failed-record showed nothing")
             }
@@ -246,12 +246,31 @@ impl Results {
         let passed = runs.iter().all(|run| run.passed);
 
         let fails_without_fault = runs.iter().any(|run| run.scenario == Scenario::NoFault && !run.passed);
-        let lines = if fails_without_fault {
+        let mut lines = if fails_without_fault {
             lines_without_table(&runs, &mistakes)
         } else {
             self.lines_with_table(&runs, &mistakes, passed)
         };
+        lines.extend(self.lines_about_missing_reports());
         Report { version: VERSION, passed, text: lines.join("\n"), mistakes, runs }
+    }
+
+    /// Says how to add reports, if a run has failed for lack of them.
+    fn lines_about_missing_reports(&self) -> Vec<String> {
+        for (run, facts) in &self.runs {
+            let Some(finding) = run.failures().find(|finding| finding.kind == Kind::NoReports) else {
+                continue;
+            };
+            let group = finding.group.as_deref().unwrap_or_default();
+            let language = facts.language.or(self.language_of_command);
+
+            let mut lines = report_lines::advice(group, language, self.access);
+            if facts.processed_records > 0 {
+                lines.push(OTHER_GROUPS.to_owned());
+            }
+            return lines;
+        }
+        Vec::new()
     }
 
     /// The usual text: the result, the table of mistakes, notes, and the causes of the failed runs.

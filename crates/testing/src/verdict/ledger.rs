@@ -629,6 +629,11 @@ impl Ledger {
         self.groups.get(group)?.members.join_settings
     }
 
+    /// The software names of a group's clients, and then their client ids.
+    pub(crate) fn client_names(&self, group: &str) -> impl Iterator<Item = &String> {
+        self.groups.get(group).into_iter().flat_map(|group| group.software.iter().chain(&group.client_ids))
+    }
+
     /// Whether a group has a committed offset above 0 at present, so that an expiry would cost it some
     /// progress.
     pub(crate) fn has_offsets(&self, group: &str) -> bool {

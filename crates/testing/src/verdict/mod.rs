@@ -64,7 +64,7 @@ pub enum Kind {
     FaultMissed,
     /// Two groups read a partition with the same client id, so their fetches cannot be told apart.
     SharedClientId,
-    /// The group has not reported any record as processed.
+    /// The group has not reported any record as processed. It fails in a [sweep](crate::Sweep).
     NoReports,
     /// A member committed for a partition that another member owns. It fails.
     NotOwner,
@@ -85,9 +85,12 @@ pub enum Kind {
     /// [sweep](crate::Sweep).
     Replayed,
     /// The group reports records, but none of this topic. Only deliveries and commits count there. It fails
-    /// if [`Kind::NoReports`] is forbidden, unless the consumer has an assignor of its own, as Kafka Streams
-    /// does.
+    /// in a sweep that demands reports, or if [`Kind::NoReports`] is forbidden, unless the consumer has an
+    /// assignor of its own, as Kafka Streams does.
     UnreportedTopic,
+    /// A consumer that writes one result for each record has committed all records, but a result is missing
+    /// after a refused write. Only a [sweep](crate::Sweep) finds it, and it fails there.
+    MissingOutput,
 }
 
 /// A set of kinds.
@@ -185,6 +188,36 @@ pub struct Verdict {
     pub findings: Vec<Finding>,
     /// The number of findings that did not fit into the list.
     pub omitted_findings: usize,
+}
+
+impl Verdict {
+    /// Fails the verdict with [`Kind::MissingOutput`], unless the question allows that. Only a comparison of
+    /// two runs shows it, so the ledger of one run cannot.
+    pub(crate) fn add_missing_output(&mut self, evidence: String, question: &Question) {
+        if !question.fails(Kind::MissingOutput, true) {
+            return;
+        }
+        let mut finding = Finding {
+            kind: Kind::MissingOutput,
+            fails: true,
+            group: None,
+            topic: None,
+            partition: None,
+            count: 0,
+            offsets: Vec::new(),
+            commits: Vec::new(),
+            text: String::new(),
+            mistake: Some(Mistake::CommitAfterFailure),
+            trail: Vec::new(),
+        };
+        let blamed =
+            account::Blamed { evidence, advice: Some(case::CHECK_WRITES), ..account::Blamed::default() };
+        finding.text = words::finding_text(&finding, &blamed);
+
+        self.findings.insert(0, finding);
+        self.passed = false;
+        self.text = words::verdict_text(self);
+    }
 }
 
 impl fmt::Display for Verdict {

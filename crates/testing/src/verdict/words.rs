@@ -80,6 +80,7 @@ fn description(finding: &Finding, blamed: &Blamed) -> String {
                 "another group reads the same partitions with the client id {detail:?}, which can hide findings"
             )
         }
+        Kind::NoReports if finding.fails => "the group has reported no record as processed".to_owned(),
         Kind::NoReports => {
             "the test reports no processed records, so only deliveries and commits count".to_owned()
         }
@@ -89,7 +90,7 @@ fn description(finding: &Finding, blamed: &Blamed) -> String {
         Kind::BeyondEnd => format!("the group committed offset {commits}, but the log ends at {detail}"),
         Kind::Replayed => format!("the group had committed offset {commits}, and processed {records} again"),
         Kind::NotOwner => format!("{detail} (offset {commits})"),
-        Kind::LeftGroup | Kind::BeganAtEnd => detail.clone(),
+        Kind::LeftGroup | Kind::BeganAtEnd | Kind::MissingOutput => detail.clone(),
         Kind::MemberAway => {
             format!(
                 "member {} is out of the group and still connected, so it may yet commit",

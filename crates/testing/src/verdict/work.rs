@@ -320,6 +320,12 @@ impl Ledger {
                 account.last_reports.push(Event::Failed(*offset), now_ms);
             });
         }
+        // The first report of a consumer that works in batches can fail, and it may never send another. That
+        // report has shown that the test reports these topics.
+        if let Some(group) = self.groups.get_mut(group) {
+            group.due_topics.extend(failed.iter().map(|(topic_partition, _)| topic_partition.topic));
+        }
+
         // A consumer that abandons its poll after the failure may also drop the records of other partitions.
         let is_other_partition =
             |topic_partition| failed.iter().all(|(failed_partition, _)| *failed_partition != topic_partition);

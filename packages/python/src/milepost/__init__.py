@@ -148,8 +148,10 @@ class _ServerOfRun(Server):
 def each_fault(test, settings=None, **options):
     """Calls ``test(server)`` once under each scenario, with a new ``Server`` each time, and returns a ``Report``.
 
-    The test writes some dozens of records, and runs its consumer until ``server.verdict().finished``. An exception fails its run. The
-    options are the flags of ``milepost test --each-fault``: ``consumer``, ``scenario``, ``also``, ``group``, ``allow`` and ``forbid``.
+    The test writes some dozens of records, reports each with ``server.processed``, and runs its consumer until
+    ``server.verdict().finished``. An exception fails its run.
+
+    The options are the flags of ``milepost test --each-fault``: ``consumer``, ``scenario``, ``also``, ``group``, ``allow`` and ``forbid``.
     """
     options.setdefault("repeat_with", shlex.join([sys.executable, *sys.argv]))
     flags = [f"--{name.replace('_', '-')}={_text(value)}" for name, value in options.items()]

@@ -12,8 +12,10 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use clap::Args;
+use milepost_model::words::format_duration;
 use milepost_ops::quote;
 use milepost_testing::{Kind, Question, Report, Scenario, Server, Sweep};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -24,6 +26,8 @@ use crate::failure::Failure;
 use crate::{exit_code, output};
 
 const HEADING: &str = "Sweep options";
+/// A sweep that takes this long mentions `--jobs`.
+const SLOW: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = HEADING)]
@@ -47,16 +51,11 @@ pub(super) struct Flags {
         hide_short_help = true
     )]
     scenario: Vec<Scenario>,
-    /// Run these scenarios too, such as failed-record
+    /// Run these scenarios too, such as second-member
     ///
     /// --also adds optional faults to --each-fault. With `second-member`, a second copy of your consumer
     /// joins and leaves the group. With `gaps`, record offsets are not consecutive. `new-leader` restarts the
     /// server with a new leader epoch, and `truncated-log` simulates an unclean leader election.
-    /// `refused-produce` lets a write of your consumer to Kafka fail.
-    ///
-    /// `--also failed-record` tests how your consumer handles a processing error. Your handler reports each
-    /// record to the test server, which answers some reports with an error. Let the handler fail with that
-    /// error, as if the processing had failed.
     #[arg(
         long,
         value_name = "NAMES",
@@ -66,6 +65,8 @@ pub(super) struct Flags {
     )]
     also: Vec<Scenario>,
     /// Number of runs at the same time [default: 1]
+    ///
+    /// The runs mostly wait, so 10 is fine on a small machine. They must share no files, ports or tables.
     #[arg(
         long,
         value_name = "COUNT",
@@ -77,12 +78,10 @@ pub(super) struct Flags {
     /// Disturb and judge only this group
     #[arg(long, requires = "each_fault", hide_short_help = true)]
     group: Option<String>,
-    /// Pass despite these findings, such as began_at_end
+    /// Pass despite these findings, such as no_reports
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault", hide_short_help = true)]
     allow: Vec<Kind>,
-    /// Fail for these findings too, such as no_reports or processed_twice
-    ///
-    /// With `--forbid no_reports`, the test fails if the consumer never reports a record as processed.
+    /// Fail for these findings too, such as processed_twice
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = kind, requires = "each_fault", hide_short_help = true)]
     forbid: Vec<Kind>,
     /// Output format [default: text]
@@ -166,6 +165,24 @@ fn run_in_package(server: &Server, stop: &AtomicBool) -> Result<(), Box<dyn std:
     }
 }
 
+/// The last line of a slow sweep that `--jobs` would make quicker.
+fn advice_about_jobs(report: &Report, test: &Test) -> Option<String> {
+    let has_fixed_port = test.port != 0 || test.control_port != 0;
+    let runs_with_fault = report.runs.iter().filter(|run| run.scenario != Scenario::NoFault).count();
+    if test.sweep.jobs.is_some() || has_fixed_port || runs_with_fault < 2 {
+        return None;
+    }
+
+    let duration = Duration::from_millis(report.runs.iter().map(|run| run.duration_ms).sum());
+    if duration < SLOW {
+        return None;
+    }
+    Some(format!(
+        "The runs took {}, one after another. If they share no files, ports or tables, add --jobs 10.",
+        format_duration(duration)
+    ))
+}
+
 fn print(report: &Report, test: &Test) -> Result<ExitCode, Failure> {
     if test.until_eof {
         output::print_line(report)?;
@@ -173,6 +190,9 @@ fn print(report: &Report, test: &Test) -> Result<ExitCode, Failure> {
         output::print_json(report)?;
     } else {
         output::print(&format!("{}\n", crate::visible::visible_lines(&report.text)))?;
+        if let Some(line) = advice_about_jobs(report, test) {
+            output::print(&format!("\n{line}\n"))?;
+        }
     }
     Ok(if report.passed { exit_code::SUCCESS } else { exit_code::verdict_failed() })
 }

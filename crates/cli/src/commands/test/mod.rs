@@ -54,9 +54,9 @@ pub(crate) struct Test {
     /// a different fault, such as a rebalance. It then prints a table of common consumer mistakes, and exits
     /// with 5 if your command or the server's checks failed in any run.
     ///
-    /// With --each-fault, your test must produce a few dozen records, and keep the consumer running until it
-    /// has processed them all. Your test can call `milepost control verdict --wait 10m`, which blocks until
-    /// the consumer is done, for up to ten minutes.
+    /// Your test must produce a few dozen records, and keep the consumer running until it has processed them
+    /// all; `milepost control verdict --wait 10m` waits for that. Your handler must report each record to the
+    /// test server, and fail if the report fails. Without reports, the sweep fails and shows how to add them.
     #[arg(long, conflicts_with_all = ["keep", "verdict", "ui"])]
     each_fault: bool,
     /// Serve until standard input ends, without a command

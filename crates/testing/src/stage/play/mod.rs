@@ -197,7 +197,7 @@ impl Stage {
     /// Lets the server play a scenario of a sweep. `first` is what the run without a fault has shown.
     pub(crate) fn play(&mut self, scenario: Scenario, mut question: Question, first: Option<Facts>) {
         // These findings are notes in an ordinary test. In a sweep they fail, unless the test allows them.
-        for kind in [Kind::BeganAtEnd, Kind::BeyondEnd, Kind::Replayed] {
+        for kind in [Kind::BeganAtEnd, Kind::BeyondEnd, Kind::Replayed, Kind::NoReports] {
             if !question.allow.contains(&kind) {
                 question.forbid.push(kind);
             }

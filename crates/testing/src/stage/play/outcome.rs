@@ -6,7 +6,7 @@ use super::output::NO_OUTPUT;
 use super::second_member::{SecondMember, Strike};
 use super::{IDLE_MS, RUN_MAX, Step, Trigger};
 use crate::stage::Stage;
-use crate::sweep::{Facts, Outcome, Progress, START_TIME};
+use crate::sweep::{Facts, Language, Outcome, Progress, START_TIME};
 use crate::verdict::Kinds;
 use crate::verdict::judge::Time;
 use crate::verdict::members::Protocol;
@@ -150,8 +150,11 @@ impl Stage {
         let was_playing = self.is_playing();
         // The work behind a held report was done, so all of them count.
         self.release_reports(Instant::now() + RUN_MAX);
-        let verdict = self.judge(&question, Time::Up)?;
+        let mut verdict = self.judge(&question, Time::Up)?;
         let facts = self.facts(&verdict)?;
+        if let Some(evidence) = self.proof_of_lost_output(facts, &verdict) {
+            verdict.add_missing_output(evidence, &question);
+        }
         let obstacle = self.find_obstacle(scenario, facts, &verdict, was_playing);
         let note = self.run_note(&verdict);
         let latest = Outcome {
@@ -286,6 +289,12 @@ impl Stage {
             .findings
             .iter()
             .any(|finding| matches!(finding.kind, Kind::NoReports | Kind::UnreportedTopic));
+        let language = verdict
+            .groups
+            .iter()
+            .filter(|summary| summary.processed.is_none())
+            .flat_map(|summary| ledger.client_names(&summary.group))
+            .find_map(|name| Language::of_client(name));
         let has_revoked_partly = groups.iter().any(|group| ledger.has_revoked_partly(group));
         let scenario_state = &self.test.scenario_state;
         let may_have_missed_work = if has_revoked_partly {
@@ -296,6 +305,8 @@ impl Stage {
         Ok(Facts {
             join_settings,
             pace: pace.unwrap_or_default(),
+            processed_records: verdict.groups.iter().filter_map(|summary| summary.processed).sum(),
+            language,
             partitions: partitions.len(),
             has_keys,
             has_output: ledger.has_output(&question),

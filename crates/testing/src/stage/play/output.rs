@@ -14,7 +14,7 @@ use crate::ranges::Ranges;
 use crate::stage::Stage;
 use crate::sweep::Facts;
 use crate::verdict::members::Arrival;
-use crate::{Error, Question, Scenario};
+use crate::{Error, Question, Scenario, Verdict};
 
 /// The most refusals in a run. Each may cost a start of the consumer.
 const REFUSALS_MAX: usize = 3;
@@ -82,10 +82,31 @@ impl Stage {
         Ok(count)
     }
 
+    /// The evidence that a consumer has ignored a refused write, although it has reported and committed all
+    /// records: it writes one result for each record without a fault, and now has fewer.
+    pub(super) fn proof_of_lost_output(&self, facts: Facts, verdict: &Verdict) -> Option<String> {
+        let has_refused_output =
+            !self.test.scenario_state.refused_writes.is_empty() && !facts.has_refused_input;
+        if !has_refused_output || !verdict.passed {
+            return None;
+        }
+        let first = self.play.as_ref()?.first?;
+        let writes_one_for_each = first.output_records == first.processed_records;
+        let has_same_input = facts.processed_records == first.processed_records;
+        if !writes_one_for_each || !has_same_input || facts.output_records >= first.output_records {
+            return None;
+        }
+        Some(format!(
+            "after a refused write, the consumer's output has {}, but {} without a fault",
+            counted(facts.output_records, "record"),
+            first.output_records
+        ))
+    }
+
     /// Why the reports cannot clear the consumer: less has arrived than without a fault.
     ///
-    /// The consumer may have reported its records before it knew the result of their writes. That is no
-    /// failure, because it may also drop a result on purpose, or write a varying number of them.
+    /// The consumer may have reported its records before it knew the result of their writes. That alone is no
+    /// failure, because it may write a varying number of results.
     pub(super) fn missing_output(&self, facts: Facts) -> Option<String> {
         if !self.plays(Scenario::RefusedProduce) {
             return None;
