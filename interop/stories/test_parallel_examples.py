@@ -177,7 +177,7 @@ def test_a_backlog_is_downloaded_at_most_twice(value_bytes: int, install: Instal
     records = 2700
     # A broker returns whole batches, so their size decides how much a client discards. Each partition has another.
     batch_sizes = [10, 100, 900]
-    server = new_server()
+    server = new_server(flags=["--log", "warn"])
     with contextlib.closing(Proxy(lambda: ("127.0.0.1", server.port))) as proxy:
         server.settings["advertised.listeners"] = f"PLAINTEXT://127.0.0.1:{proxy.port}"
         server.start()
@@ -197,6 +197,7 @@ def test_a_backlog_is_downloaded_at_most_twice(value_bytes: int, install: Instal
         with running(recipe, f"127.0.0.1:{proxy.port}", bills):
             for partition in range(len(batch_sizes)):
                 wait_until(functools.partial(is_committed, partition), pause_seconds=0.5)
+        server.end()
 
     # The answers to heartbeats and commits grow with the time that the run takes, so only larger pieces count.
     factor = sum(size for size in proxy.answer_sizes if size > SMALL_ANSWER_BYTES) / stored_bytes
