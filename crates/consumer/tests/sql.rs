@@ -32,7 +32,7 @@ impl Database {
         Self(connection)
     }
 
-    /// The database of a program that has used 0.1.7 with its default options. The table had not changed since
+    /// The database of a program that has used 0.1.7 with its default options. Its table is that of
     /// 66985419.
     fn with_only_positions() -> Self {
         let connection = Connection::open_in_memory().unwrap();

@@ -1,4 +1,4 @@
-//! The lines of code that add reports to a consumer. A sweep prints them if the consumer has reported nothing.
+//! The lines of code that add reports to a consumer. A sweep prints them if it has got no report.
 
 /// The language of a consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
