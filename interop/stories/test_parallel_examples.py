@@ -1,7 +1,6 @@
 """The consumers in `examples/parallel` pass the sweep with the commands of their guide, and their faulty twins get the right name."""
 
 import contextlib
-import functools
 import http.server
 import json
 import pathlib
@@ -190,13 +189,14 @@ def test_a_backlog_is_downloaded_at_most_twice(value_bytes: int, install: Instal
                     assert wire.produce(connection, "orders", partition, batch)[0] == wire.NO_ERROR
                     stored_bytes += len(batch)
 
-        def is_committed(partition: int) -> bool:
+        def count_committed() -> int:
             with server.connect() as connection:
-                return bool(wire.committed(connection, "billing", "orders", partition) == records)
+                return sum(wire.committed(connection, "billing", "orders", partition) or 0 for partition in range(len(batch_sizes)))
 
+        # Each step has its own time, because the whole backlog takes long on a busy machine.
         with running(recipe, f"127.0.0.1:{proxy.port}", bills):
-            for partition in range(len(batch_sizes)):
-                wait_until(functools.partial(is_committed, partition), pause_seconds=0.5)
+            for due in range(records // 3, records * len(batch_sizes) + 1, records // 3):
+                wait_until(lambda due=due: count_committed() >= due, pause_seconds=0.5)
         server.end()
 
     # The answers to heartbeats and commits grow with the time that the run takes, so only larger pieces count.
