@@ -74,7 +74,7 @@ PROGRAMS = {
     "node": ("report.mjs", "const [topic, partition, offset] = ['orders', 0, '0']\nCODE", "node report.mjs"),
     "java": (
         "Report.java",
-        'class Report { public static void main(String[] a) throws Exception { var topic = "orders"; int partition = 0, offset = 0;\nCODE}}',
+        'class Report { public static void main(String[] a) throws Exception { var topic = "orders"; int partition=0, offset=0;\nCODE}}',
         "java Report.java",
     ),
     "go": (
