@@ -89,7 +89,9 @@ impl Batch {
         // The offset in the row proves that an earlier transaction was committed, so the group may get a copy
         // of it.
         self.shared.with(|dispatch| dispatch.read_back(&self.chunk.lease, found));
-        let needs_last_record = self.shared.with(|dispatch| !dispatch.lacks_last_records);
+        let needs_last_record = self
+            .shared
+            .with(|dispatch| dispatch.options.requires_last_records || !dispatch.lacks_last_records);
         Some(Saved { batch: self, row: Row { claim, next_offset, last_record: None }, needs_last_record })
     }
 }
