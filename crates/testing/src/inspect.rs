@@ -357,10 +357,19 @@ impl Broker {
         if members.is_empty() {
             return Ok(());
         }
-        let members =
+        let identities =
             members.iter().map(|member| MemberIdentity { member_id: &member.id, ..Default::default() });
-        let request = LeaveGroupRequest { group_id, members: members.collect(), ..Default::default() };
-        self.ask(&request, 5)?.accepted::<LeaveGroupResponse<'_>>().map(drop)
+        let request = LeaveGroupRequest { group_id, members: identities.collect(), ..Default::default() };
+        let Err(error) = self.ask(&request, 5)?.accepted::<LeaveGroupResponse<'_>>().map(drop) else {
+            return Ok(());
+        };
+
+        // On a busy machine, a session can end just before its member is removed. That has the same effect.
+        let remaining = self.group(group_id)?.members;
+        if remaining.iter().any(|left| members.iter().any(|member| member.id == left.id)) {
+            return Err(error);
+        }
+        Ok(())
     }
 
     pub(crate) fn delete_group(&mut self, group: &str) -> Result<(), Error> {
