@@ -9,7 +9,8 @@ use milepost_consumer::{Error, Options, SqlConsumer, Start};
 use milepost_testing::Fault;
 use rdkafka::Message;
 use rdkafka::util::millis_to_epoch;
-use rusqlite::Connection;
+use rusqlite::types::Value;
+use rusqlite::{Connection, params_from_iter};
 
 use crate::support::{Kafka, NEVER, OFTEN, eventually, has_noticed_truncation, options};
 
@@ -316,9 +317,33 @@ fn a_last_record_that_is_unchanged_expired_or_compacted_is_no_truncation() {
 }
 
 #[test]
-fn another_driver_cannot_forget_the_last_record() {
+fn another_driver_that_skips_the_last_record_gets_one_warning() {
+    let kafka = Kafka::with_records(10);
+    let database = Database::with_only_positions();
+    let consumer = start(&kafka, options().window(2));
+    let mut warnings = Vec::new();
+    while database.position() != Some(10) {
+        let batch = next(&consumer);
+        let statement = batch.statement();
+        let values = statement.parameters.iter().map(|parameter| match *parameter {
+            Parameter::Text(text) => Value::from(text.to_owned()),
+            Parameter::Integer(number) => Value::from(number),
+        });
+        let columns = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get(1)?));
+        let row = database.0.query_row(statement.text, params_from_iter(values), columns).unwrap();
+        batch.saved(Some(row)).unwrap().finish();
+
+        let problem = consumer.status().last_problem;
+        warnings.extend(problem.filter(|problem| problem.text.contains("last_record_statement")));
+    }
+    warnings.dedup();
+    assert_eq!(warnings.len(), 1, "{warnings:?}");
+}
+
+#[test]
+fn with_check_last_record_another_driver_cannot_forget_it() {
     let kafka = Kafka::with_records(1);
-    let consumer = start(&kafka, options());
+    let consumer = start(&kafka, options().check_last_record());
     next(&consumer).saved(Some((1, None))).unwrap().finish();
     assert!(matches!(consumer.recv(), Err(Error::Config(why)) if why.contains("last_record_statement")));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// The longest interval or delay. A longer one could overflow an `Instant`, and is as good as never.
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(365 * 24 * 3600);
 /// See [`Options::max_bytes`].
-pub(super) const DEFAULT_MAX_BYTES: usize = 64 << 20;
+const DEFAULT_MAX_BYTES: usize = 64 << 20;
 /// The delays after temporary failures, if the options retry nothing else.
 const TEMPORARY_BACKOFF: OnFailure =
     OnFailure::Backoff { first: Duration::from_secs(1), max: Duration::from_secs(30) };
@@ -78,7 +78,7 @@ pub struct Options {
     pub(crate) catches_panics: bool,
     pub(crate) requires_last_records: bool,
     pub(crate) max_in_work: usize,
-    pub(crate) max_bytes: Option<usize>,
+    pub(crate) max_bytes: usize,
     batch_records: Option<usize>,
     pub(crate) batch_wait: Duration,
 }
@@ -98,7 +98,7 @@ impl Options {
             catches_panics: false,
             requires_last_records: false,
             max_in_work: usize::MAX,
-            max_bytes: None,
+            max_bytes: DEFAULT_MAX_BYTES,
             batch_records: None,
             batch_wait: Duration::ZERO,
         }
@@ -151,8 +151,8 @@ impl Options {
     }
 
     /// Lets the batches of a [`crate::SqlConsumer`] fail if the database lacks the table of
-    /// [`crate::sql::CREATE_LAST_RECORDS`]. By default, the consumer then warns, and notices a truncation
-    /// only by the leader epoch of the copy in its group.
+    /// [`crate::sql::CREATE_LAST_RECORDS`], or if the program does not write it. By default, the consumer then
+    /// warns, and notices a truncation only by the leader epoch of the copy in its group.
     pub fn check_last_record(self) -> Self {
         Self { requires_last_records: true, ..self }
     }
@@ -168,7 +168,7 @@ impl Options {
     ///
     /// The default is 64 MiB. No further record comes while unfinished ones fill the limit.
     pub fn max_bytes(self, bytes: usize) -> Self {
-        Self { max_bytes: Some(bytes), ..self }
+        Self { max_bytes: bytes, ..self }
     }
 
     /// A batch is handed out when it has this many records, when its first record has waited this long, or

@@ -16,7 +16,6 @@ pub(crate) enum Subject {
     /// A connection, or a fetch.
     Client,
     /// The tables in the caller's database.
-    #[cfg(any(feature = "tokio-postgres", feature = "rusqlite"))]
     Tables,
 }
 

@@ -17,18 +17,16 @@ use crate::MAX_WINDOW;
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The settings of the client that apply unless the caller has set them.
-const DEFAULTS: [(&str, &str); 3] = [
+const DEFAULTS: [(&str, &str); 4] = [
     // Each partition has a queue of its own in the client, so its default of 64 MB would apply to each.
-    ("queued.max.messages.kbytes", "4096"),
+    ("queued.max.messages.kbytes", "1024"),
+    // A short queue runs empty soon, so a fetch of idle partitions must not delay it for long.
+    ("fetch.wait.max.ms", "100"),
     // A full queue is usual here, and the client's pause of 1 s after it would starve the workers.
     ("fetch.queue.backoff.ms", "10"),
     // A client that bootstraps again while it checks a leader epoch can deadlock (librdkafka#5476).
     ("metadata.recovery.strategy", "none"),
 ];
-/// The defaults for a caller who limits memory. A short queue runs empty sooner, so a fetch of idle
-/// partitions must not delay it for long.
-const SMALL_DEFAULTS: [(&str, &str); 2] =
-    [("queued.max.messages.kbytes", "1024"), ("fetch.wait.max.ms", "100")];
 
 /// The time limits of a hand-over or a stop.
 #[derive(Clone, Copy, Debug)]
@@ -84,12 +82,7 @@ impl Settings {
         config.set("auto.offset.reset", reset);
         config.set("enable.auto.commit", "false").set("enable.auto.offset.store", "false");
 
-        let mut defaults = DEFAULTS.to_vec();
-        if options.max_bytes.is_some() {
-            // These come later, so they override the usual defaults.
-            defaults.extend(SMALL_DEFAULTS);
-        }
-        for (name, value) in defaults {
+        for (name, value) in DEFAULTS {
             if given.get(name).is_none() {
                 config.set(name, value);
             }
@@ -169,7 +162,7 @@ fn check_settings(config: &ClientConfig, topics: &[&str], options: &Options) -> 
     let zeros = [
         ("max_attempts", options.max_attempts == Some(0)),
         ("max_in_work", options.max_in_work == 0),
-        ("max_bytes", options.max_bytes == Some(0)),
+        ("max_bytes", options.max_bytes == 0),
         ("the size of a batch", options.batch_records() == 0),
     ];
     if let Some((name, _)) = zeros.into_iter().find(|(_, is_zero)| *is_zero) {
@@ -189,6 +182,16 @@ fn check_settings(config: &ClientConfig, topics: &[&str], options: &Options) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_client_queues_one_mib_for_each_partition_by_default() {
+        let mut given = ClientConfig::new();
+        given.set("group.id", "billing");
+        let options = Options::new(Start::Earliest);
+        let settings = Settings::new(&given, &["orders"], options, PositionStore::Group).unwrap();
+        assert_eq!(settings.config.get("queued.max.messages.kbytes"), Some("1024"));
+        assert_eq!(settings.config.get("fetch.wait.max.ms"), Some("100"));
+    }
 
     #[test]
     fn no_client_bootstraps_again_unless_the_caller_asks_for_that() {

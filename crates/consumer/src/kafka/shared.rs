@@ -3,6 +3,7 @@
 //! The *dispatch* holds the queues of work that the polling thread and the workers share.
 
 use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::thread::Thread;
@@ -112,9 +113,16 @@ impl Shared {
     pub(super) fn end(&self, outcome: Result<(), Error>) {
         let mut state = self.lock();
         state.dispatch.stop(outcome);
-        state.dispatch.totals.log_last_summaries(Instant::now());
         state.ended = true;
+
+        // A woken worker may end the process, so the log comes first. But a logger can panic, as `eprintln!` does
+        // at a closed pipe, and that must not leave the workers asleep.
+        let totals = &mut state.dispatch.totals;
+        let logged = catch_unwind(AssertUnwindSafe(|| totals.log_last_summaries(Instant::now())));
         self.wake(state, usize::MAX);
+        if let Err(panic) = logged {
+            resume_unwind(panic);
+        }
     }
 
     /// Blocks the thread until `take` yields work, or until the consumer has ended.
@@ -151,5 +159,60 @@ impl Shared {
     /// As `wait`, for a task.
     pub(crate) async fn wait_async<T>(&self, take: fn(&mut Dispatch) -> Option<T>) -> Next<T> {
         std::future::poll_fn(|context| self.poll(context, take)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::task::Wake;
+
+    use super::*;
+    use crate::kafka::settings::PositionStore;
+    use crate::{Options, Start};
+
+    const UNPRINTABLE: &str = "a line that the logger cannot print";
+
+    struct BrokenLogger;
+
+    impl log::Log for BrokenLogger {
+        fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+            true
+        }
+
+        fn log(&self, record: &log::Record<'_>) {
+            assert_ne!(record.args().to_string(), UNPRINTABLE);
+        }
+
+        fn flush(&self) {}
+    }
+
+    struct Woken(AtomicBool);
+
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn the_end_wakes_the_workers_even_if_the_logger_panics() {
+        log::set_logger(&BrokenLogger).unwrap();
+        log::set_max_level(log::LevelFilter::Warn);
+        let options = Options::new(Start::Earliest);
+        let shared = Shared::new(Dispatch::new("billing".into(), options, PositionStore::Group));
+        // The second problem of a subject waits for the summary at the end.
+        shared.warn(Subject::Client, "the first problem".to_owned());
+        shared.warn(Subject::Client, UNPRINTABLE.to_owned());
+
+        let woken = Arc::new(Woken(AtomicBool::new(false)));
+        let waker = Waker::from(Arc::clone(&woken));
+        let poll = || shared.poll(&Context::from_waker(&waker), |_| None::<()>);
+        assert!(poll().is_pending());
+
+        assert!(catch_unwind(AssertUnwindSafe(|| shared.end(Ok(())))).is_err());
+        assert!(woken.0.load(Ordering::Relaxed));
+        assert!(matches!(poll(), Poll::Ready(Ok(None))));
     }
 }

@@ -182,9 +182,22 @@ impl Saved {
     /// records come again.
     pub fn finish(mut self) {
         if self.needs_last_record {
-            let why = "a batch was finished without its last record; run `last_record_statement` too";
-            self.batch.shared.with(|dispatch| dispatch.stop(Err(Error::Config(why.to_owned()))));
+            self.note_skipped_last_record();
         }
         self.batch.end = End::Committed(self.row);
+    }
+
+    /// Warns once that the program writes no last records, or stops the consumer if its options require them.
+    fn note_skipped_last_record(&self) {
+        const WHY: &str = "a batch was finished without its last record, so a truncated log can go unnoticed; \
+            create the table of `sql::CREATE_LAST_RECORDS`, and run `last_record_statement` too";
+
+        self.batch.shared.with(|dispatch| {
+            if dispatch.options.requires_last_records {
+                dispatch.stop(Err(Error::Config(WHY.to_owned())));
+            } else if !mem::replace(&mut dispatch.lacks_last_records, true) {
+                dispatch.totals.warn(Subject::Tables, WHY.to_owned(), Instant::now());
+            }
+        });
     }
 }

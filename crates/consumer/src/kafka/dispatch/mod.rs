@@ -34,7 +34,7 @@ pub(crate) use take::{Advance, Chunk};
 
 use super::done::{Done, MAX_METADATA_BYTES};
 use super::error::Error;
-use super::options::{DEFAULT_MAX_BYTES, Options, Order};
+use super::options::{Options, Order};
 use super::settings::{Deadlines, PositionStore};
 use super::status::Status;
 use crate::window::Window;
@@ -84,7 +84,7 @@ pub(crate) struct Dispatch {
     pub(super) max_metadata_bytes: usize,
     /// Whether a topic may have been created again since the consumer looked its starts up.
     pub(super) has_deleted_offsets: bool,
-    /// Whether the last claim has found no usable table of last records in the caller's database.
+    /// Whether the caller's database has no usable table of last records, or the caller does not write it.
     pub(crate) lacks_last_records: bool,
     /// Whether any work was finished since the last look for stuck partitions.
     has_finished_work: bool,
@@ -196,7 +196,7 @@ impl Dispatch {
     ///
     /// Half of the limit is reserved in equal parts, so that a stuck partition cannot starve the others.
     pub(super) fn rooms(&self) -> (Vec<Room>, usize) {
-        let limit_bytes = self.options.max_bytes.unwrap_or(DEFAULT_MAX_BYTES);
+        let limit_bytes = self.options.max_bytes;
         let partition_count = self.lanes.len().max(1);
         // The reader takes a record of any size while one byte is free. So even under a tiny limit, each
         // partition can hold a record.
