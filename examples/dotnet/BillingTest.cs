@@ -36,7 +36,7 @@ public class BillingTest
             await producer.ProduceAsync("orders", new() { Value = $"order {number}" });
         }
 
-        using var consumer = new ConsumerBuilder<Null, string>(new ConsumerConfig
+        var config = new ConsumerConfig
         {
             BootstrapServers = address,
             GroupId = "billing",
@@ -44,17 +44,27 @@ public class BillingTest
             EnableAutoCommit = false,
             // A consumer learns of a rebalance with its next heartbeat.
             HeartbeatIntervalMs = 100,
-        }).Build();
-        consumer.Subscribe("orders");
+        };
         var deadline = DateTime.UtcNow.AddMinutes(3);
-        JsonNode verdict;
-        do
-        {
-            await Billing.Poll(consumer, Bill);
-            verdict = await Control("/verdict", new { });
-        } while (!(bool)verdict["finished"]! && DateTime.UtcNow < deadline);
-        consumer.Close();
+        async Task<bool> IsOver() => (bool)(await Control("/verdict", new { }))["finished"]! || DateTime.UtcNow > deadline;
 
+        // The consumer stops at a failed order, and starts again.
+        while (!await IsOver())
+        {
+            using var consumer = new ConsumerBuilder<Null, string>(config).Build();
+            consumer.Subscribe("orders");
+            try
+            {
+                while (!await IsOver()) await Billing.Poll(consumer, Bill);
+            }
+            catch (Exception error)
+            {
+                Console.Error.WriteLine($"stopped: {error.Message}");
+            }
+            consumer.Close();
+        }
+
+        var verdict = await Control("/verdict", new { forbid = new[] { "no_reports" } });
         Assert.True((bool)verdict["passed"]!, (string)verdict["text"]!);
     }
 }

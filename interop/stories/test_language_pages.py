@@ -42,13 +42,20 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
     for kind, block in BLOCK.findall((DOCS / "testing" / f"{language}.md").read_text()):
         if kind == "sh":
             command = ["bash", "-ec", block]
-            run(*command, cwd=tmp_path, env=environment)
+            output = run(*command, cwd=tmp_path, env=environment)
         elif name := FILE_NAME.match(block):
             (tmp_path / name[1]).parent.mkdir(parents=True, exist_ok=True)
             (tmp_path / name[1]).write_text(block)
+    assert re.search(r"\b12 .*  not found", output), output
 
     (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace(line, bug))
     environment["MILEPOST_SCENARIO"] = "no-fault"
     failed = subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
     assert failed.returncode != 0 and re.search(r"never_processed.*\b17\b", failed.stdout), failed.stdout
     assert "repeat: MILEPOST_SCENARIO=no-fault " in failed.stdout, failed.stdout
+
+    if language == "go":
+        # The page also runs its test without a sweep, where a consumer that bills nothing must fail too.
+        (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace("== 17", ">= 0"))
+        failed = subprocess.run(["bin/milepost", "test", "--", "go", "test"], cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
+        assert failed.returncode != 0 and "FAIL no_reports" in failed.stdout, failed.stdout

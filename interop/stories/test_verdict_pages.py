@@ -76,11 +76,12 @@ def test_the_page_for_rust_needs_no_c_compiler_for_the_server(long_run, tmp_path
     prepare, test = COMMANDS.findall(page)
     run("bash", "-ec", prepare, cwd=tmp_path, env=environment)
     write_files(page, tmp_path)
-    assert "billing_survives_each_fault ... ok" in run("bash", "-ec", test, cwd=tmp_path, env=environment)
+    output = run("bash", "-ec", test, cwd=tmp_path, env=environment)
+    assert "billing_survives_each_fault ... ok" in output and re.search(r"\n12 .*  not found", output), output
 
     # A consumer that skips a record, and batches that only the decoder in Rust can open here.
     for line, other in [
-        ("bill(&order);", "if rdkafka::Message::offset(&order) != 17 { bill(&order) }"),
+        ("bill(&order)?;", "if rdkafka::Message::offset(&order) != 17 { bill(&order)? }"),
         ("config.create()", 'config.set("compression.type", "zstd").create()'),
         ('"an order"', '&"an order".repeat(100)'),
     ]:
