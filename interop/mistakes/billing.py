@@ -51,7 +51,15 @@ def main(name: str, *flags: str) -> None:
     for number in range(ORDERS):
         producer.produce("orders", f"order {number}", key=str(number))
     assert producer.flush() == 0
-    if name != "produce":
+    if name == "writer-sharing-producer":
+
+        def write_and_work(partition: int, offset: int) -> None:
+            producer.produce("invoices", f"invoice {offset}")
+            producer.flush()
+            work(partition, offset)
+
+        consumers["synchronous"](Test({**address, **SHORT_TIMES}, write_and_work, lambda: control("/verdict", {})["finished"]))
+    elif name != "produce":
         consumers[name](Test({**address, **SHORT_TIMES}, work, lambda: control("/verdict", {})["finished"]))
 
 

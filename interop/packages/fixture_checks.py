@@ -54,6 +54,7 @@ def test_a_sweep_without_reports_fails_and_shows_them_in_python(milepost_each_fa
     report = milepost_each_fault(consume)
     assert not report and '\n    server.processed("billing", topic, partition, offset)\n' in report.text
     assert milepost_each_fault(consume, allow=["no_reports"], scenario=["no-fault"])
+    assert milepost_each_fault(consume, consumer="exec sleep 600").text.endswith('pass allow=["no_reports"].')
 
 
 def test_a_forked_child_does_not_keep_the_server():

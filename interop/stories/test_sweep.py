@@ -416,7 +416,6 @@ def test_a_writer_may_retry_rewind_or_stop_after_a_refused_write(name: str, alon
 @pytest.mark.parametrize(
     "name, why",
     [
-        ("writer-reporting-two-at-once", "the consumer's output has 119 records, but 120 without a fault"),
         ("writer-without-acks", "the consumer writes with acks=0"),
         ("writer-stopping", "the consumer stopped at the failed record"),
     ],
@@ -425,6 +424,24 @@ def test_a_writer_is_not_cleared_without_evidence(name: str, why: str, command: 
     ran = command(*REFUSED_PRODUCE, "--", *BILLING, name)
     assert ran.returncode == 0 and 12 in numbers(ran, "not judged")
     assert f"refused-produce showed nothing, so it is not judged: {why}" in ran.stdout
+
+
+def test_a_writer_of_several_results_fails_if_one_is_missing(command: Sweep) -> None:
+    ran = command(*REFUSED_PRODUCE, "--", *BILLING, "writer-reporting-two-at-once")
+    assert (ran.returncode, numbers(ran, "FOUND")) == (5, {12})
+    assert "FAIL missing_output: after a refused write, the consumer's output has 119 records, but 120" in ran.stdout
+
+
+def test_a_test_that_misses_a_result_fails_the_sweep(command: Sweep) -> None:
+    count = "milepost consume invoices --from earliest --until-end | wc -l"
+    script = f'{shlex.join([*BILLING, "writer-reporting-two-at-once"])}; [ "$({count})" -eq 120 ]'
+    ran = command(*REFUSED_PRODUCE, "--allow=missing_output", "--", "sh", "-ec", script)
+    assert ran.returncode == 5 and "MILEPOST_SCENARIO=refused-produce" in ran.stdout and "even without a fault" not in ran.stdout
+
+
+def test_a_sweep_says_that_it_cannot_tell_who_writes(command: Sweep) -> None:
+    ran = command("--jobs=7", "--", *BILLING, "writer-sharing-producer")
+    assert ran.returncode == 0 and "refused-produce did not run: a write during the work looked like the test's" in ran.stdout
 
 
 def test_a_writer_may_drop_a_result_on_purpose(alone: Sweep) -> None:

@@ -10,6 +10,7 @@ mod released;
 mod sql;
 mod starts;
 mod support;
+mod sweep;
 mod tracker;
 mod truncation;
 mod work;

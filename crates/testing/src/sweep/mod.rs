@@ -21,12 +21,13 @@ use std::time::Instant;
 use std::{env, fmt, thread};
 
 use crate::command::{self, Reply};
+use crate::verdict::Writing;
 use crate::{Error, Options, Question, Server};
 use process::Output;
 pub(crate) use process::STOP_TIME;
 pub use report::{Judgement, Report, Run, Status};
-use report_lines::Access;
 pub(crate) use report_lines::Language;
+use report_lines::{Access, Caller};
 pub use scenario::Scenario;
 pub(crate) use scenario::{Ending, Facts, Outcome, Progress, interval_obstacle};
 pub(crate) use supervise::{COPY_VARIABLE, START_TIME};
@@ -83,6 +84,7 @@ pub struct Sweep {
     jobs: usize,
     consumer: Option<Box<dyn Fn() -> Command + Send + Sync>>,
     repeat: Option<String>,
+    is_from_command_line: bool,
     stop: Arc<AtomicBool>,
 }
 
@@ -150,6 +152,12 @@ impl Sweep {
         Self { repeat: Some(command.to_owned()), ..self }
     }
 
+    /// Lets the report name the options of `milepost test` or of a package, in place of those of this crate.
+    #[doc(hidden)]
+    pub fn for_command_line(self) -> Self {
+        Self { is_from_command_line: true, ..self }
+    }
+
     /// Ends the processes of the sweep, and starts no more runs, when this flag is set.
     pub fn stop_at(self, stop: Arc<AtomicBool>) -> Self {
         Self { stop, ..self }
@@ -166,7 +174,9 @@ impl Sweep {
         test: impl Fn(&Server) -> Result<(), Box<dyn std::error::Error>> + Sync,
     ) -> Result<Report, Error> {
         let access = if self.consumer.is_some() { Access::Variable } else { Access::Argument };
-        self.sweep(access, &|supervisor| {
+        let package = Caller::Package(Language::of_command(&self.repeat_command()));
+        let caller = if self.is_from_command_line { package } else { Caller::Crate };
+        self.sweep(access, caller, &|supervisor| {
             let failure = match catch_unwind(AssertUnwindSafe(|| test(supervisor.server))) {
                 Ok(Ok(())) => return Ok(None),
                 Ok(Err(error)) => format!("the test failed: {error}"),
@@ -188,7 +198,8 @@ impl Sweep {
     /// # Errors
     /// As for [`Sweep::run`], or the process cannot start.
     pub fn run_command(&self, command: impl Fn() -> Command + Sync) -> Result<Report, Error> {
-        self.sweep(Access::Variable, &|supervisor| supervisor.run_test(command()))
+        let caller = if self.is_from_command_line { Caller::Command } else { Caller::Crate };
+        self.sweep(Access::Variable, caller, &|supervisor| supervisor.run_test(command()))
     }
 
     /// Whether the sweep has what a scenario needs. Some scenarios end the consumer, and so need its command.
@@ -259,7 +270,7 @@ impl Sweep {
     }
 
     /// Runs the test under each selected scenario, and builds the report.
-    fn sweep(&self, access: Access, test: Test<'_>) -> Result<Report, Error> {
+    fn sweep(&self, access: Access, caller: Caller, test: Test<'_>) -> Result<Report, Error> {
         let mut scenarios = self.selected_scenarios()?;
         // The output of several runs would bury the report, so only a single run shows it.
         let output = match scenarios[..] {
@@ -278,6 +289,7 @@ impl Sweep {
             skipped: Vec::new(),
             has_process: self.consumer.is_some(),
             access,
+            caller,
             language_of_command: Language::of_command(&repeat),
         };
 
@@ -286,7 +298,7 @@ impl Sweep {
         let mut first_facts = None;
         if scenarios.first() == Some(&Scenario::NoFault) {
             let (first_run, facts) = run(scenarios.remove(0), None)?;
-            if !facts.has_output && !self.is_named(Scenario::RefusedProduce) {
+            if facts.writing != Writing::Seen && !self.is_named(Scenario::RefusedProduce) {
                 scenarios.retain(|scenario| *scenario != Scenario::RefusedProduce);
             }
             let mut useful = Vec::new();

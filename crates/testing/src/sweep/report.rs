@@ -149,12 +149,11 @@ impl Run {
     }
 
     /// Lets a run of `refused-produce` pass without judging it, if the refused write may have been the
-    /// test's.
+    /// test's. A test that fails after the consumer has finished has checked the results, so its failure counts.
     pub(super) fn excuse_refusal_of_test(&mut self, facts: Facts, has_test_failed: bool) {
-        let has_lost_nothing = self.verdict.passed || only_work_is_left(&self.verdict);
         let why = if facts.has_refused_input {
             "a group reads the topic of the refused write"
-        } else if !self.passed && has_test_failed && has_lost_nothing {
+        } else if !self.passed && has_test_failed && only_work_is_left(&self.verdict) {
             "the test failed after the refused write"
         } else {
             return;

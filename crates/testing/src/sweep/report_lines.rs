@@ -20,6 +20,21 @@ pub(super) enum Access {
     Variable,
 }
 
+/// Who has started a sweep, and so how its user writes an option.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Caller {
+    Command,
+    /// A test that uses the package for this language, if the language is known.
+    Package(Option<Language>),
+    Crate,
+}
+
+/// Says where the report belongs. After a `try`, it would also report the records whose work has failed.
+const PLACE: [&str; 2] = [
+    "Report each record as the last step of its work, inside any `try` around that work.",
+    "If the work is a write, report after it has succeeded. Let the handler fail if the report fails:",
+];
+
 /// Parts of the software names and the default ids of clients. `javascript` must come before `java`.
 const CLIENTS: [(&str, Language); 14] = [
     ("python", Language::Python),
@@ -125,21 +140,20 @@ fn template(language: Option<Language>, access: Access) -> &'static str {
 }
 
 /// Tells the user how a group that has reported nothing can report its records.
-pub(super) fn advice(group: &str, language: Option<Language>, access: Access) -> Vec<String> {
+pub(super) fn advice(group: &str, language: Option<Language>, access: Access, caller: Caller) -> Vec<String> {
     let code = template(language, access).replace("GROUP", &format!("{group:?}"));
-    let allow = match (access, language) {
-        (Access::Variable, _) => "--allow no_reports",
-        (Access::Argument, Some(Language::Python)) => r#"allow=["no_reports"]"#,
-        (Access::Argument, Some(Language::JavaScript)) => "allow: ['no_reports']",
-        (Access::Argument, Some(Language::Java)) => r#"Map.of("allow", "no_reports")"#,
-        (Access::Argument, _) => "Question::default().allow(Kind::NoReports)",
+    let allow = match caller {
+        Caller::Command => "--allow no_reports",
+        Caller::Package(Some(Language::Python)) => r#"allow=["no_reports"]"#,
+        Caller::Package(Some(Language::JavaScript)) => "allow: ['no_reports']",
+        Caller::Package(Some(Language::Java)) => r#"Map.of("allow", "no_reports")"#,
+        Caller::Package(_) => "no_reports in the option allow",
+        Caller::Crate => "Question::default().allow(Kind::NoReports)",
     };
 
-    let mut lines = vec![
-        String::new(),
-        "Report each record after its work, and let the handler fail if the report fails:".to_owned(),
-        String::new(),
-    ];
+    let mut lines = vec![String::new()];
+    lines.extend(PLACE.map(str::to_owned));
+    lines.push(String::new());
     lines.extend(code.lines().map(|line| format!("    {line}")));
     lines.push(String::new());
     lines.push(
@@ -184,8 +198,22 @@ mod tests {
 
     #[test]
     fn a_test_in_rust_gets_the_method_of_its_server() {
-        let text = advice("billing", Some(Language::Rust), Access::Argument).join("\n");
+        let text = advice("billing", Some(Language::Rust), Access::Argument, Caller::Crate).join("\n");
         assert!(text.contains("\n    server.processed(\"billing\", topic, partition, offset)?;\n"), "{text}");
         assert!(text.ends_with("pass Question::default().allow(Kind::NoReports)."), "{text}");
+    }
+
+    #[test]
+    fn the_code_is_for_the_consumer_and_the_option_for_the_caller() {
+        for (caller, option) in [
+            (Caller::Command, "--allow no_reports"),
+            (Caller::Package(Some(Language::Python)), r#"allow=["no_reports"]"#),
+            (Caller::Package(None), "no_reports in the option allow"),
+            (Caller::Crate, "Question::default().allow(Kind::NoReports)"),
+        ] {
+            let text = advice("billing", Some(Language::Go), Access::Variable, caller).join("\n");
+            assert!(text.contains("http.Post") && text.ends_with(&format!("pass {option}.")), "{text}");
+            assert!(text.contains("inside any `try`") && text.contains("after it has succeeded"), "{text}");
+        }
     }
 }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::report_lines::Language;
-use crate::verdict::Kinds;
 use crate::verdict::members::{JoinSettings, Protocol};
 use crate::verdict::work::Pace;
+use crate::verdict::{Kinds, Writing};
 use crate::{Error, Kind, Verdict};
 
 /// The longest `max.poll.interval.ms` that a sweep waits for.
@@ -68,8 +68,7 @@ pub enum Scenario {
     ///
     /// kafka-python's idempotent producer fails every send after the refusal, so recreate it or stop.
     ///
-    /// Write to each of the test's own topics before the consumer starts; if the refusal may have hit the
-    /// test, the run is not judged.
+    /// Write to each of the test's own topics before the consumer starts, or the refusal may hit the test.
     RefusedProduce,
 }
 
@@ -175,7 +174,7 @@ pub(crate) struct Facts {
     /// Whether the records of one of these partitions have different keys.
     pub(crate) has_keys: bool,
     /// Whether the consumer has written to Kafka.
-    pub(crate) has_output: bool,
+    pub(crate) writing: Writing,
     /// The number of records in the topics to which it has written.
     pub(crate) output_records: u64,
     /// Whether the scenario has refused a write to a topic that a group has turned out to read.

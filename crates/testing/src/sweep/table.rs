@@ -10,8 +10,9 @@ use milepost_model::words::counted;
 
 use super::causes;
 use super::report::{Judgement, Report, Run, Status};
-use super::report_lines::{self, Access, Language};
+use super::report_lines::{self, Access, Caller, Language};
 use super::scenario::{Facts, Scenario};
+use crate::verdict::Writing;
 use crate::verdict::words::finding_line;
 use crate::{Finding, Kind, Mistake};
 
@@ -21,6 +22,8 @@ const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
 pub(super) const FAILS_ANYWAY: &str = "the test fails without a fault";
 const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed.";
 const OUTPUT_UNTESTED: &str = "the consumer seems to write to Kafka, so select it too";
+const WRITER_UNKNOWN: &str = "a write during the work looked like the test's; if it was the consumer's, give that its own producer, \
+    and name it with the option group if another group reads its output";
 const OTHER_GROUPS: &str =
     "If that group only helps the test, let the sweep judge the other one alone, with its option group.";
 const TRUNCATION_LIMIT: &str = "truncated-log tests only a consumer that runs and has caught up. With a backlog, or after a pause, \
@@ -141,6 +144,7 @@ pub(super) struct Results {
     /// Whether the sweep knows the command of the consumer.
     pub(super) has_process: bool,
     pub(super) access: Access,
+    pub(super) caller: Caller,
     /// The language that the command of the sweep suggests.
     pub(super) language_of_command: Option<Language>,
 }
@@ -165,8 +169,8 @@ impl Results {
         self.runs.iter().any(|(run, _)| run.scenario == scenario)
     }
 
-    fn has_output(&self) -> bool {
-        self.runs.iter().any(|(_, facts)| facts.has_output)
+    fn writing(&self) -> Writing {
+        self.runs.iter().map(|(_, facts)| facts.writing).max().unwrap_or_default()
     }
 
     /// The note for a consumer that has passed a refused write, but whose handler has never failed.
@@ -183,17 +187,22 @@ impl Results {
         }
     }
 
-    /// The line for a sweep that lacks `refused-produce`, if the user has asked for it or the consumer
-    /// writes.
+    /// The line for a sweep that lacks `refused-produce`, if the user has asked for it or the consumer may
+    /// write.
     fn output_line(&self) -> Option<String> {
         let scenario = Scenario::RefusedProduce;
         if let Some((_, why)) = self.skipped.iter().find(|(skipped, _)| *skipped == scenario) {
             return Some(format!("{scenario} did not run: {why}"));
         }
-        if self.has_run(scenario) || !self.has_output() {
+        if self.has_run(scenario) {
             return None;
         }
-        Some(format!("{scenario} did not run: {OUTPUT_UNTESTED}"))
+        let why = match self.writing() {
+            Writing::Unseen => return None,
+            Writing::Possible => WRITER_UNKNOWN,
+            Writing::Seen => OUTPUT_UNTESTED,
+        };
+        Some(format!("{scenario} did not run: {why}"))
     }
 
     /// Whether the scenario `second-member` has run without an obstacle.
@@ -264,7 +273,7 @@ impl Results {
             let group = finding.group.as_deref().unwrap_or_default();
             let language = facts.language.or(self.language_of_command);
 
-            let mut lines = report_lines::advice(group, language, self.access);
+            let mut lines = report_lines::advice(group, language, self.access, self.caller);
             if facts.processed_records > 0 {
                 lines.push(OTHER_GROUPS.to_owned());
             }

@@ -29,9 +29,6 @@ use super::members::BeganAtEnd;
 use super::{Kind, Mistake};
 use crate::ranges::Ranges;
 
-/// The advice for a consumer that has committed after a refused write.
-pub(super) const CHECK_WRITES: &str = "check the result of each write before the commit; after an error, write again, seek back in each partition, or stop";
-
 /// A finding before the test's question has decided whether it fails, and before it is put in words.
 pub(super) struct DraftFinding {
     pub(super) kind: Kind,
@@ -240,7 +237,9 @@ impl Case<'_> {
         } else if kind == Kind::NeverProcessed && self.account.unreported_at_refused_write.overlaps(offsets) {
             draft.mistake = Some(CommitAfterFailure);
             "the server had refused a write of the consumer".clone_into(&mut draft.blamed.evidence);
-            draft.blamed.advice = Some(CHECK_WRITES);
+            draft.blamed.advice = Some(
+                "check the result of each write before the commit; after an error, write again, seek back in each partition, or stop",
+            );
         } else if is_cause(&WrongResume) {
             draft.mistake = Some(WrongResume);
         }

@@ -20,6 +20,7 @@ pub(crate) mod trail;
 pub(crate) mod words;
 pub(crate) mod work;
 
+pub(crate) use output::Writing;
 use std::fmt;
 use std::time::Duration;
 
@@ -88,8 +89,8 @@ pub enum Kind {
     /// in a sweep that demands reports, or if [`Kind::NoReports`] is forbidden, unless the consumer has an
     /// assignor of its own, as Kafka Streams does.
     UnreportedTopic,
-    /// A consumer that writes one result for each record has committed all records, but a result is missing
-    /// after a refused write. Only a [sweep](crate::Sweep) finds it, and it fails there.
+    /// A consumer has committed all records after a refused write, but has written less than without a
+    /// fault. Only a [sweep](crate::Sweep) finds it, and it fails there.
     MissingOutput,
 }
 
@@ -210,8 +211,8 @@ impl Verdict {
             mistake: Some(Mistake::CommitAfterFailure),
             trail: Vec::new(),
         };
-        let blamed =
-            account::Blamed { evidence, advice: Some(case::CHECK_WRITES), ..account::Blamed::default() };
+        let advice = "check the result of each write before the commit, or allow missing_output if the number of results may vary";
+        let blamed = account::Blamed { evidence, advice: Some(advice), ..account::Blamed::default() };
         finding.text = words::finding_text(&finding, &blamed);
 
         self.findings.insert(0, finding);

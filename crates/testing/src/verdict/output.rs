@@ -29,12 +29,25 @@ enum Writer {
     },
 }
 
+/// Whether the consumer writes to Kafka, in the order of growing evidence.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Writing {
+    #[default]
+    Unseen,
+    /// Somebody has written during its work, but that may have been the test.
+    Possible,
+    /// It has an output topic.
+    Seen,
+}
+
 /// What the Produce requests have shown. It has at most one entry for each topic and open connection.
 #[derive(Default)]
 pub(super) struct Writes {
     writers: BTreeMap<TopicId, Writer>,
     /// The connections that have written the test's records while no group had work.
     pub(super) test_connections: BTreeSet<u64>,
+    /// Whether a group was at work during the first write to a topic, or a write to one that it does not read.
+    has_write_during_work: bool,
 }
 
 impl Group {
@@ -57,6 +70,12 @@ impl Ledger {
     ) -> Option<String> {
         let is_from_test = self.writes.test_connections.contains(&connection);
         let working_group = self.working_group(question).map(str::to_owned);
+
+        if let Some(group) = working_group.as_deref().and_then(|name| self.groups.get(name)) {
+            let is_more_input =
+                |topic: &Topic| self.writes.writers.contains_key(&topic.id) && self.reads_topic(group, topic);
+            self.writes.has_write_during_work |= !topics.iter().all(is_more_input);
+        }
 
         let mut has_new_output = false;
         for topic in topics {
@@ -86,22 +105,24 @@ impl Ledger {
         !self.groups.iter().any(|(name, group)| question.includes(name) && group.has_topic(topic, topic_name))
     }
 
-    pub(crate) fn has_output(&self, question: &Question) -> bool {
-        self.writes.writers.keys().any(|topic| self.is_output(*topic, question))
+    pub(crate) fn writing(&self, question: &Question) -> Writing {
+        if self.writes.writers.keys().any(|topic| self.is_output(*topic, question)) {
+            return Writing::Seen;
+        }
+        if self.writes.has_write_during_work { Writing::Possible } else { Writing::Unseen }
     }
 
     /// Whether a group of the question reads this topic, or will do so once the topic has records.
     fn is_input(&self, topic: &Topic, question: &Question) -> bool {
-        let has_topic = |topic_partition: &TopicPartition| topic_partition.topic == topic.id;
-        let reads_topic = |group: &Group| {
-            // A consumer that assigns its partitions by hand sends no subscription, so any fetch may be its
-            // own.
-            if group.members.join_settings.is_none() {
-                return self.reads.keys().any(has_topic);
-            }
-            group.has_topic(topic.id, &topic.name)
-        };
-        self.groups.iter().any(|(name, group)| question.includes(name) && reads_topic(group))
+        self.groups.iter().any(|(name, group)| question.includes(name) && self.reads_topic(group, topic))
+    }
+
+    fn reads_topic(&self, group: &Group, topic: &Topic) -> bool {
+        // A consumer that assigns its partitions by hand sends no subscription, so any fetch may be its own.
+        if group.members.join_settings.is_none() {
+            return self.reads.keys().any(|topic_partition| topic_partition.topic == topic.id);
+        }
+        group.has_topic(topic.id, &topic.name)
     }
 
     /// The first group of the question that has got records, and has not both reported and committed them.

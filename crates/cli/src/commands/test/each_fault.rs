@@ -125,6 +125,7 @@ pub(super) fn run(test: &Test, program: &Path) -> Result<ExitCode, Failure> {
         forbid: flags.forbid.clone(),
     };
     let mut sweep = Sweep::new()
+        .for_command_line()
         .options(test.options())
         .question(question)
         .scenarios(flags.scenario.iter().copied())

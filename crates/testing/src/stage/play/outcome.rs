@@ -169,10 +169,10 @@ impl Stage {
         let Some(earlier) = earlier else { return Ok(latest) };
         // Other runs may rely on reports for all topics only if each part of the test had them.
         let reports_all = latest.facts.reports_all && earlier.facts.reports_all;
-        let has_output = latest.facts.has_output || earlier.facts.has_output;
+        let writing = latest.facts.writing.max(earlier.facts.writing);
         let mut outcome = if earlier.significance() > latest.significance() { earlier } else { latest };
         outcome.facts.reports_all = reports_all;
-        outcome.facts.has_output = has_output;
+        outcome.facts.writing = writing;
         Ok(outcome)
     }
 
@@ -309,7 +309,7 @@ impl Stage {
             language,
             partitions: partitions.len(),
             has_keys,
-            has_output: ledger.has_output(&question),
+            writing: ledger.writing(&question),
             output_records,
             has_refused_input: scenario_state
                 .refused_topics

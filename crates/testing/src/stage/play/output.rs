@@ -13,6 +13,7 @@ use crate::inspect::Topic;
 use crate::ranges::Ranges;
 use crate::stage::Stage;
 use crate::sweep::Facts;
+use crate::verdict::Writing;
 use crate::verdict::members::Arrival;
 use crate::{Error, Question, Scenario, Verdict};
 
@@ -40,7 +41,7 @@ impl Stage {
             return false;
         }
         // The run without a fault has had more time to learn that such a write is the test's.
-        if play.first.is_some_and(|first| !first.has_output) {
+        if play.first.is_some_and(|first| first.writing != Writing::Seen) {
             return false;
         }
         if request.acks == 0 {
@@ -83,7 +84,7 @@ impl Stage {
     }
 
     /// The evidence that a consumer has ignored a refused write, although it has reported and committed all
-    /// records: it writes one result for each record without a fault, and now has fewer.
+    /// records: it has fewer results for the same input than without a fault.
     pub(super) fn proof_of_lost_output(&self, facts: Facts, verdict: &Verdict) -> Option<String> {
         let has_refused_output =
             !self.test.scenario_state.refused_writes.is_empty() && !facts.has_refused_input;
@@ -91,9 +92,8 @@ impl Stage {
             return None;
         }
         let first = self.play.as_ref()?.first?;
-        let writes_one_for_each = first.output_records == first.processed_records;
         let has_same_input = facts.processed_records == first.processed_records;
-        if !writes_one_for_each || !has_same_input || facts.output_records >= first.output_records {
+        if !has_same_input || facts.output_records >= first.output_records {
             return None;
         }
         Some(format!(
@@ -105,8 +105,8 @@ impl Stage {
 
     /// Why the reports cannot clear the consumer: less has arrived than without a fault.
     ///
-    /// The consumer may have reported its records before it knew the result of their writes. That alone is no
-    /// failure, because it may write a varying number of results.
+    /// The consumer may have reported its records before it knew the result of their writes. This applies if the
+    /// inputs differ, or if the test allows missing output.
     pub(super) fn missing_output(&self, facts: Facts) -> Option<String> {
         if !self.plays(Scenario::RefusedProduce) {
             return None;

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::inspect::Topic;
+use crate::verdict::Writing;
 
 const TEST: u64 = 1;
 const CONSUMER: u64 = 2;
@@ -36,7 +37,7 @@ fn the_producer_of_the_test_is_never_refused() {
     story.process(0..10);
     story.commit(10);
     assert!(!write(&mut story.ledger, 4, "c"), "the work is over");
-    assert!(!story.ledger.has_output(&Question::default()));
+    assert_eq!(story.ledger.writing(&Question::default()), Writing::Possible);
 }
 
 #[test]
@@ -44,9 +45,10 @@ fn a_topic_is_no_output_once_a_judged_group_subscribes_to_it() {
     let mut story = Story::new();
     assert!(write(&mut story.ledger, TEST, "b"));
     story.ledger.note_subscription("other", &["b"]);
-    assert!(story.ledger.has_output(&Question::about("g")));
+    assert_eq!(story.ledger.writing(&Question::about("g")), Writing::Seen);
+    assert_eq!(story.ledger.writing(&Question::default()), Writing::Possible);
     story.ledger.note_subscription("g", &["b"]);
-    assert!(!story.ledger.has_output(&Question::about("g")));
+    assert_eq!(story.ledger.writing(&Question::about("g")), Writing::Possible);
 }
 
 #[test]
