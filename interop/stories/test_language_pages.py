@@ -22,7 +22,7 @@ PAGES = {
     "python": ("python3", "billing.py", "bill(order)", "if order.offset() != 17: bill(order)"),
     "node": ("npm", "billing.mjs", "await bill(order)", "if (order.message.offset !== '17') await bill(order)"),
     "java": ("mvn", "src/main/java/Billing.java", "bill.accept(order)", "if (order.offset() != 17) bill.accept(order)"),
-    "go": ("go", "billing.go", "bill(order)", "if order.Offset != 17 { bill(order) }"),
+    "go": ("go", "billing.go", "if err := bill(order)", "if order.Offset == 17 { continue }; if err := bill(order)"),
 }
 
 
@@ -37,18 +37,25 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
         # A new release of a client must not break a story.
         "PIP_CONSTRAINT": str(pytestconfig.rootpath / "requirements.txt"),
         "GOTOOLCHAIN": "local",
-        "MILEPOST_SCENARIO": "" if long_run else "lost-partition",
+        "MILEPOST_SCENARIO": "" if long_run else "lost-partition,failed-record",
     }
     for kind, block in BLOCK.findall((DOCS / "testing" / f"{language}.md").read_text()):
         if kind == "sh":
             command = ["bash", "-ec", block]
-            run(*command, cwd=tmp_path, env=environment)
+            output = run(*command, cwd=tmp_path, env=environment)
         elif name := FILE_NAME.match(block):
             (tmp_path / name[1]).parent.mkdir(parents=True, exist_ok=True)
             (tmp_path / name[1]).write_text(block)
+    assert re.search(r"\b12 .*  not found", output), output
 
     (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace(line, bug))
     environment["MILEPOST_SCENARIO"] = "no-fault"
     failed = subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
     assert failed.returncode != 0 and re.search(r"never_processed.*\b17\b", failed.stdout), failed.stdout
     assert "repeat: MILEPOST_SCENARIO=no-fault " in failed.stdout, failed.stdout
+
+    if language == "go":
+        # The page also runs its test without a sweep, where a consumer that bills nothing must fail too.
+        (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace("== 17", ">= 0"))
+        failed = subprocess.run(["bin/milepost", "test", "--", "go", "test"], cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
+        assert failed.returncode != 0 and "FAIL no_reports" in failed.stdout, failed.stdout

@@ -15,6 +15,8 @@ pub(crate) enum Subject {
     Group,
     /// A connection, or a fetch.
     Client,
+    /// The tables in the caller's database.
+    Tables,
 }
 
 /// The problems since the last line about a subject.

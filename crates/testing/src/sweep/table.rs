@@ -10,7 +10,9 @@ use milepost_model::words::counted;
 
 use super::causes;
 use super::report::{Judgement, Report, Run, Status};
+use super::report_lines::{self, Access, Caller, Language};
 use super::scenario::{Facts, Scenario};
+use crate::verdict::Writing;
 use crate::verdict::words::finding_line;
 use crate::{Finding, Kind, Mistake};
 
@@ -18,8 +20,12 @@ const VERSION: u32 = 1;
 /// The usual default of `auto.commit.interval.ms`.
 const DEFAULT_COMMIT_INTERVAL_MS: u64 = 5000;
 pub(super) const FAILS_ANYWAY: &str = "the test fails without a fault";
-const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed. Report each one, and add --forbid no_reports.";
-const OUTPUT_UNTESTED: &str = "the consumer seems to write to Kafka, so add --also refused-produce";
+const NO_REPORTS: &str = "The consumer reported no record, so it may lose some unnoticed.";
+const OUTPUT_UNTESTED: &str = "the consumer seems to write to Kafka, so select it too";
+const WRITER_UNKNOWN: &str = "a write during the work looked like the test's; if it was the consumer's, give that its own producer, \
+    and name it with the option group if another group reads its output";
+const OTHER_GROUPS: &str =
+    "If that group only helps the test, let the sweep judge the other one alone, with its option group.";
 const TRUNCATION_LIMIT: &str = "truncated-log tests only a consumer that runs and has caught up. With a backlog, or after a pause, \
     librdkafka and kafka-python can skip records, so leave unclean.leader.election.enable off";
 
@@ -132,12 +138,15 @@ fn is_cleared(run: &Run) -> bool {
 }
 
 /// The runs of a sweep, and why the others were left out.
-#[derive(Default)]
 pub(super) struct Results {
     pub(super) runs: Vec<(Run, Facts)>,
     pub(super) skipped: Vec<(Scenario, String)>,
     /// Whether the sweep knows the command of the consumer.
     pub(super) has_process: bool,
+    pub(super) access: Access,
+    pub(super) caller: Caller,
+    /// The language that the command of the sweep suggests.
+    pub(super) language_of_command: Option<Language>,
 }
 
 impl Results {
@@ -147,11 +156,6 @@ impl Results {
             why.clone()
         } else if scenario == Scenario::SecondMember && !self.has_process {
             format!("it needs --consumer and --also {scenario}")
-        } else if scenario == Scenario::FailedRecord
-            && self.has_output()
-            && !self.has_run(Scenario::RefusedProduce)
-        {
-            format!("it needs --also {scenario} or {}", Scenario::RefusedProduce)
         } else if scenario.is_on_request() {
             format!("it needs --also {scenario}")
         } else if scenario.needs_process() && !self.has_process {
@@ -165,8 +169,8 @@ impl Results {
         self.runs.iter().any(|(run, _)| run.scenario == scenario)
     }
 
-    fn has_output(&self) -> bool {
-        self.runs.iter().any(|(_, facts)| facts.has_output)
+    fn writing(&self) -> Writing {
+        self.runs.iter().map(|(_, facts)| facts.writing).max().unwrap_or_default()
     }
 
     /// The note for a consumer that has passed a refused write, but whose handler has never failed.
@@ -175,7 +179,7 @@ impl Results {
             return None;
         }
         match self.runs.iter().find(|(run, _)| run.scenario == Scenario::FailedRecord) {
-            None => Some("only a write has failed, so add --also failed-record to let the handler fail"),
+            None => Some("only a write has failed, because failed-record was not selected"),
             Some((run, _)) if run.passed && run.obstacle.is_some() => {
                 Some("only a write has failed, because failed-record showed nothing")
             }
@@ -183,17 +187,22 @@ impl Results {
         }
     }
 
-    /// The line for a sweep that lacks `refused-produce`, if the user has asked for it or the consumer
-    /// writes.
+    /// The line for a sweep that lacks `refused-produce`, if the user has asked for it or the consumer may
+    /// write.
     fn output_line(&self) -> Option<String> {
         let scenario = Scenario::RefusedProduce;
         if let Some((_, why)) = self.skipped.iter().find(|(skipped, _)| *skipped == scenario) {
             return Some(format!("{scenario} did not run: {why}"));
         }
-        if self.has_run(scenario) || !self.has_output() {
+        if self.has_run(scenario) {
             return None;
         }
-        Some(format!("{scenario} did not run: {OUTPUT_UNTESTED}"))
+        let why = match self.writing() {
+            Writing::Unseen => return None,
+            Writing::Possible => WRITER_UNKNOWN,
+            Writing::Seen => OUTPUT_UNTESTED,
+        };
+        Some(format!("{scenario} did not run: {why}"))
     }
 
     /// Whether the scenario `second-member` has run without an obstacle.
@@ -246,12 +255,31 @@ impl Results {
         let passed = runs.iter().all(|run| run.passed);
 
         let fails_without_fault = runs.iter().any(|run| run.scenario == Scenario::NoFault && !run.passed);
-        let lines = if fails_without_fault {
+        let mut lines = if fails_without_fault {
             lines_without_table(&runs, &mistakes)
         } else {
             self.lines_with_table(&runs, &mistakes, passed)
         };
+        lines.extend(self.lines_about_missing_reports());
         Report { version: VERSION, passed, text: lines.join("\n"), mistakes, runs }
+    }
+
+    /// Says how to add reports, if a run has failed for lack of them.
+    fn lines_about_missing_reports(&self) -> Vec<String> {
+        for (run, facts) in &self.runs {
+            let Some(finding) = run.failures().find(|finding| finding.kind == Kind::NoReports) else {
+                continue;
+            };
+            let group = finding.group.as_deref().unwrap_or_default();
+            let language = facts.language.or(self.language_of_command);
+
+            let mut lines = report_lines::advice(group, language, self.access, self.caller);
+            if facts.processed_records > 0 {
+                lines.push(OTHER_GROUPS.to_owned());
+            }
+            return lines;
+        }
+        Vec::new()
     }
 
     /// The usual text: the result, the table of mistakes, notes, and the causes of the failed runs.
