@@ -141,7 +141,7 @@ fn line(event: &Event) -> String {
         position.as_ref().map_or("none".to_owned(), |position| position.offset.to_string())
     };
     let words =
-        |moved: &Move| format!("{} {} -> {}", moved.place, offset(&moved.before), offset(&moved.after));
+        |moved: &Move| format!("{} {} -> {}", moved.partition, offset(&moved.before), offset(&moved.after));
     let moves: Vec<String> = event.moves.iter().map(words).collect();
     let inexact = if event.is_exact { "" } else { " (not exact)" };
     format!(

@@ -61,6 +61,6 @@ impl From<&Move> for Partition {
         let old = moved.before.as_ref().map(committed);
         let new = moved.after.as_ref().map(committed);
         let offsets = OldAndNew::new(old.as_ref(), new.as_ref());
-        Self { topic: moved.place.topic.to_string(), partition: moved.place.partition.0, offsets }
+        Self { topic: moved.partition.topic.to_string(), partition: moved.partition.partition.0, offsets }
     }
 }

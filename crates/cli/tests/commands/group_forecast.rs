@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use milepost_client::{Cluster, Options};
-use milepost_history::{LogEnds, Members, NoContext, Place, Position, Recorder, Settings};
+use milepost_history::{LogEnds, Members, NoContext, Position, Recorder, Settings, TopicPartition};
 use milepost_kafka_admin::history::kept::{FolderWriter, Limits, Writer as _};
 use milepost_model::{Budget, Instant, Now, Offset, PartitionIndex, Timestamp};
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ fn record(server: &Server, folder: &Path) {
     let now_ms = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap();
     for minute in 0..=4_i64 {
         let wall = Timestamp(now_ms + (minute - 5) * 60_000);
-        let positions = [(Place::new("t", PartitionIndex(0)), Position::at(Offset(minute)))].into();
+        let positions = [(TopicPartition::new("t", PartitionIndex(0)), Position::at(Offset(minute)))].into();
         recorder.observe("g", Members::Active, &positions, wall, &mut NoContext);
         recorder.note_log("t", PartitionIndex(0), LogEnds { start: Offset(0), end: Offset(10) }, wall);
         recorder.caught_up(wall);

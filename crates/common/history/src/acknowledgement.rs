@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use milepost_model::{Offset, Timestamp};
 
-use crate::position::Place;
+use crate::position::TopicPartition;
 
 /// A person accepts skips of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Acknowledgement {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcknowledgedRange {
     /// The partition.
-    pub place: Place,
+    pub partition: TopicPartition,
     /// The first offset; `None` if the group had no offset.
     pub from: Option<Offset>,
     /// The end of the range, which is not part of it.

@@ -10,7 +10,7 @@ use milepost_model::Timestamp;
 
 use crate::acknowledgement::{AcknowledgedRange, Acknowledgement};
 use crate::event::EventKind;
-use crate::position::Place;
+use crate::position::TopicPartition;
 use crate::reader::History;
 use crate::timeline::{Certainty, SKIP_LASTS_MS, Skip};
 
@@ -25,11 +25,11 @@ impl History {
     /// somebody has acknowledged.
     #[must_use]
     pub fn unconfirmed_skips(&self, now: Timestamp) -> Vec<Skip<'_>> {
-        let mut accepted: BTreeMap<(&str, &Place), Vec<_>> = BTreeMap::new();
+        let mut accepted: BTreeMap<(&str, &TopicPartition), Vec<_>> = BTreeMap::new();
         for Acknowledgement { group, until, ranges, .. } in &self.acknowledgements {
             let Some(until) = until else { continue };
             for range in ranges {
-                accepted.entry((group, &range.place)).or_default().push((*until, range));
+                accepted.entry((group, &range.partition)).or_default().push((*until, range));
             }
         }
 
@@ -37,7 +37,7 @@ impl History {
         for timeline in self.all_timelines() {
             let mut skips = timeline.skips();
             skips.retain(|skip| now < skip.time.plus_ms(SKIP_LASTS_MS));
-            let Some(key) = skips.first().map(|skip| (&*skip.event.group, skip.place)) else { continue };
+            let Some(key) = skips.first().map(|skip| (&*skip.event.group, skip.partition)) else { continue };
 
             let shown: Vec<_> = skips.extract_if(.., |skip| skip.is_acknowledged).collect();
             for (until, range) in accepted.get(&key).into_iter().flatten() {
@@ -60,7 +60,7 @@ fn covers(range: &AcknowledgedRange, skip: &Skip<'_>) -> bool {
 /// upper bound of the loss that the plan has shown.
 fn join_continued_losses(skips: &mut [Skip<'_>], shown: &[Skip<'_>]) {
     for skip in skips.iter_mut().filter(|skip| skip.is_deleted && skip.evidence == Certainty::Possible) {
-        let has_resumed = skip.event.move_in(skip.place).is_some_and(|moved| moved.resumed.is_some());
+        let has_resumed = skip.event.move_in(skip.partition).is_some_and(|moved| moved.resumed.is_some());
         let earlier = shown.iter().find(|loss| loss.is_deleted && loss.offsets.end == skip.offsets.start);
         if has_resumed && let Some(loss) = earlier {
             skip.offsets.start = loss.offsets.start;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::delivery::Delivery;
-use crate::position::{Members, Place, Position, RecordId};
+use crate::position::{Members, Position, RecordId, TopicPartition};
 
 /// The client id with which the commands commit, unless the user sets another.
 pub const OWN_CLIENT_ID: &str = "milepost";
@@ -59,9 +59,9 @@ pub struct Event {
     pub actor: Option<Actor>,
     /// When the operation of ours began that has made the event. The reader sets it.
     pub operation: Option<Timestamp>,
-    /// Whether it is the difference between two looks of commands, which may be weeks apart. The reader sets
+    /// Whether it is the difference between two polls of commands, which may be weeks apart. The reader sets
     /// it.
-    pub is_between_looks: bool,
+    pub is_between_commands: bool,
     /// One move for each partition, sorted by partition.
     pub moves: Vec<Move>,
 }
@@ -131,7 +131,7 @@ impl EventKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Move {
     /// The partition.
-    pub place: Place,
+    pub partition: TopicPartition,
     /// The position before. `None`: it had none, or, if the event is not exact, none is known.
     pub before: Option<Position>,
     /// The position after. `None`: it was removed.
@@ -158,9 +158,9 @@ pub struct Move {
 impl Move {
     /// A move of which only the positions are known.
     #[must_use]
-    pub fn new(place: Place, before: Option<Position>, after: Option<Position>) -> Self {
+    pub fn new(partition: TopicPartition, before: Option<Position>, after: Option<Position>) -> Self {
         Self {
-            place,
+            partition,
             before,
             after,
             began: None,
@@ -305,7 +305,7 @@ impl Event {
             is_group_gone: false,
             actor: None,
             operation: None,
-            is_between_looks: false,
+            is_between_commands: false,
             moves,
         }
     }
@@ -397,14 +397,14 @@ impl Event {
 
     /// The move of a partition in this event.
     #[must_use]
-    pub fn move_in(&self, place: &Place) -> Option<&Move> {
-        let index = self.index_of_move(place)?;
+    pub fn move_in(&self, partition: &TopicPartition) -> Option<&Move> {
+        let index = self.index_of_move(partition)?;
         Some(&self.moves[index])
     }
 
     /// The index of a partition in [`Event::moves`].
-    pub(crate) fn index_of_move(&self, place: &Place) -> Option<usize> {
-        self.moves.binary_search_by(|moved| moved.place.cmp(place)).ok()
+    pub(crate) fn index_of_move(&self, partition: &TopicPartition) -> Option<usize> {
+        self.moves.binary_search_by(|moved| moved.partition.cmp(partition)).ok()
     }
 }
 

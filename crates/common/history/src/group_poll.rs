@@ -10,7 +10,7 @@ use milepost_model::{Offset, Timestamp};
 
 use crate::event::{Event, EventKind, Move};
 use crate::memory::is_kept;
-use crate::position::{LogEnds, Members, Place, Position};
+use crate::position::{LogEnds, Members, Position, TopicPartition};
 use crate::reader::{Account, GroupEntries, Rank, choose, in_order};
 use crate::recorder::{NoContext, Poll, PolledGroup, Recorder, Settings};
 use crate::roster::member_key;
@@ -30,9 +30,9 @@ pub struct GroupPoll {
     /// The group.
     pub group: Arc<str>,
     /// All its committed offsets.
-    pub positions: BTreeMap<Place, Position>,
+    pub positions: BTreeMap<TopicPartition, Position>,
     /// The starts of their logs, as far as they are known.
-    pub log_starts: BTreeMap<Place, Offset>,
+    pub log_starts: BTreeMap<TopicPartition, Offset>,
     /// The topics of its members. This is empty if it has none, or if their topics are unknown.
     pub subscribed: Topics,
     pub(crate) time: Timestamp,
@@ -107,10 +107,10 @@ impl PollSeries {
     pub(crate) fn join(self, other: Self) -> Self {
         let (mut earlier, mut later) =
             if self.last.time < other.last.time { (self, other) } else { (other, self) };
-        for (place, position) in &earlier.last.positions {
-            let removes = |event: &Event| event.kind.is_removal() && event.move_in(place).is_some();
+        for (partition, position) in &earlier.last.positions {
+            let removes = |event: &Event| event.kind.is_removal() && event.move_in(partition).is_some();
             if !later.entries.events.iter().any(removes) {
-                later.last.positions.entry(place.clone()).or_insert_with(|| position.clone());
+                later.last.positions.entry(partition.clone()).or_insert_with(|| position.clone());
             }
         }
         earlier.take(later.last.clone());
@@ -146,8 +146,8 @@ impl PollSeries {
         }
 
         // The next poll needs only the starts that have passed the group.
-        poll.log_starts.retain(|place, start| {
-            poll.positions.get(place).is_some_and(|position| position.offset < *start)
+        poll.log_starts.retain(|partition, start| {
+            poll.positions.get(partition).is_some_and(|position| position.offset < *start)
         });
         self.last = poll;
     }
@@ -200,9 +200,9 @@ impl Poller {
     }
 
     fn note_logs(&mut self, poll: &GroupPoll) {
-        for (place, start) in &poll.log_starts {
+        for (partition, start) in &poll.log_starts {
             let ends = LogEnds { start: *start, end: *start };
-            self.recorder.note_log(&place.topic, place.partition, ends, poll.time);
+            self.recorder.note_log(&partition.topic, partition.partition, ends, poll.time);
         }
     }
 }

@@ -43,7 +43,7 @@ pub use format::{CHUNK_BYTES_MAX, Chunk, ChunkHeader, Filter, FormatError, HEADE
 pub use group_poll::GroupPoll;
 pub use memory::Memory;
 pub use planted_bug::PlantedBug;
-pub use position::{LogEnds, Members, Place, Position, RecordId};
+pub use position::{LogEnds, Members, Position, RecordId, TopicPartition};
 pub use reader::{
     CLOCK_SKEW_MS, CONFIRMED_WITHIN_MS, Evidence, Heartbeats, History, LogPoint, OwnChange, PARTS_WITHIN_MS,
     PastPosition, Point, Query, Rank, Reader, RemovedOffset, Uncommitted, merge,

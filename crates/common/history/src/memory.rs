@@ -68,7 +68,7 @@ impl Memory {
         for (name, series) in &self.polled {
             let mut entries = series.entries.clone();
             for event in &mut entries.events {
-                event.is_between_looks = true;
+                event.is_between_commands = true;
             }
             groups.insert(Arc::clone(name), entries);
         }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-pub use milepost_model::named::TopicPartition as Place;
+pub use milepost_model::named::TopicPartition;
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
-crate::save_fields!(Place { topic, partition });
+crate::save_fields!(TopicPartition { topic, partition });
 
 /// A committed offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

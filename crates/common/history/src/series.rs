@@ -12,7 +12,7 @@ use std::sync::Arc;
 use milepost_model::{PartitionIndex, Timestamp, TopicId};
 
 use crate::optional_time::OptionalTime;
-use crate::position::{Members, Place, Position, RecordId};
+use crate::position::{Members, Position, RecordId, TopicPartition};
 use crate::slots::Slots;
 
 /// The names of the two lists of a topic's logs, in order.
@@ -169,10 +169,10 @@ impl Series {
     }
 
     /// All positions, in order.
-    pub(crate) fn positions(&self) -> impl Iterator<Item = (Place, Position)> {
-        self.lists
-            .iter()
-            .flat_map(|list| (0..list.slots.len()).map(|slot| (list.place(slot), list.position(slot))))
+    pub(crate) fn positions(&self) -> impl Iterator<Item = (TopicPartition, Position)> {
+        self.lists.iter().flat_map(|list| {
+            (0..list.slots.len()).map(|slot| (list.topic_partition(slot), list.position(slot)))
+        })
     }
 
     /// About how much memory its lists take. This visits all slots.
@@ -196,8 +196,8 @@ impl List {
         Self { name, topic_id: None, time, since: time, slots: Slots::default() }
     }
 
-    pub(crate) fn place(&self, slot: usize) -> Place {
-        Place::new(Arc::clone(&self.name), self.slots.partition(slot))
+    pub(crate) fn topic_partition(&self, slot: usize) -> TopicPartition {
+        TopicPartition::new(Arc::clone(&self.name), self.slots.partition(slot))
     }
 
     #[inline]

@@ -6,12 +6,12 @@ use milepost_history::{
 };
 use milepost_model::Offset;
 
-use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, START, place, stored_lines, told};
+use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, START, stored_lines, told, topic_partition};
 
 fn poll(after_ms: i64, members: Members, offset: Option<i64>) -> GroupPoll {
     let is_active = members == Members::Active;
     let mut poll = GroupPoll::new("g", START.plus_ms(after_ms), members, is_active.then_some("m"));
-    poll.positions.extend(offset.map(|offset| (place(0), Position::at(Offset(offset)))));
+    poll.positions.extend(offset.map(|offset| (topic_partition(0), Position::at(Offset(offset)))));
     if is_active {
         poll.subscribed = ["t".into(), "quiet".into()].into();
     }
@@ -20,7 +20,7 @@ fn poll(after_ms: i64, members: Members, offset: Option<i64>) -> GroupPoll {
 
 fn overtaken(after_ms: i64, offset: i64, log_start: i64) -> GroupPoll {
     let mut poll = poll(after_ms, Members::Empty, Some(offset));
-    poll.log_starts.insert(place(0), Offset(log_start));
+    poll.log_starts.insert(topic_partition(0), Offset(log_start));
     poll
 }
 

@@ -8,7 +8,7 @@ use milepost_model::{Timestamp, TransactionEnd};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, place};
+use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, topic_partition};
 
 const GROUPS: [&str; 3] = ["a", "b", "c"];
 
@@ -136,7 +136,7 @@ fn check_positions(history: &History, truth: &Truth) -> Result<(), TestCaseError
             let known = history.positions_at(name, *time);
             for partition in 0..2 {
                 let true_offset = offsets.get(&(group, partition)).copied();
-                match known.get(&place(partition)) {
+                match known.get(&topic_partition(partition)) {
                     Some(PastPosition::At { position, at_most, may_miss_rewind: false, .. }) => {
                         let range = position.offset.0..=at_most.map_or(i64::MAX, |offset| offset.0);
                         let is_right = true_offset.is_some_and(|offset| range.contains(&offset));

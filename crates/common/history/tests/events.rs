@@ -7,7 +7,7 @@ use milepost_records::offsets::consumer_group::{
     ConsumerGroupKey, ConsumerGroupMemberMetadataValue, ConsumerGroupPart, ConsumerGroupRecord,
 };
 
-use crate::rig::{DAY_MS, HOUR_MS, Rig, SOURCE, place, settings};
+use crate::rig::{DAY_MS, HOUR_MS, Rig, SOURCE, settings, topic_partition};
 
 #[test]
 fn progress_is_no_event_but_a_rewind_and_a_reset_are() {
@@ -228,7 +228,8 @@ fn polling_finds_moves_but_calls_none_exact() {
         (Members::Never, None),
     ];
     for (members, offset) in polls {
-        let positions = offset.map(|offset| (place(0), Position::at(Offset(offset)))).into_iter().collect();
+        let positions =
+            offset.map(|offset| (topic_partition(0), Position::at(Offset(offset)))).into_iter().collect();
         rig.recorder.observe("g", members, &positions, rig.now, &mut NoContext);
         rig.wait(HOUR_MS);
     }
@@ -249,7 +250,7 @@ fn a_recorder_that_begins_to_poll_knows_the_events_since_the_last_sample() {
 
     rig.restart_with(Settings { is_polling: true, ..settings(1) });
     rig.now = rig.now.plus_ms(10_000);
-    let positions = [(place(0), Position::at(Offset(10)))].into();
+    let positions = [(topic_partition(0), Position::at(Offset(10)))].into();
     rig.recorder.observe("g", Members::Empty, &positions, rig.now, &mut NoContext);
     while rig.recorder.has_chunks() {
         rig.stored.extend(rig.recorder.take_chunks());

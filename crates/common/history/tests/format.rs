@@ -2,18 +2,18 @@
 
 use milepost_history::{
     Actor, Cause, Chunk, ChunkHeader, Context, EventKind, Filter, FormatError, GapReason, HEADER_BYTES,
-    LogEnds, Place, Query, Reader, RecordId, Restore, Settings, extract,
+    LogEnds, Query, Reader, RecordId, Restore, Settings, TopicPartition, extract,
 };
 use milepost_model::{Offset, PartitionIndex};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-use crate::rig::{HOUR_MS, MINUTE_MS, Rig, START, place, read, settings, stored_lines, told};
+use crate::rig::{HOUR_MS, MINUTE_MS, Rig, START, read, settings, stored_lines, told, topic_partition};
 
 struct Ann;
 
 impl Context for Ann {
-    fn cause(&mut self, _: &str, _: &Place, _: RecordId) -> Option<Cause> {
+    fn cause(&mut self, _: &str, _: &TopicPartition, _: RecordId) -> Option<Cause> {
         let principal = Some("User:ann".to_owned());
         Some(Cause::Client(Actor { principal, client_id: "tool".to_owned(), host: "10.0.0.1".to_owned() }))
     }
@@ -63,7 +63,7 @@ fn a_history_of_version_1_is_read_whole() {
     let (_, points) = history.points_of("g").next().unwrap();
     assert!(points.iter().any(|point| point.position.as_ref().is_some_and(|at| at.offset == Offset(20))));
     assert_eq!(
-        history.log_at(&place(0), START.plus_ms(HOUR_MS)).unwrap().ends,
+        history.log_at(&topic_partition(0), START.plus_ms(HOUR_MS)).unwrap().ends,
         LogEnds { start: Offset(2), end: Offset(35) }
     );
     assert_eq!((history.gaps[0].reason, history.through.is_some()), (GapReason::Compacted, true));
@@ -126,8 +126,8 @@ fn an_extract_has_all_that_the_filter_keeps_and_nothing_else() {
     assert!(
         of_group.events.iter().eq(whole.events_of("g")) && of_group.points_of("g").eq(whole.points_of("g"))
     );
-    assert_eq!(of_group.log_points(&place(0)), whole.log_points(&place(0)));
-    assert!(without_topic.events.is_empty() && without_topic.log_points(&place(0)).is_empty());
+    assert_eq!(of_group.log_points(&topic_partition(0)), whole.log_points(&topic_partition(0)));
+    assert!(without_topic.events.is_empty() && without_topic.log_points(&topic_partition(0)).is_empty());
     assert_eq!((without_topic.points_of("g").count(), without_topic.through), (0, whole.through));
 }
 

@@ -6,7 +6,7 @@ use milepost_history::{
 };
 use milepost_model::Offset;
 
-use crate::rig::{HOUR_MS, MINUTE_MS, Rig, SOURCE, START, place, settings};
+use crate::rig::{HOUR_MS, MINUTE_MS, Rig, SOURCE, START, settings, topic_partition};
 
 fn skips(history: &History) -> Vec<(i64, i64, Certainty)> {
     let skips = history.unconfirmed_skips(START);
@@ -14,7 +14,11 @@ fn skips(history: &History) -> Vec<(i64, i64, Certainty)> {
 }
 
 fn advance(partition: i32, from: i64, to: i64) -> Vec<Move> {
-    vec![Move::new(place(partition), Some(Position::at(Offset(from))), Some(Position::at(Offset(to))))]
+    vec![Move::new(
+        topic_partition(partition),
+        Some(Position::at(Offset(from))),
+        Some(Position::at(Offset(to))),
+    )]
 }
 
 fn beside_guest(second: i64, moves: Vec<Move>) -> Event {

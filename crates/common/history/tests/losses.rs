@@ -3,7 +3,7 @@
 use milepost_history::EventKind::{Deletion, Reset, Start};
 use milepost_history::{Damage, Evidence, GapReason, PastPosition, Rank, Settings, Tier, merge};
 
-use crate::rig::{HOUR_MS, MINUTE_MS, Rig, evidence, place, read, settings, told};
+use crate::rig::{HOUR_MS, MINUTE_MS, Rig, evidence, read, settings, told, topic_partition};
 
 /// For about 30 groups.
 fn small(seed: u128) -> Settings {
@@ -82,7 +82,7 @@ fn an_offset_after_a_gap_is_no_first_one_until_it_was_removed() {
     let exact = |group| history.events_of(group).map(|event| event.is_exact).collect::<Vec<_>>();
     assert_eq!((exact("reset"), exact("deleted")), (vec![false], vec![false, false, true, true]));
     let before = history.events_of("reset").next().unwrap().time.plus_ms(-1);
-    assert_eq!(history.positions_at("reset", before)[&place(0)], PastPosition::Unknown);
+    assert_eq!(history.positions_at("reset", before)[&topic_partition(0)], PastPosition::Unknown);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use milepost_history::{
 };
 use milepost_model::{Offset, Timestamp};
 
-use crate::rig::{HOUR_MS, MINUTE_MS, SOURCE, START, place};
+use crate::rig::{HOUR_MS, MINUTE_MS, SOURCE, START, topic_partition};
 
 const RANKS: [Rank; 5] = [Rank::Server, Rank::Log, Rank::EarlierLog, Rank::Polls, Rank::CommandPolls];
 const SPANS: [i64; 3] = [0, 1, 2];
@@ -39,8 +39,9 @@ fn event(rank: Rank, span: i64, change: Change, partitions: &[i32]) -> Event {
         Change::Removal => (EventKind::Removal, None),
         Change::Loss => (EventKind::Overtaken, Some(before + 100)),
     };
-    let moves =
-        partitions.iter().map(|index| Move::new(place(*index), Some(position(before)), after.map(position)));
+    let moves = partitions
+        .iter()
+        .map(|index| Move::new(topic_partition(*index), Some(position(before)), after.map(position)));
     let event = Event::new("g", kind, time(span, 30), Members::Empty, moves.collect());
     if change == Change::Loss {
         return Event { is_exact: true, ..event };
@@ -72,7 +73,7 @@ fn evidence(rank: Rank, covers: impl Fn(i64) -> bool, events: impl IntoIterator<
 /// The sources of the changes that a history has in one span and partition.
 fn sources_of(history: &History, span: i64, partition: i32) -> Vec<String> {
     let events = history.events.iter().filter(|event| (time(span, 0)..time(span, 59)).contains(&event.time));
-    let befores = events.filter_map(|event| event.move_in(&place(partition))?.before.as_ref());
+    let befores = events.filter_map(|event| event.move_in(&topic_partition(partition))?.before.as_ref());
     befores.map(|before| before.metadata.as_deref().unwrap_or("ours").to_owned()).collect()
 }
 
@@ -86,8 +87,11 @@ fn check(change: Change, coverage: u32) {
         evidence(rank, |span| covers(rank, span), events)
     });
     let operations = SPANS.map(|span| {
-        let moved =
-            Move::new(place(OPERATED), Some(Position::at(Offset(9))), Some(Position::at(Offset(span))));
+        let moved = Move::new(
+            topic_partition(OPERATED),
+            Some(Position::at(Offset(9))),
+            Some(Position::at(Offset(span))),
+        );
         OwnChange { event: Event::from_operation("g", time(span, 50), vec![moved]), may_be_added: true }
     });
     let history = merge(sources.collect(), operations.into());

@@ -8,7 +8,7 @@ use milepost_history::{
 };
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
-use crate::rig::{START, place};
+use crate::rig::{START, topic_partition};
 
 pub(crate) const EPOCH: Option<LeaderEpoch> = Some(LeaderEpoch(0));
 
@@ -56,8 +56,8 @@ impl Polls {
         position: Option<Position>,
         log: LogEnds,
     ) {
-        self.recorder.note_log(&place(0).topic, place(0).partition, log, self.now);
-        let positions = &BTreeMap::from_iter(position.map(|position| (place(0), position)));
+        self.recorder.note_log(&topic_partition(0).topic, topic_partition(0).partition, log, self.now);
+        let positions = &BTreeMap::from_iter(position.map(|position| (topic_partition(0), position)));
         let poll = Poll { group: "g", members, member_ids: ids, positions, time: self.now };
         self.recorder.observe_poll(&mut self.group, poll, &mut NoContext);
         self.recorder.caught_up(self.now);
@@ -66,7 +66,8 @@ impl Polls {
 
     fn operate(&mut self, from: i64, to: i64) {
         self.now = self.now.plus_ms(3_000);
-        let moved = Move::new(place(0), Some(Position::at(Offset(from))), Some(Position::at(Offset(to))));
+        let moved =
+            Move::new(topic_partition(0), Some(Position::at(Offset(from))), Some(Position::at(Offset(to))));
         let event = Event::from_operation("g", self.now, vec![moved]);
         self.operations.push(OwnChange { event, may_be_added: true });
     }

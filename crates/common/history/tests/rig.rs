@@ -6,8 +6,8 @@ use milepost_batch::{
     BatchBuilder, BatchOptions, BatchView, Marker, RecordView, Retained, build_marker, retain_records,
 };
 use milepost_history::{
-    Chunk, ChunkHeader, Context, EventKind, Evidence, Filter, History, Place, Query, Rank, Reader, Recorder,
-    Restore, Settings, Tier, extract,
+    Chunk, ChunkHeader, Context, EventKind, Evidence, Filter, History, Query, Rank, Reader, Recorder,
+    Restore, Settings, Tier, TopicPartition, extract,
 };
 use milepost_model::{
     Budget, Generation, Instant, LeaderEpoch, Now, Offset, PartitionIndex, ProducerEpoch, ProducerId,
@@ -24,8 +24,8 @@ pub(crate) const MINUTE_MS: i64 = 60_000;
 pub(crate) const HOUR_MS: i64 = 60 * MINUTE_MS;
 pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
 
-pub(crate) fn place(partition: i32) -> Place {
-    Place::new("t", PartitionIndex(partition))
+pub(crate) fn topic_partition(partition: i32) -> TopicPartition {
+    TopicPartition::new("t", PartitionIndex(partition))
 }
 
 pub(crate) fn settings(seed: u128) -> Settings {
@@ -351,7 +351,7 @@ pub(crate) fn told(history: &History) -> Vec<Told> {
         event
             .moves
             .iter()
-            .map(|moved| (moved.place.partition.0, offset(&moved.before), offset(&moved.after)))
+            .map(|moved| (moved.partition.partition.0, offset(&moved.before), offset(&moved.after)))
             .collect()
     };
     history.events.iter().map(|event| (event.kind, moves(event))).collect()

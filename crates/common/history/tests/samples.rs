@@ -3,7 +3,7 @@
 use milepost_history::{LogEnds, PastPosition, Query, Reader, Tier};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
-use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, SOURCE, START, place};
+use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, SOURCE, START, topic_partition};
 
 /// A member commits its number of seconds since the start, each 20 s.
 fn busy(hours: i64) -> Rig {
@@ -26,7 +26,7 @@ fn range_at(rig: &Rig, time: Timestamp) -> (i64, i64) {
     for chunk in rig.stored.iter().filter(|chunk| is_needed(chunk.tier, chunk.written)) {
         reader.take(&chunk.bytes).unwrap();
     }
-    match reader.finish().positions_at("g", time).remove(&place(0)) {
+    match reader.finish().positions_at("g", time).remove(&topic_partition(0)) {
         Some(PastPosition::At { position, at_most, may_miss_rewind: false, .. }) => {
             (position.offset.0, at_most.map_or(i64::MAX, |offset| offset.0))
         }
@@ -44,7 +44,7 @@ fn progress_is_known_to_the_minute_for_a_day_and_then_to_the_hour() {
         assert!(least <= second && second <= most && most - least == width_s, "{least} {most}");
     }
     let history = rig.history();
-    let end = history.log_at(&place(0), START.plus_ms(20 * HOUR_MS + 30_000)).unwrap().ends.end;
+    let end = history.log_at(&topic_partition(0), START.plus_ms(20 * HOUR_MS + 30_000)).unwrap().ends.end;
     assert!((20 * 3_600 - 60..20 * 3_600 + 60).contains(&end.0), "{end}");
 }
 
@@ -95,9 +95,9 @@ fn a_partition_had_no_offset_before_its_first_commit_and_after_its_removal() {
     rig.commit("g", &[(0, 9), (1, 9)]);
     rig.remove("g", &[0]);
     let history = rig.history();
-    assert_eq!(history.positions_at("g", before)[&place(1)], PastPosition::NoOffset);
-    assert_eq!(history.positions_at("g", rig.now)[&place(0)], PastPosition::NoOffset);
-    assert_eq!(history.positions_at("g", START.plus_ms(-DAY_MS))[&place(0)], PastPosition::Unknown);
+    assert_eq!(history.positions_at("g", before)[&topic_partition(1)], PastPosition::NoOffset);
+    assert_eq!(history.positions_at("g", rig.now)[&topic_partition(0)], PastPosition::NoOffset);
+    assert_eq!(history.positions_at("g", START.plus_ms(-DAY_MS))[&topic_partition(0)], PastPosition::Unknown);
     assert_eq!(range_at(&rig, before.plus_ms(30_000)), (5, 5));
 }
 

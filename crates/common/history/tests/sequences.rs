@@ -13,7 +13,7 @@ use milepost_history::{
 use milepost_model::{LeaderEpoch, Offset, Timestamp};
 
 use crate::polls::{EPOCH, Polls};
-use crate::rig::{Rig, evidence, place};
+use crate::rig::{Rig, evidence, topic_partition};
 
 const ACTIONS_MAX: usize = 4;
 /// How many records arrive before each action.
@@ -196,7 +196,7 @@ impl Sequence {
             return None;
         }
         let after = self.worlds[index + 1].offset().map(|offset| Position::at(Offset(offset)));
-        let moved = Move::new(place(0), self.worlds[index].committed.clone(), after);
+        let moved = Move::new(topic_partition(0), self.worlds[index].committed.clone(), after);
         let event = Event::from_operation("g", time, vec![moved]);
         Some(OwnChange { event: Event { previous: Some(time), ..event }, may_be_added: true })
     }
@@ -243,7 +243,7 @@ impl Sequence {
         let (operations, before_last) = self.write_log(&mut rig, |rig, index| {
             if index > 0 {
                 rig.read(usize::MAX);
-                rig.recorder.note_log("t", place(0).partition, self.worlds[index].ends(), rig.now);
+                rig.recorder.note_log("t", topic_partition(0).partition, self.worlds[index].ends(), rig.now);
                 rig.recorder.find_overtaken(&mut NoContext);
             }
         });
@@ -261,8 +261,8 @@ impl Sequence {
                 let world = &self.worlds[index];
                 let id = (world.members == Members::Active).then(|| world.starts.to_string());
                 let mut poll = GroupPoll::new("g", rig.now, world.members, id.as_deref());
-                poll.positions.extend(world.committed.clone().map(|position| (place(0), position)));
-                poll.log_starts.insert(place(0), Offset(world.log.start));
+                poll.positions.extend(world.committed.clone().map(|position| (topic_partition(0), position)));
+                poll.log_starts.insert(topic_partition(0), Offset(world.log.start));
                 memory.take_poll(poll);
                 memory.take_reading(&rig.read_anew(rig.now), |_| true, rig.now);
             }

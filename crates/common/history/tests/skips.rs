@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use milepost_history::Certainty::{self, Certain, Possible};
 use milepost_history::{
-    Actor, Context, Event, EventKind, Fate, LogEnds, Move, Place, Position, Query, Reader,
+    Actor, Context, Event, EventKind, Fate, LogEnds, Move, Position, Query, Reader, TopicPartition,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp, TransactionEnd};
 
-use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, place};
+use crate::rig::{DAY_MS, HOUR_MS, MINUTE_MS, Rig, topic_partition};
 
 fn skips(rig: &mut Rig) -> Vec<(i64, i64, Certainty)> {
     let history = rig.history();
@@ -71,7 +71,7 @@ fn the_undo_of_a_rewind_skips_nothing() {
 fn a_skip_after_a_removal_is_certain_only_if_the_server_saw_where_the_consumer_began() {
     struct Saw(Option<i64>);
     impl Context for Saw {
-        fn began_at(&mut self, _: &str, _: &Place, _: Option<&Actor>) -> Option<Offset> {
+        fn began_at(&mut self, _: &str, _: &TopicPartition, _: Option<&Actor>) -> Option<Offset> {
             self.0.map(Offset)
         }
     }
@@ -211,7 +211,7 @@ fn the_ranges_have_exactly_the_records_that_were_never_read() {
                 unread.retain(|offset| !(position..target).contains(offset));
             } else {
                 let [from, to] = [position, target].map(|offset| Some(Position::at(Offset(offset))));
-                let moves = vec![Move::new(place(0), from, to)];
+                let moves = vec![Move::new(topic_partition(0), from, to)];
                 reader.take_event(Event::from_operation("g", Timestamp(index.into()), moves));
             }
             position = target;
@@ -235,7 +235,7 @@ fn the_offsets_before_a_first_commit_are_neither_read_nor_skipped() {
     reset(&mut rig, 10);
     reset(&mut rig, 20);
     let history = rig.history();
-    let timeline = &history.timelines("g")[&place(0)];
+    let timeline = &history.timelines("g")[&topic_partition(0)];
     let offsets = Offset(10)..Offset(20);
     assert_eq!(timeline.ranges().select(&offsets, |fate| fate != Fate::BeforeFirstCommit), []);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_history::{History, Place};
+use milepost_history::{History, TopicPartition};
 use milepost_model::{Offset, PartitionIndex};
 
 use crate::rig::{DAY_MS, MINUTE_MS, Rig};
@@ -12,8 +12,8 @@ fn completed(rig: &mut Rig) -> History {
     let mut history = rig.history();
     let mut partitions = BTreeMap::new();
     for topic in history.topics_of_causes() {
-        let places = [0, 1].map(|index| Place::new(&*topic, PartitionIndex(index)));
-        partitions.insert(topic, places.to_vec());
+        let topic_partitions = [0, 1].map(|index| TopicPartition::new(&*topic, PartitionIndex(index)));
+        partitions.insert(topic, topic_partitions.to_vec());
     }
     let found = history.uncommitted(&partitions);
     history.add_uncommitted(found.into_iter().map(|uncommitted| (uncommitted, Offset(2))));
@@ -25,7 +25,7 @@ fn assumed(rig: &mut Rig) -> Vec<String> {
     let mut told = Vec::new();
     for event in completed(rig).events {
         let moves = event.moves.iter().filter(|moved| moved.is_assumed);
-        told.extend(moves.map(|moved| format!("{:?} {}", event.kind, moved.place)));
+        told.extend(moves.map(|moved| format!("{:?} {}", event.kind, moved.partition)));
     }
     told
 }

@@ -1,7 +1,7 @@
 //! AcknowledgeSkips (32004), version 0. It needs the rights of a commit, and waits for the history as
 //! ReadHistory does.
 
-use milepost_history::{AcknowledgedRange, Acknowledgement, Place, Tier};
+use milepost_history::{AcknowledgedRange, Acknowledgement, Tier, TopicPartition};
 use milepost_history_logs as history_logs;
 use milepost_log::LogSet;
 use milepost_model::{Instant, Offset, PartitionIndex, Timestamp};
@@ -74,9 +74,9 @@ fn permitted(
     for range in &request.ranges {
         // A topic that is gone has no skips.
         if node.metadata().topic(access.topic(range.topic)?).is_ok() {
-            let place = Place::new(range.topic, PartitionIndex(range.partition));
+            let partition = TopicPartition::new(range.topic, PartitionIndex(range.partition));
             ranges.push(AcknowledgedRange {
-                place,
+                partition,
                 from: Some(Offset(range.first_offset)),
                 to: Offset(range.end_offset),
             });

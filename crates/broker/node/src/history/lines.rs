@@ -1,6 +1,6 @@
 //! What the server's log says about the history and its events.
 
-use milepost_history::{Actor, Event, EventKind, Move, Place, Position, Tier};
+use milepost_history::{Actor, Event, EventKind, Move, Position, Tier, TopicPartition};
 use milepost_model::Offset;
 
 use super::recent::{Lost, Recent};
@@ -13,7 +13,7 @@ const PARTITIONS_MAX: usize = 5;
 
 /// A partition in which a group has lost its offset, and continues at another one.
 pub(super) struct Return {
-    pub(super) place: Place,
+    pub(super) partition: TopicPartition,
     pub(super) lost: Lost,
     pub(super) new_offset: Offset,
 }
@@ -48,15 +48,15 @@ pub(super) fn log_event(event: &Event, recent: &Recent, audit: &Audit) {
 
 /// Describes the change of one partition. A move without any position is the removal of an offset that the
 /// recorder had missed.
-fn describe_move(Move { place, before, after, .. }: &Move) -> String {
+fn describe_move(Move { partition, before, after, .. }: &Move) -> String {
     let offset = |position: &Option<Position>| match position {
         Some(position) => position.offset.to_string(),
         None => "none".to_owned(),
     };
     match (before, after) {
-        (None, None) => place.to_string(),
-        (_, None) => format!("{place} was at {}", offset(before)),
-        _ => format!("{place} from {} to {}", offset(before), offset(after)),
+        (None, None) => partition.to_string(),
+        (_, None) => format!("{partition} was at {}", offset(before)),
+        _ => format!("{partition} from {} to {}", offset(before), offset(after)),
     }
 }
 
@@ -64,11 +64,11 @@ fn describe_move(Move { place, before, after, .. }: &Move) -> String {
 fn log_first_commit(event: &Event, recent: &Recent, audit: &Audit) {
     let mut returns = Vec::new();
     // If the server knows where the consumer began, it has warned at that Fetch already.
-    for Move { place, after, .. } in event.moves.iter().filter(|moved| moved.began.is_none()) {
-        if let Some(lost) = recent.lost(&event.group, &place.topic, place.partition)
+    for Move { partition, after, .. } in event.moves.iter().filter(|moved| moved.began.is_none()) {
+        if let Some(lost) = recent.lost(&event.group, &partition.topic, partition.partition)
             && let Some(after) = after
         {
-            returns.push(Return { place: place.clone(), lost, new_offset: after.offset });
+            returns.push(Return { partition: partition.clone(), lost, new_offset: after.offset });
         }
     }
     log_return(&event.group, event.actor.as_ref(), "commits", &returns, audit);
@@ -87,8 +87,8 @@ pub(super) fn log_return(group: &str, actor: Option<&Actor>, verb: &str, returns
     let when = jiff::Timestamp::from_millisecond(lost.time.0).unwrap_or_default();
     let what = format!("{who} has returned to the group {:?}, whose offsets {how} at {when:.0}", cut(group));
 
-    let moves = list_partitions(returns, |Return { place, lost, new_offset }| {
-        format!("{place} was at {}, and it {verb} {new_offset}", lost.offset)
+    let moves = list_partitions(returns, |Return { partition, lost, new_offset }| {
+        format!("{partition} was at {}, and it {verb} {new_offset}", lost.offset)
     });
     let why = format!("{moves}; `milepost group undo` restores the offsets");
     audit.log(client_notice(actor, what, why).warning());

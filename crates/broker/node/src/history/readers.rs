@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use milepost_history::{Acknowledgement, Place};
+use milepost_history::Acknowledgement;
 use milepost_history_logs::Unread;
 use milepost_log::LogSet;
-use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
+use milepost_model::{Instant, Now, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition, named};
 use milepost_wire::ErrorCode;
 use milepost_wire::messages::fetch::FetchRequest;
 
@@ -184,9 +184,9 @@ impl History {
         for Fetched { topic, id, offset } in fetched_partitions(known, key, request) {
             notes.returns.note_fetch(key, id, offset, |group| {
                 if let Some(lost) = notes.recent.lost(group, topic, id.partition) {
-                    let place = Place::new(topic, id.partition);
+                    let partition = named::TopicPartition::new(topic, id.partition);
                     by_group.entry(group.clone()).or_default().push(Return {
-                        place,
+                        partition,
                         lost,
                         new_offset: offset,
                     });
@@ -228,7 +228,10 @@ impl History {
             let Some((group, offsets)) = notes.starts.note_fetch(client_hash, id, offset) else { continue };
             // A consumer that was given records, and never commits, starts at the end by design.
             if notes.deliveries.has_missed_all(id, &group, &offsets) {
-                by_group.entry(group).or_default().push((Place::new(topic, id.partition), offsets));
+                by_group
+                    .entry(group)
+                    .or_default()
+                    .push((named::TopicPartition::new(topic, id.partition), offsets));
             }
         }
 
@@ -269,7 +272,7 @@ impl History {
         partition: PartitionIndex,
         now: Timestamp,
     ) -> Option<Offset> {
-        self.notes.recent.first_skipped(group, &Place::new(topic, partition), now)
+        self.notes.recent.first_skipped(group, &named::TopicPartition::new(topic, partition), now)
     }
 
     /// Whether the restore has yet to show which groups have lost offsets. Clients get answers meanwhile, and
@@ -287,9 +290,9 @@ impl History {
             let Some(topic) = known.image.topic_by_id(id.topic) else { return false };
             let Some(lost) = recent.lost(group, &topic.name, id.partition) else { return false };
             if let Some(new_offset) = lowest_fetched {
-                let place = Place::new(&*topic.name, id.partition);
+                let partition = named::TopicPartition::new(&*topic.name, id.partition);
                 by_client.entry((group.clone(), client.actor())).or_default().push(Return {
-                    place,
+                    partition,
                     lost,
                     new_offset,
                 });

@@ -9,8 +9,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use milepost_history::{
-    AcknowledgedRange, Acknowledgement, Certainty, Event, EventKind, Move, Place, Position, Query, Reader,
-    SKIP_LASTS_MS,
+    AcknowledgedRange, Acknowledgement, Certainty, Event, EventKind, Move, Position, Query, Reader,
+    SKIP_LASTS_MS, TopicPartition,
 };
 use milepost_metrics::Skipped;
 use milepost_model::{Budget, Offset, PartitionIndex, Timestamp};
@@ -51,7 +51,7 @@ struct Skips {
     /// The numbers of skipped records.
     counts: BTreeMap<SkipKey, u64>,
     /// For each partition: the first offset and the time of each skip that an undo can bring back.
-    starts: BTreeMap<Place, Vec<(Offset, Timestamp)>>,
+    starts: BTreeMap<TopicPartition, Vec<(Offset, Timestamp)>>,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -172,10 +172,15 @@ impl Recent {
     }
 
     /// The first offset that a group has skipped in a partition, while that skip is open.
-    pub(super) fn first_skipped(&mut self, group: &str, place: &Place, now: Timestamp) -> Option<Offset> {
+    pub(super) fn first_skipped(
+        &mut self,
+        group: &str,
+        partition: &TopicPartition,
+        now: Timestamp,
+    ) -> Option<Offset> {
         let group = self.groups.get_mut(group)?;
         let skips = group.skips.get_or_insert_with(|| find_skips(&group.events, &group.acknowledgements));
-        let open = skips.starts.get(place)?.iter().filter(|(_, time)| now < time.plus_ms(SKIP_LASTS_MS));
+        let open = skips.starts.get(partition)?.iter().filter(|(_, time)| now < time.plus_ms(SKIP_LASTS_MS));
         open.map(|(offset, _)| *offset).min()
     }
 
@@ -221,7 +226,8 @@ impl Group {
     /// Returns the newest event that has changed the offset of a partition, and its move. An overtaking
     /// changes no offset.
     fn last_change(&self, topic: &str, partition: PartitionIndex) -> Option<(&Event, &Move)> {
-        let order = |moved: &Move| (&*moved.place.topic, moved.place.partition).cmp(&(topic, partition));
+        let order =
+            |moved: &Move| (&*moved.partition.topic, moved.partition.partition).cmp(&(topic, partition));
         for (_, event) in self.events.iter().rev() {
             if event.kind != EventKind::Overtaken
                 && let Ok(index) = event.moves.binary_search_by(order)
@@ -280,12 +286,13 @@ fn find_skips(events: &VecDeque<(u64, Event)>, acknowledgements: &VecDeque<Ackno
         if skip.evidence == Certainty::Unverified {
             continue;
         }
-        let key = SkipKey { topic: Arc::clone(&skip.place.topic), evidence: skip.evidence, time: skip.time };
+        let key =
+            SkipKey { topic: Arc::clone(&skip.partition.topic), evidence: skip.evidence, time: skip.time };
         let count = open.counts.entry(key).or_default();
         *count = count.saturating_add(skip.count());
         // No undo brings back what retention has deleted.
         if !skip.is_deleted {
-            open.starts.entry(skip.place.clone()).or_default().push((skip.offsets.start, skip.time));
+            open.starts.entry(skip.partition.clone()).or_default().push((skip.offsets.start, skip.time));
         }
     }
     open
@@ -301,6 +308,7 @@ fn event_bytes(event: &Event) -> usize {
 }
 
 fn acknowledgement_bytes(acknowledgement: &Acknowledgement) -> usize {
-    let range_bytes = |range: &AcknowledgedRange| size_of::<AcknowledgedRange>() + range.place.topic.len();
+    let range_bytes =
+        |range: &AcknowledgedRange| size_of::<AcknowledgedRange>() + range.partition.topic.len();
     EVENT_BYTES + acknowledgement.ranges.iter().map(range_bytes).sum::<usize>()
 }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use milepost_groups::OffsetsRetention;
 use milepost_history::{
-    Actor, Advance, Cause, Context, Delivery, Event, EventKind, Place, RebalanceCauses, RecordId,
+    Actor, Advance, Cause, Context, Delivery, Event, EventKind, RebalanceCauses, RecordId,
 };
-use milepost_model::{Generation, Now, Offset, Timestamp, TopicId, TopicPartition};
+use milepost_model::{Generation, Now, Offset, Timestamp, TopicId, TopicPartition, named};
 
 use super::causes::Causes;
 use super::deliveries::Deliveries;
@@ -130,9 +130,9 @@ impl Context for RecorderContext<'_> {
         (judgement.delivery, judgement.began)
     }
 
-    fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
-        let Some(topic) = self.topic_id(&place.topic) else { return false };
-        self.deliveries.is_newer(TopicPartition { topic, partition: place.partition }, time)
+    fn is_newer(&mut self, topic_partition: &named::TopicPartition, time: Timestamp) -> bool {
+        let Some(topic) = self.topic_id(&topic_partition.topic) else { return false };
+        self.deliveries.is_newer(TopicPartition { topic, partition: topic_partition.partition }, time)
     }
 
     fn offsets_retention_ms(&mut self, group: &str) -> Option<i64> {
@@ -143,8 +143,8 @@ impl Context for RecorderContext<'_> {
         })
     }
 
-    fn cause(&mut self, _group: &str, place: &Place, record: RecordId) -> Option<Cause> {
-        self.causes.cause(record, &place.topic, self.known.image, self.now.monotonic)
+    fn cause(&mut self, _group: &str, partition: &named::TopicPartition, record: RecordId) -> Option<Cause> {
+        self.causes.cause(record, &partition.topic, self.known.image, self.now.monotonic)
     }
 
     fn is_by_tool(&mut self, record: RecordId) -> bool {
@@ -155,16 +155,26 @@ impl Context for RecorderContext<'_> {
         self.known.settings.inits_offsets && self.causes.client(record).is_none()
     }
 
-    fn first_fetch(&mut self, group: &str, place: &Place, record: RecordId) -> Option<Offset> {
-        let topic = self.known.image.topic(&place.topic)?;
-        let partition = topics::partition(topic, place.partition.0)?;
+    fn first_fetch(
+        &mut self,
+        group: &str,
+        topic_partition: &named::TopicPartition,
+        record: RecordId,
+    ) -> Option<Offset> {
+        let topic = self.known.image.topic(&topic_partition.topic)?;
+        let partition = topics::partition(topic, topic_partition.partition.0)?;
         let committer = self.deliveries.hash_client(self.causes.client(record)?);
         self.starts.offset(committer, group, partition)
     }
 
-    fn began_at(&mut self, group: &str, place: &Place, committer: Option<&Actor>) -> Option<Offset> {
-        let topic = self.known.image.topic(&place.topic)?;
-        let partition = topics::partition(topic, place.partition.0)?;
+    fn began_at(
+        &mut self,
+        group: &str,
+        topic_partition: &named::TopicPartition,
+        committer: Option<&Actor>,
+    ) -> Option<Offset> {
+        let topic = self.known.image.topic(&topic_partition.topic)?;
+        let partition = topics::partition(topic, topic_partition.partition.0)?;
         // The recorder asks at the first commit. From then on commits show the group's skips, so its starts
         // need no watching.
         self.starts.forget(group, partition);

@@ -5,7 +5,7 @@ use milepost_model::{Offset, PartitionIndex, Timestamp};
 use super::bytes::{Input, put_bytes, put_optional, put_signed};
 use super::{Chunk, Entry, FormatError, Kind, seal};
 use crate::acknowledgement::{AcknowledgedRange, Acknowledgement};
-use crate::position::Place;
+use crate::position::TopicPartition;
 use crate::tier::Tier;
 
 /// The first byte of an acknowledgement's body, which tells it from other notes.
@@ -33,9 +33,9 @@ pub(crate) fn encode(acknowledgement: &Acknowledgement, out: &mut Vec<u8>) {
     put_optional(out, acknowledgement.until.map(|time| time.0));
     put_bytes(out, acknowledgement.user.as_bytes());
     put_bytes(out, acknowledgement.reason.as_bytes());
-    for AcknowledgedRange { place, from, to } in &acknowledgement.ranges {
-        put_bytes(out, place.topic.as_bytes());
-        put_signed(out, place.partition.0);
+    for AcknowledgedRange { partition, from, to } in &acknowledgement.ranges {
+        put_bytes(out, partition.topic.as_bytes());
+        put_signed(out, partition.partition.0);
         put_optional(out, from.map(|offset| offset.0));
         put_signed(out, to.0);
     }
@@ -52,10 +52,10 @@ pub(crate) fn decode(entry: Entry<'_>) -> Result<Option<Acknowledgement>, Format
 
     let mut ranges = Vec::new();
     while !input.is_empty() {
-        let place = Place::new(input.text()?, PartitionIndex(input.signed()?));
+        let partition = TopicPartition::new(input.text()?, PartitionIndex(input.signed()?));
         let from = input.optional()?.map(Offset);
         let to = Offset(input.signed()?);
-        ranges.push(AcknowledgedRange { place, from, to });
+        ranges.push(AcknowledgedRange { partition, from, to });
     }
     Ok(Some(Acknowledgement { group: entry.name.into(), time, until, user, reason, ranges }))
 }

@@ -8,7 +8,7 @@ use super::bytes::{Input, put_bytes, put_optional, put_signed};
 use super::{Entry, FormatError, KAFKA_NOTATION, Kind, check_notation};
 use crate::delivery::Delivery;
 use crate::event::{Actor, Event, EventKind, Gap, GapReason, Move};
-use crate::position::{Members, Place, Position, RecordId};
+use crate::position::{Members, Position, RecordId, TopicPartition};
 
 // The index in each table is the stored number, so new values go to the end.
 const KINDS: [EventKind; 9] = [
@@ -144,8 +144,8 @@ pub(crate) fn encode_event(event: &Event, out: &mut Vec<u8>) {
 /// Writes what an event did to one partition. The fields that the reader sets are not stored.
 fn put_move(out: &mut Vec<u8>, moved: &Move) {
     out.push(KAFKA_NOTATION);
-    put_bytes(out, moved.place.topic.as_bytes());
-    put_signed(out, moved.place.partition.0);
+    put_bytes(out, moved.partition.topic.as_bytes());
+    put_signed(out, moved.partition.partition.0);
     put_optional(out, moved.began.map(|offset| offset.0));
 
     // The last three flags are the bits of the delivery's index.
@@ -217,7 +217,7 @@ pub(super) fn decode_fields(entry: Entry<'_>) -> Result<Event, FormatError> {
         is_group_gone,
         actor,
         operation: None,
-        is_between_looks: false,
+        is_between_commands: false,
         moves,
     })
 }
@@ -227,10 +227,10 @@ fn read_move(input: &mut Input<'_>, previous: Option<&Move>) -> Result<Move, For
     check_notation(input)?;
     let name = input.text()?;
     let topic = match previous {
-        Some(previous) if *previous.place.topic == *name => Arc::clone(&previous.place.topic),
+        Some(previous) if *previous.partition.topic == *name => Arc::clone(&previous.partition.topic),
         _ => Arc::from(name),
     };
-    let place = Place::new(topic, PartitionIndex(input.signed()?));
+    let partition = TopicPartition::new(topic, PartitionIndex(input.signed()?));
     let began = input.optional()?.map(Offset);
 
     // The last three flags are the bits of the delivery's index. An index that this version does not know
@@ -241,7 +241,7 @@ fn read_move(input: &mut Input<'_>, previous: Option<&Move>) -> Result<Move, For
 
     let before = if has_before { Some(read_position(input)?) } else { None };
     let after = if has_after { Some(read_position(input)?) } else { None };
-    Ok(Move { began, delivery, is_new_log, ..Move::new(place, before, after) })
+    Ok(Move { began, delivery, is_new_log, ..Move::new(partition, before, after) })
 }
 
 fn read_position(input: &mut Input<'_>) -> Result<Position, FormatError> {

@@ -67,7 +67,7 @@ fn copy_body(entry: Entry<'_>, filter: &mut dyn Filter, out: &mut Vec<u8>) -> Re
             }
             let Some(mut acknowledgement) = acknowledgements::decode(entry)? else { return Ok(false) };
             let had_ranges = !acknowledgement.ranges.is_empty();
-            acknowledgement.ranges.retain(|range| filter.keeps_positions_in(&range.place.topic));
+            acknowledgement.ranges.retain(|range| filter.keeps_positions_in(&range.partition.topic));
             // Without ranges, it would turn into an acknowledgement of gaps.
             if had_ranges && acknowledgement.ranges.is_empty() {
                 return Ok(false);
@@ -77,7 +77,7 @@ fn copy_body(entry: Entry<'_>, filter: &mut dyn Filter, out: &mut Vec<u8>) -> Re
         Kind::Event => {
             let mut event = events::decode_fields(entry)?;
             let had_moves = !event.moves.is_empty();
-            event.moves.retain(|moved| filter.keeps_positions_in(&moved.place.topic));
+            event.moves.retain(|moved| filter.keeps_positions_in(&moved.partition.topic));
             // Even without its moves, the event would tell of a change in topics that the client may not see.
             if had_moves && event.moves.is_empty() {
                 return Ok(false);

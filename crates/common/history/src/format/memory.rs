@@ -149,9 +149,9 @@ fn encode_poll(poll: &GroupPoll, out: &mut Vec<u8>) {
     out.extend(poll.member_keys.iter().flat_map(|key| key.to_be_bytes()));
 
     let mut moves = Vec::new();
-    for (place, position) in &poll.positions {
-        let log_start = poll.log_starts.get(place).copied().map(Position::at);
-        moves.push(Move::new(place.clone(), Some(position.clone()), log_start));
+    for (partition, position) in &poll.positions {
+        let log_start = poll.log_starts.get(partition).copied().map(Position::at);
+        moves.push(Move::new(partition.clone(), Some(position.clone()), log_start));
     }
     events::encode_event(&Event::new(&poll.group, EventKind::Start, poll.time, poll.members, moves), out);
 }
@@ -166,9 +166,9 @@ fn decode_poll(note: Entry<'_>) -> Result<GroupPoll, FormatError> {
 
     let Event { time, members, moves, .. } = events::decode_fields(Entry { body: input.0, ..note })?;
     let mut poll = GroupPoll { member_keys, ..GroupPoll::new(note.name, time, members, []) };
-    for Move { place, before, after, .. } in moves {
-        poll.log_starts.extend(after.map(|log_start| (place.clone(), log_start.offset)));
-        poll.positions.extend(before.map(|position| (place, position)));
+    for Move { partition, before, after, .. } in moves {
+        poll.log_starts.extend(after.map(|log_start| (partition.clone(), log_start.offset)));
+        poll.positions.extend(before.map(|position| (partition, position)));
     }
     Ok(poll)
 }

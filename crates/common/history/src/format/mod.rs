@@ -150,7 +150,7 @@ pub(crate) enum Kind {
     GroupSample,
     LogSample,
     /// A note about another system than Kafka, an acknowledgement, a rebalance, a roster, a subscription
-    /// or a look.
+    /// or a command's poll.
     Note,
 }
 

@@ -13,7 +13,7 @@ use milepost_model::{Offset, Timestamp};
 
 use crate::delivery::Delivery;
 use crate::event::{Event, EventKind, Move, Resumed};
-use crate::position::{Place, RecordId};
+use crate::position::{RecordId, TopicPartition};
 
 /// Events of one kind and actor for different partitions are joined if they are this close. A request may
 /// fill several batches.
@@ -33,7 +33,7 @@ struct SortKey {
     is_jump: bool,
     is_self_assigned: bool,
     group: Arc<str>,
-    first_place: Option<Place>,
+    first_partition: Option<TopicPartition>,
 }
 
 impl SortKey {
@@ -45,7 +45,7 @@ impl SortKey {
             is_jump: event.kind == EventKind::Jump,
             is_self_assigned: event.kind == EventKind::SelfAssigned,
             group: Arc::clone(&event.group),
-            first_place: event.moves.first().map(|moved| moved.place.clone()),
+            first_partition: event.moves.first().map(|moved| moved.partition.clone()),
         }
     }
 }
@@ -65,12 +65,12 @@ struct Open {
     /// All events of the group so far.
     events: Vec<usize>,
     /// For each partition: the event that has removed its offset.
-    removed: BTreeMap<Place, usize>,
+    removed: BTreeMap<TopicPartition, usize>,
     /// For each partition: the event which says that the start of the log has passed its offset.
-    overtaken: BTreeMap<Place, usize>,
+    overtaken: BTreeMap<TopicPartition, usize>,
     /// For each partition: the last event, if it has set a negative offset. Consumers treat a negative offset
     /// as no offset.
-    unset: BTreeMap<Place, usize>,
+    unset: BTreeMap<TopicPartition, usize>,
 }
 
 impl Open {
@@ -81,11 +81,11 @@ impl Open {
             let becomes_negative =
                 moved.offsets().is_some_and(|(before, after)| before >= Offset::ZERO && after < Offset::ZERO);
             if event.kind.is_removal() {
-                self.removed.insert(moved.place.clone(), index);
+                self.removed.insert(moved.partition.clone(), index);
             } else if event.kind == EventKind::Overtaken {
-                self.overtaken.insert(moved.place.clone(), index);
+                self.overtaken.insert(moved.partition.clone(), index);
             } else if becomes_negative {
-                self.unset.insert(moved.place.clone(), index);
+                self.unset.insert(moved.partition.clone(), index);
             }
         }
     }
@@ -137,11 +137,11 @@ fn append_part(whole: &mut Event, mut part: Event) {
     whole.is_group_gone = part.is_group_gone;
     whole.operation = whole.operation.max(part.operation);
     whole.moves.append(&mut part.moves);
-    whole.moves.sort_by(|left, right| left.place.cmp(&right.place));
+    whole.moves.sort_by(|left, right| left.partition.cmp(&right.partition));
 }
 
-fn move_in_mut<'a>(event: &'a mut Event, place: &Place) -> Option<&'a mut Move> {
-    let index = event.index_of_move(place)?;
+fn move_in_mut<'a>(event: &'a mut Event, partition: &TopicPartition) -> Option<&'a mut Move> {
+    let index = event.index_of_move(partition)?;
     Some(&mut event.moves[index])
 }
 
@@ -163,7 +163,7 @@ fn is_later_part(earlier: &Event, later: &Event) -> bool {
     }
 
     // One action changes each partition once, so a repeated partition shows a second action.
-    later.moves.iter().all(|moved| earlier.index_of_move(&moved.place).is_none())
+    later.moves.iter().all(|moved| earlier.index_of_move(&moved.partition).is_none())
 }
 
 /// Whether two removals are parts of one deletion, although their kinds differ. A recorder that has to guess
@@ -182,7 +182,7 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
     let has_own_client = event.has_own_client();
     event.moves.retain_mut(|moved| {
         let Some(position) = &moved.after else { return true };
-        let is_removed = open.removed.contains_key(&moved.place);
+        let is_removed = open.removed.contains_key(&moved.partition);
         // To consumers, the offset stays removed.
         if is_removed && position.offset < Offset::ZERO {
             return kind != EventKind::Start;
@@ -195,14 +195,14 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
             members,
             is_ours: moved.is_ours || has_own_client,
         };
-        let unset = open.unset.remove(&moved.place);
-        let overtaken = open.overtaken.remove(&moved.place);
+        let unset = open.unset.remove(&moved.partition);
+        let overtaken = open.overtaken.remove(&moved.partition);
         // A start has an offset before it only if a consumer could not use that offset.
         let is_by_consumer = matches!(kind, EventKind::Start | EventKind::Jump) && moved.before.is_some();
 
         // The commit replaces a negative offset.
         if let Some(index) = unset
-            && let Some(negative) = move_in_mut(&mut joined[index], &moved.place)
+            && let Some(negative) = move_in_mut(&mut joined[index], &moved.partition)
             && negative.after == moved.before
         {
             negative.resumed = Some(resumed);
@@ -213,7 +213,7 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
         if is_by_consumer && !(is_removed && was_negative) {
             // The commit replaces an offset that the start of the log has passed.
             if let Some(index) = overtaken
-                && let Some(overtaking) = move_in_mut(&mut joined[index], &moved.place)
+                && let Some(overtaking) = move_in_mut(&mut joined[index], &moved.partition)
                 && overtaking.offset_before() == moved.offset_before()
             {
                 overtaking.resumed = Some(resumed);
@@ -225,10 +225,10 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
 
         // The commit follows a removal. The removal has the offset before, so it is judged for skips instead
         // of this commit.
-        let Some(index) = open.removed.remove(&moved.place) else { return true };
+        let Some(index) = open.removed.remove(&moved.partition) else { return true };
         moved.is_new_log = false;
         moved.delivery = Delivery::Unknown;
-        if let Some(removal) = move_in_mut(&mut joined[index], &moved.place) {
+        if let Some(removal) = move_in_mut(&mut joined[index], &moved.partition) {
             removal.resumed = Some(resumed);
         }
         kind != EventKind::Start
@@ -238,8 +238,8 @@ fn attach_first_commits(event: &mut Event, open: &mut Open, joined: &mut [Event]
 /// Merges the move of an overtaking into an earlier overtaking, if the group is still within the offsets that
 /// were deleted then. Returns whether it has merged them.
 fn extend_overtaking(moved: &Move, open: &Open, joined: &mut [Event]) -> bool {
-    let Some(&index) = open.overtaken.get(&moved.place) else { return false };
-    let Some(earlier) = move_in_mut(&mut joined[index], &moved.place) else { return false };
+    let Some(&index) = open.overtaken.get(&moved.partition) else { return false };
+    let Some(earlier) = move_in_mut(&mut joined[index], &moved.partition) else { return false };
     let Some((earlier_offset, earlier_log_start)) = earlier.offsets() else { return false };
     if !moved.offset_before().is_some_and(|offset| (earlier_offset..earlier_log_start).contains(&offset)) {
         return false;
@@ -261,7 +261,8 @@ fn retract_resets(self_assigned: &Event, open: &Open, joined: &mut [Event]) {
     let mut overtaken = BTreeSet::new();
     for event in open.events.iter().map(|index| &joined[*index]) {
         if event.kind == EventKind::Overtaken {
-            overtaken.extend(event.moves.iter().map(|moved| (moved.place.clone(), moved.offset_before())));
+            overtaken
+                .extend(event.moves.iter().map(|moved| (moved.partition.clone(), moved.offset_before())));
         }
     }
     // A committer that steadily passes records which it was not given is a mirror: its group reads from
@@ -272,7 +273,7 @@ fn retract_resets(self_assigned: &Event, open: &Open, joined: &mut [Event]) {
             || moved.is_jump()
             || moved.is_new_log
             || (moved.delivery.is_miss() && !is_mirror)
-            || overtaken.contains(&(moved.place.clone(), moved.offset_before()))
+            || overtaken.contains(&(moved.partition.clone(), moved.offset_before()))
     };
 
     for index in open.events.iter().rev() {

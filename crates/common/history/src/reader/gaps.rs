@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::Reader;
 use crate::event::{Event, Gap, GapReason};
-use crate::position::Place;
+use crate::position::TopicPartition;
 
 impl Reader {
     /// Whether any event is the difference between two polls.
@@ -46,11 +46,11 @@ pub(super) fn doubt_first_commits(events: &mut [Event], gaps: &[Gap]) {
         .filter(|gap| matches!(gap.reason, GapReason::Memory | GapReason::Damaged | GapReason::Unreadable));
     let Some(gap) = covering_gap(hiding) else { return };
 
-    let mut proven_empty: BTreeSet<(Arc<str>, Place)> = BTreeSet::new();
+    let mut proven_empty: BTreeSet<(Arc<str>, TopicPartition)> = BTreeSet::new();
     for event in events.iter_mut().filter(|event| !is_before(event, &gap)) {
         // Only first commits and removals lack one of the two offsets.
         for moved in event.moves.iter().filter(|moved| moved.offsets().is_none()) {
-            let partition = (Arc::clone(&event.group), moved.place.clone());
+            let partition = (Arc::clone(&event.group), moved.partition.clone());
             let was_proven_empty = proven_empty.remove(&partition);
             if moved.before.is_none() && !was_proven_empty {
                 event.is_exact = false;

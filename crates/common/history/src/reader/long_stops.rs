@@ -28,7 +28,7 @@ impl LongStops {
         let moves = std::mem::take(&mut part.moves);
         let stop = self.stops.entry((part.time, Arc::clone(&part.group))).or_insert(part);
         for moved in moves {
-            if let Err(index) = stop.moves.binary_search_by(|known| known.place.cmp(&moved.place)) {
+            if let Err(index) = stop.moves.binary_search_by(|known| known.partition.cmp(&moved.partition)) {
                 stop.moves.insert(index, moved);
                 self.move_count += 1;
             }
@@ -71,7 +71,7 @@ impl History {
     fn has_loss(&self, group: &str, loss: &Move) -> bool {
         let Some((start, end)) = loss.offsets() else { return false };
         let overtakings = self.events_of(group).filter(|event| event.kind == EventKind::Overtaken);
-        let mut known = overtakings.filter_map(|event| event.move_in(&loss.place)?.offsets());
+        let mut known = overtakings.filter_map(|event| event.move_in(&loss.partition)?.offsets());
         known.any(|(known_start, known_end)| known_start < end && start < known_end)
     }
 }
@@ -88,6 +88,6 @@ fn loss(stop: &Event, first_commit: &Move, log_start: Offset) -> Option<Move> {
         members: stop.members,
         is_ours: false,
     };
-    let moved = Move::new(first_commit.place.clone(), first_commit.before.clone(), Some(deleted_until));
+    let moved = Move::new(first_commit.partition.clone(), first_commit.before.clone(), Some(deleted_until));
     Some(Move { resumed: Some(resumed), ..moved })
 }

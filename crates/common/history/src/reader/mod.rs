@@ -30,7 +30,7 @@ use crate::event::{Event, EventKind, Gap, GapReason};
 use crate::format::cursor::Cursor;
 use crate::format::damage::Damage;
 use crate::format::{self, ChunkHeader, Entry, FormatError, Kind, Opened, samples};
-use crate::position::{LogEnds, Members, Place, Position, RecordId};
+use crate::position::{LogEnds, Members, Position, RecordId, TopicPartition};
 use crate::rebalance::Rebalance;
 use crate::series::{ENDS, STARTS, Series};
 use crate::tier::Tier;
@@ -158,9 +158,9 @@ pub struct History {
     /// Whether the reader dropped old events or some samples, because there were too many.
     pub is_cut: bool,
     /// The present ends of logs, as far as the caller has added them. No commit beyond one is reading.
-    pub log_ends: BTreeMap<Place, Offset>,
-    positions: BTreeMap<Arc<str>, BTreeMap<Place, Vec<Point>>>,
-    logs: BTreeMap<Place, Vec<LogPoint>>,
+    pub log_ends: BTreeMap<TopicPartition, Offset>,
+    positions: BTreeMap<Arc<str>, BTreeMap<TopicPartition, Vec<Point>>>,
+    logs: BTreeMap<TopicPartition, Vec<LogPoint>>,
     stops: BTreeMap<Arc<str>, Vec<Event>>,
     long_stops: long_stops::LongStops,
     memberships: subscriptions::Memberships,
@@ -261,7 +261,7 @@ impl Reader {
     /// Takes an event that a recorder has just written, without its chunk.
     pub fn take_event(&mut self, event: Event) {
         for moved in &event.moves {
-            self.query.add_topic(&moved.place.topic);
+            self.query.add_topic(&moved.partition.topic);
         }
         self.subscriptions.note_members(&event);
         self.moves += event.moves.len();
@@ -361,17 +361,17 @@ impl Reader {
             *seen = chunk.written.max(*seen);
         }
 
-        let places = self.history.positions.entry(group).or_default();
+        let partitions = self.history.positions.entry(group).or_default();
         let point = |position| Point { time: series.time, record: series.record, position };
-        for (place, position) in series.positions() {
-            if add_point(places.entry(place).or_default(), point(Some(position))) {
+        for (partition, position) in series.positions() {
+            if add_point(partitions.entry(partition).or_default(), point(Some(position))) {
                 self.points += 1;
             }
         }
 
         // The series has all offsets of the group, so the group had no offset in any other partition.
-        for (place, points) in places {
-            let has_offset = series.find_slot(&place.topic, place.partition).is_some();
+        for (partition, points) in partitions {
+            let has_offset = series.find_slot(&partition.topic, partition.partition).is_some();
             if !has_offset && add_point(points, point(None)) {
                 self.points += 1;
             }
@@ -396,9 +396,13 @@ impl Reader {
         let ends = &series.lists[ends_index].slots;
         let starts = &series.lists[starts_index].slots;
         for slot in 0..ends.len().min(starts.len()) {
-            let place = Place::new(Arc::clone(&topic), ends.partition(slot));
+            let partition = TopicPartition::new(Arc::clone(&topic), ends.partition(slot));
             let log_ends = LogEnds { start: starts.offset(slot), end: ends.offset(slot) };
-            self.history.logs.entry(place).or_default().push(LogPoint { time: series.time, ends: log_ends });
+            self.history
+                .logs
+                .entry(partition)
+                .or_default()
+                .push(LogPoint { time: series.time, ends: log_ends });
             self.points += 1;
         }
         Ok(())
@@ -474,7 +478,7 @@ impl History {
             return;
         }
 
-        let places = self.positions.entry(Arc::clone(&event.group)).or_default();
+        let partitions = self.positions.entry(Arc::clone(&event.group)).or_default();
         let point =
             |time, record, position: &Option<Position>| Point { time, record, position: position.clone() };
         // The earlier position belongs to the record before the event, so that it sorts first among points
@@ -482,7 +486,7 @@ impl History {
         let record_before = event.record.map(|record| RecordId { offset: record.offset.plus(-1), ..record });
         let is_stop = event.is_stop();
         for moved in &event.moves {
-            let points = places.entry(moved.place.clone()).or_default();
+            let points = partitions.entry(moved.partition.clone()).or_default();
             if event.is_exact {
                 points.push(point(event.time, record_before, &moved.before));
             }

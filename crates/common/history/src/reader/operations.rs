@@ -27,7 +27,7 @@ impl Event {
     /// The event of a change that a command of milepost has made.
     #[must_use]
     pub fn from_operation(group: &str, time: Timestamp, mut moves: Vec<Move>) -> Self {
-        moves.sort_by(|left, right| left.place.cmp(&right.place));
+        moves.sort_by(|left, right| left.partition.cmp(&right.partition));
         let changes: Vec<_> = moves.iter().filter(|moved| !moved.stays()).collect();
         let kind = if changes.is_empty() {
             EventKind::Reset
@@ -112,7 +112,7 @@ impl Reader {
 
 fn shared_change(plan: &Acknowledgement) -> OwnChange {
     let moves = plan.ranges.iter().map(|range| {
-        Move::new(range.place.clone(), range.from.map(Position::at), Some(Position::at(range.to)))
+        Move::new(range.partition.clone(), range.from.map(Position::at), Some(Position::at(range.to)))
     });
     OwnChange { event: Event::from_operation(&plan.group, plan.time, moves.collect()), may_be_added: true }
 }
@@ -128,7 +128,7 @@ fn mark_exact(recorded: &mut [Event], own: &Move, time: Timestamp, ignores_polls
         if (ignores_polls && event.is_polled()) || (own.stays() && event.is_stop()) {
             return false;
         }
-        let Some(moved) = event.move_in(&own.place) else { return false };
+        let Some(moved) = event.move_in(&own.partition) else { return false };
         !moved.is_ours
             && moved.usable_before() == own.usable_before()
             && moved.offset_after() == own.offset_after()
@@ -140,7 +140,7 @@ fn mark_exact(recorded: &mut [Event], own: &Move, time: Timestamp, ignores_polls
         return false;
     };
 
-    let index = event.index_of_move(&own.place).expect("the event has the partition");
+    let index = event.index_of_move(&own.partition).expect("the event has the partition");
     event.moves[index].is_ours = true;
     event.operation = Some(time);
     true

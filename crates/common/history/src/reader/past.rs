@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use milepost_model::{Offset, Timestamp};
 
 use super::History;
-use crate::position::{LogEnds, Place, Position, RecordId};
+use crate::position::{LogEnds, Position, RecordId, TopicPartition};
 
 /// The position that a group had in a partition at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,14 +53,14 @@ pub enum PastPosition {
 
 impl History {
     /// The points of a group in each partition, the oldest first.
-    pub fn points_of(&self, group: &str) -> impl Iterator<Item = (&Place, &[Point])> {
-        self.positions.get(group).into_iter().flatten().map(|(place, points)| (place, &points[..]))
+    pub fn points_of(&self, group: &str) -> impl Iterator<Item = (&TopicPartition, &[Point])> {
+        self.positions.get(group).into_iter().flatten().map(|(partition, points)| (partition, &points[..]))
     }
 
     /// The points of a group in one partition, the oldest first.
     #[must_use]
-    pub fn points_in(&self, group: &str, place: &Place) -> &[Point] {
-        self.positions.get(group).and_then(|places| places.get(place)).map_or(&[], Vec::as_slice)
+    pub fn points_in(&self, group: &str, partition: &TopicPartition) -> &[Point] {
+        self.positions.get(group).and_then(|partitions| partitions.get(partition)).map_or(&[], Vec::as_slice)
     }
 
     /// The groups of which the reader got an event or a sample.
@@ -70,23 +70,23 @@ impl History {
 
     /// The points of a log, the oldest first.
     #[must_use]
-    pub fn log_points(&self, place: &Place) -> &[LogPoint] {
-        self.logs.get(place).map_or(&[], Vec::as_slice)
+    pub fn log_points(&self, partition: &TopicPartition) -> &[LogPoint] {
+        self.logs.get(partition).map_or(&[], Vec::as_slice)
     }
 
     /// The last point of a log until this time.
     #[must_use]
-    pub fn log_at(&self, place: &Place, time: Timestamp) -> Option<&LogPoint> {
-        let points = self.log_points(place);
+    pub fn log_at(&self, partition: &TopicPartition, time: Timestamp) -> Option<&LogPoint> {
+        let points = self.log_points(partition);
         points[..points.partition_point(|point| point.time <= time)].last()
     }
 
     /// The positions of a group at a time, in each partition that the history knows of. The reader must have
     /// got all events.
     #[must_use]
-    pub fn positions_at(&self, group: &str, time: Timestamp) -> BTreeMap<Place, PastPosition> {
+    pub fn positions_at(&self, group: &str, time: Timestamp) -> BTreeMap<TopicPartition, PastPosition> {
         self.points_of(group)
-            .map(|(place, points)| (place.clone(), self.position_at(group, points, time)))
+            .map(|(partition, points)| (partition.clone(), self.position_at(group, points, time)))
             .collect()
     }
 

@@ -19,7 +19,7 @@ use milepost_model::{PartitionIndex, Timestamp};
 use super::evidence::{Evidence, GroupEntries, Rank};
 use super::{CLOCK_SKEW_MS, PARTS_WITHIN_MS};
 use crate::event::{Event, EventKind, Move};
-use crate::position::Place;
+use crate::position::TopicPartition;
 use crate::spans::{Span, Spans};
 
 /// What one source says of one group.
@@ -54,8 +54,8 @@ pub(crate) fn choose(mut accounts: Vec<Account>) -> GroupEntries {
     let mut events: Vec<Vec<Event>> =
         (0..accounts.len()).map(|own| uncovered_events(own, &accounts, &indexes)).collect();
     // A guess must not yield to a change that is itself dropped, so guesses are judged last.
-    events = without_repeats(&events, |change| !change.is_guess());
-    events = without_repeats(&events, |change| change.is_guess());
+    events = without_repeats(&events, Judged::Facts);
+    events = without_repeats(&events, Judged::Guesses);
 
     let mut chosen = GroupEntries::default();
     for (own, own_events) in events.into_iter().enumerate() {
@@ -135,7 +135,7 @@ fn are_within(left: &Span, right: &Span, distance_ms: i64) -> bool {
 }
 
 /// The commits and removals of one source, by partition and time.
-struct Index<'a>(BTreeMap<&'a Place, Vec<Change<'a>>>);
+struct Index<'a>(BTreeMap<&'a TopicPartition, Vec<Change<'a>>>);
 
 impl<'a> Index<'a> {
     fn new(events: &'a [Event]) -> Self {
@@ -145,7 +145,7 @@ impl<'a> Index<'a> {
                 continue;
             }
             for moved in &event.moves {
-                partitions.entry(&moved.place).or_default().push(Change { event, moved });
+                partitions.entry(&moved.partition).or_default().push(Change { event, moved });
             }
         }
         Self(partitions)
@@ -153,7 +153,7 @@ impl<'a> Index<'a> {
 
     /// Whether a change that passes the test shows the one of another source.
     fn shows(&self, change: Change<'_>, test: impl Fn(Change<'a>) -> bool) -> bool {
-        let Some(changes) = self.0.get(&change.moved.place) else { return false };
+        let Some(changes) = self.0.get(&change.moved.partition) else { return false };
         let span = change.span();
         let first = changes.partition_point(|own| own.event.time < span.start().plus_ms(-CLOCK_SKEW_MS));
         let last_start = span.end().plus_ms(CLOCK_SKEW_MS);
@@ -165,10 +165,10 @@ impl<'a> Index<'a> {
 /// Returns the events of one account that rules 1, 2 and 5 let stand.
 fn uncovered_events(own: usize, accounts: &[Account], indexes: &[Index<'_>]) -> Vec<Event> {
     let mut uncovered = Vec::new();
-    let mut overtaken: BTreeSet<&Place> = BTreeSet::new();
+    let mut overtaken: BTreeSet<&TopicPartition> = BTreeSet::new();
     for event in &accounts[own].entries.events {
         if event.kind == EventKind::Overtaken {
-            overtaken.extend(event.moves.iter().map(|moved| &moved.place));
+            overtaken.extend(event.moves.iter().map(|moved| &moved.partition));
             uncovered.push(event.clone());
             continue;
         }
@@ -177,7 +177,8 @@ fn uncovered_events(own: usize, accounts: &[Account], indexes: &[Index<'_>]) -> 
         let mut returns = Vec::new();
         for moved in &event.moves {
             let change = Change { event, moved };
-            let ends_loss = !event.is_stop() && overtaken.remove(&moved.place) && moved.offsets().is_some();
+            let ends_loss =
+                !event.is_stop() && overtaken.remove(&moved.partition) && moved.offsets().is_some();
             if !is_overruled(change, own, accounts, indexes) {
                 standing.push(moved.clone());
             } else if ends_loss && change.is_between_polls() {
@@ -210,8 +211,14 @@ fn is_overruled(change: Change<'_>, own: usize, accounts: &[Account], indexes: &
     })
 }
 
-/// Applies rule 4 to the changes that `is_judged` selects.
-fn without_repeats(sources: &[Vec<Event>], is_judged: impl Fn(Change<'_>) -> bool) -> Vec<Vec<Event>> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Judged {
+    Facts,
+    Guesses,
+}
+
+/// Applies rule 4 to one kind of changes.
+fn without_repeats(sources: &[Vec<Event>], judged: Judged) -> Vec<Vec<Event>> {
     let indexes: Vec<Index<'_>> = sources.iter().map(|events| Index::new(events)).collect();
     let is_repeat = |own: usize, change: Change<'_>| {
         let is_exempt = match change.event.kind {
@@ -220,7 +227,7 @@ fn without_repeats(sources: &[Vec<Event>], is_judged: impl Fn(Change<'_>) -> boo
             EventKind::Overtaken => !change.is_between_polls(),
             _ => false,
         };
-        if is_exempt || !is_judged(change) {
+        if is_exempt || change.is_guess() != (judged == Judged::Guesses) {
             return false;
         }
         (0..indexes.len()).filter(|other| *other != own).any(|other| {

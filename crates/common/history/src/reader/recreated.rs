@@ -19,7 +19,7 @@ impl Event {
                 && let (Some(before), Some(resumed)) = (&moved.before, &moved.resumed)
                 && before.is_of_other_topic(&resumed.position)
             {
-                topics.extend(resumed.position.topic_id.map(|id| (&*moved.place.topic, id)));
+                topics.extend(resumed.position.topic_id.map(|id| (&*moved.partition.topic, id)));
             }
         }
         topics
@@ -35,7 +35,7 @@ impl History {
             let topics = event.recreated_topics().into_iter();
             let new_ids: BTreeMap<String, TopicId> = topics.map(|(name, id)| (name.to_owned(), id)).collect();
             for moved in event.moves.iter_mut().filter(|moved| moved.resumed.is_none()) {
-                if let Some(id) = new_ids.get(&*moved.place.topic) {
+                if let Some(id) = new_ids.get(&*moved.partition.topic) {
                     moved.before = Some(Position { topic_id: Some(*id), ..Position::at(Offset::ZERO) });
                     moved.is_assumed = true;
                 }

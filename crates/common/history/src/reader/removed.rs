@@ -6,7 +6,7 @@ use milepost_model::Offset;
 
 use super::History;
 use crate::event::{Event, EventKind, Move};
-use crate::position::{Place, Position};
+use crate::position::{Position, TopicPartition};
 
 /// An offset that has expired or was deleted.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +14,7 @@ pub struct RemovedOffset<'a> {
     /// The event that removed it.
     pub event: &'a Event,
     /// The partition.
-    pub place: &'a Place,
+    pub partition: &'a TopicPartition,
     /// What the group had committed.
     pub position: &'a Position,
     /// Whether the group had no offset, so that the position is the start of the log.
@@ -26,7 +26,7 @@ impl History {
     /// They have no age limit.
     #[must_use]
     pub fn removed_offsets(&self) -> Vec<RemovedOffset<'_>> {
-        let mut open: BTreeMap<&str, BTreeMap<&Place, RemovedOffset<'_>>> = BTreeMap::new();
+        let mut open: BTreeMap<&str, BTreeMap<&TopicPartition, RemovedOffset<'_>>> = BTreeMap::new();
         // An overtaking changes no committed offset.
         for event in self.events.iter().filter(|event| event.kind != EventKind::Overtaken) {
             let can_be_undone = event.kind.is_removal() && event.kind != EventKind::TopicDeletion;
@@ -40,13 +40,15 @@ impl History {
                 // for.
                 let is_left_without = can_be_undone || (moved.is_assumed && moved.after.is_none());
                 if !is_left_without || moved.resumed.is_some() {
-                    by_partition.remove(&moved.place);
+                    by_partition.remove(&moved.partition);
                 } else if let Some(position) = &moved.before
                     && position.offset >= Offset::ZERO
                 {
-                    let Move { place, is_assumed, .. } = moved;
-                    by_partition
-                        .insert(place, RemovedOffset { event, place, position, is_assumed: *is_assumed });
+                    let Move { partition, is_assumed, .. } = moved;
+                    by_partition.insert(
+                        partition,
+                        RemovedOffset { event, partition, position, is_assumed: *is_assumed },
+                    );
                 }
             }
         }
@@ -61,8 +63,8 @@ impl History {
                     let is_same = removed.is_assumed || range.from == Some(removed.position.offset);
                     removed.event.time <= until && is_same
                 };
-                if by_partition.get(&range.place).is_some_and(is_accepted) {
-                    by_partition.remove(&range.place);
+                if by_partition.get(&range.partition).is_some_and(is_accepted) {
+                    by_partition.remove(&range.partition);
                 }
             }
         }

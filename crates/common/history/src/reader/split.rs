@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 use milepost_model::Timestamp;
 
 use crate::event::{Event, EventKind, Move};
-use crate::position::{Members, Place};
+use crate::position::{Members, TopicPartition};
 
 /// How far the time of an operation may be from the time of its commit. The two come from different clocks.
 pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
@@ -24,7 +24,7 @@ pub const CONFIRMED_WITHIN_MS: i64 = 5 * 60_000;
 pub const CLOCK_SKEW_MS: i64 = 30_000;
 
 /// For each partition: the indexes of the operations that no recorded move has come to yet, the oldest first.
-type Queues = BTreeMap<Place, VecDeque<usize>>;
+type Queues = BTreeMap<TopicPartition, VecDeque<usize>>;
 
 /// Notes a renewal at this time in the polled advance that has seen it in place of the commit before.
 pub(super) fn note_renewal(recorded: &mut [Event], renewal: &Move, time: Timestamp) {
@@ -36,7 +36,7 @@ pub(super) fn note_renewal(recorded: &mut [Event], renewal: &Move, time: Timesta
         if !event.is_polled() {
             continue;
         }
-        let Some(index) = event.index_of_move(&renewal.place) else { continue };
+        let Some(index) = event.index_of_move(&renewal.partition) else { continue };
         let moved = &mut event.moves[index];
         moved.precedes_ours |= moved.offset_after() == renewal.offset_after();
     }
@@ -47,7 +47,7 @@ pub(super) fn around_operations(operations: &mut [Event], recorded: &mut Vec<Eve
     let mut queues = Queues::new();
     for (index, operation) in operations.iter().enumerate() {
         for moved in &operation.moves {
-            queues.entry(moved.place.clone()).or_default().push_back(index);
+            queues.entry(moved.partition.clone()).or_default().push_back(index);
         }
     }
 
@@ -87,7 +87,7 @@ fn split_event(
     let mut last_parts = Vec::new();
     let mut times = Vec::new();
     for mut moved in event.moves.clone() {
-        let within = match queues.get_mut(&moved.place) {
+        let within = match queues.get_mut(&moved.partition) {
             Some(queue) if !moved.stays() => take_within(queue, operations, event, &moved, later),
             _ => Vec::new(),
         };
@@ -98,8 +98,8 @@ fn split_event(
         order_between_polls(operations, &within, event);
         times.extend([operations[first].time, operations[last].time]);
 
-        first_parts.extend(first_part(&moved, own_move(&mut operations[first], &moved.place)));
-        let own = own_move(&mut operations[last], &moved.place);
+        first_parts.extend(first_part(&moved, own_move(&mut operations[first], &moved.partition)));
+        let own = own_move(&mut operations[last], &moved.partition);
         let is_explained = own.offset_after() == moved.offset_after();
         if is_explained {
             // A recorder knows the leader epoch and the metadata, which the operation may lack.
@@ -133,8 +133,8 @@ fn split_event(
     Some(earlier)
 }
 
-fn own_move<'a>(operation: &'a mut Event, place: &Place) -> &'a mut Move {
-    let index = operation.index_of_move(place).expect("a queue has only the operations of its partition");
+fn own_move<'a>(operation: &'a mut Event, partition: &TopicPartition) -> &'a mut Move {
+    let index = operation.index_of_move(partition).expect("a queue has only the operations of its partition");
     &mut operation.moves[index]
 }
 
@@ -161,7 +161,7 @@ fn take_within(
     // belongs to the nearer of this change and the next.
     let latest_exact = event.time.plus_ms(CONFIRMED_WITHIN_MS);
     let mut soon = later.iter().take_while(|next| next.time <= latest_exact);
-    let is_change = |next: &&Event| next.move_in(&polled.place).is_some_and(|moved| !moved.stays());
+    let is_change = |next: &&Event| next.move_in(&polled.partition).is_some_and(|moved| !moved.stays());
     let latest_exact =
         soon.find(is_change).map_or(latest_exact, |next| Timestamp(event.time.0.midpoint(next.time.0)));
 
@@ -171,7 +171,7 @@ fn take_within(
     let mut last_exact = None;
     while let Some(&index) = queue.front() {
         let time = operations[index].time;
-        let own = own_move(&mut operations[index], &polled.place);
+        let own = own_move(&mut operations[index], &polled.partition);
         let is_exact = own.usable_before() == offset && own.offset_after() == polled.offset_after();
         let latest = if is_exact { latest_exact } else { event.time };
         if latest < time {
@@ -195,7 +195,7 @@ fn take_within(
 
     // A command takes its time before it commits. A poll in between still shows the offset that it has found.
     if let Some(last) = last_recent {
-        let own = own_move(&mut operations[last], &polled.place);
+        let own = own_move(&mut operations[last], &polled.partition);
         if own.usable_before() == polled.offset_after() && own.offset_after() != polled.offset_after() {
             operations[last].time = event.time.plus_ms(1);
             within.pop();

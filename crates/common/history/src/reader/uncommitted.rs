@@ -21,7 +21,7 @@ use milepost_model::{Offset, Timestamp, TopicId};
 use super::History;
 use crate::delivery::Delivery;
 use crate::event::{Event, EventKind, Move, Resumed};
-use crate::position::{Members, Place, Position};
+use crate::position::{Members, Position, TopicPartition};
 use crate::subscription::{Subscription, Topics};
 use crate::tier::MINUTE_MS;
 
@@ -34,7 +34,7 @@ pub struct Uncommitted {
     /// The group.
     pub group: Arc<str>,
     /// The partition.
-    pub place: Place,
+    pub partition: TopicPartition,
     /// The id that the topic had then, if the cause has it.
     pub topic_id: Option<TopicId>,
     /// The time until which its first record must have been written. With `None`, any record counts.
@@ -73,7 +73,7 @@ impl<'a> Cause<'a> {
         let mut own_topics = BTreeMap::new();
         for moved in &event.moves {
             if let Some(before) = &moved.before {
-                own_topics.insert(&*moved.place.topic, before.topic_id);
+                own_topics.insert(&*moved.partition.topic, before.topic_id);
             }
         }
         // The group has returned to the new topic, so the partitions without an offset belong to that one.
@@ -102,11 +102,11 @@ impl<'a> Cause<'a> {
         std::ptr::eq(self.event, first) || is_same_poll
     }
 
-    /// Returns the partition's place in this cause, if it has one. `first` is the event of its first move.
-    fn claim(&self, place: &Place, first: Option<(usize, &Event)>) -> Option<Uncommitted> {
+    /// Returns the partition's move in this cause, if it has one. `first` is the event of its first move.
+    fn claim(&self, partition: &TopicPartition, first: Option<(usize, &Event)>) -> Option<Uncommitted> {
         let Self { event, .. } = self;
-        let is_own_topic = self.own_topics.contains_key(&*place.topic);
-        if !is_own_topic && !self.subscribed.contains(&place.topic) {
+        let is_own_topic = self.own_topics.contains_key(&*partition.topic);
+        if !is_own_topic && !self.subscribed.contains(&partition.topic) {
             return None;
         }
 
@@ -133,8 +133,8 @@ impl<'a> Cause<'a> {
             if is_set_by_cause { None } else { self.returned.into_iter().chain(first_commit).min() };
         Some(Uncommitted {
             group: Arc::clone(&event.group),
-            place: place.clone(),
-            topic_id: self.own_topics.get(&*place.topic).copied().flatten(),
+            partition: partition.clone(),
+            topic_id: self.own_topics.get(&*partition.topic).copied().flatten(),
             returned,
             is_proven: first.is_some() || is_gone,
             cause: self.index,
@@ -218,18 +218,18 @@ impl History {
     /// Finds the partitions without an offset, each with its last cause. `partitions` has those of each
     /// topic.
     #[must_use]
-    pub fn uncommitted(&self, partitions: &BTreeMap<Arc<str>, Vec<Place>>) -> Vec<Uncommitted> {
+    pub fn uncommitted(&self, partitions: &BTreeMap<Arc<str>, Vec<TopicPartition>>) -> Vec<Uncommitted> {
         let causes = self.causes();
-        let mut firsts: BTreeMap<(&str, &Place), (usize, &Move)> = BTreeMap::new();
+        let mut firsts: BTreeMap<(&str, &TopicPartition), (usize, &Move)> = BTreeMap::new();
         let mut deleted_at: BTreeMap<(&str, &str), Timestamp> = BTreeMap::new();
         for (index, event) in self.events.iter().enumerate() {
             if !causes.contains_key(&*event.group) {
                 continue;
             }
             for moved in &event.moves {
-                firsts.entry((&event.group, &moved.place)).or_insert((index, moved));
+                firsts.entry((&event.group, &moved.partition)).or_insert((index, moved));
                 if event.kind == EventKind::TopicDeletion {
-                    deleted_at.insert((&event.group, &moved.place.topic), event.time);
+                    deleted_at.insert((&event.group, &moved.partition.topic), event.time);
                 }
             }
         }
@@ -237,16 +237,16 @@ impl History {
         let mut found = Vec::new();
         for (group, causes) in &causes {
             let topics: Topics = causes.iter().flat_map(Cause::topics).map(Arc::from).collect();
-            for place in topics.iter().filter_map(|topic| partitions.get(topic)).flatten() {
-                let first = firsts.get(&(*group, place));
+            for partition in topics.iter().filter_map(|topic| partitions.get(topic)).flatten() {
+                let first = firsts.get(&(*group, partition));
                 if first.is_some_and(|(index, moved)| !is_first(&self.events[*index], moved)) {
                     continue;
                 }
                 let first = first.map(|(index, _)| (*index, &self.events[*index]));
-                let deleted_at = deleted_at.get(&(*group, &*place.topic)).copied();
+                let deleted_at = deleted_at.get(&(*group, &*partition.topic)).copied();
                 let mut in_topic =
                     causes.iter().rev().take_while(|cause| Some(cause.event.time) > deleted_at);
-                found.extend(in_topic.find_map(|cause| cause.claim(place, first)));
+                found.extend(in_topic.find_map(|cause| cause.claim(partition, first)));
             }
         }
         found
@@ -263,7 +263,7 @@ impl History {
                     &mut self.stops.get_mut(&uncommitted.group).expect("it has stops")[index]
                 }
             };
-            let index = cause.moves.partition_point(|other| other.place < moved.place);
+            let index = cause.moves.partition_point(|other| other.partition < moved.partition);
             cause.moves.insert(index, moved);
         }
         self.events.retain(|event| !event.moves.is_empty());
@@ -272,12 +272,13 @@ impl History {
     /// Returns the move from the start of the log, and takes the first commit that it includes out of its
     /// event. Returns `None` if a reset has passed no record.
     fn take_assumed_move(&mut self, uncommitted: &Uncommitted, log_start: Offset) -> Option<Move> {
-        let Uncommitted { place, topic_id, .. } = uncommitted;
+        let Uncommitted { partition, topic_id, .. } = uncommitted;
         let start_at = |offset| Some(Position { topic_id: *topic_id, ..Position::at(offset) });
-        let mut assumed = Move { is_assumed: true, ..Move::new(place.clone(), start_at(log_start), None) };
+        let mut assumed =
+            Move { is_assumed: true, ..Move::new(partition.clone(), start_at(log_start), None) };
         let Some(first) = uncommitted.first else { return Some(assumed) };
         let event = &mut self.events[first];
-        let index = event.index_of_move(place)?;
+        let index = event.index_of_move(partition)?;
         let first_commit = event.moves[index].clone();
         let position = first_commit.after.clone()?;
 

@@ -32,7 +32,7 @@ use crate::delivery::Delivery;
 use crate::event::{Event, EventKind, Move};
 use crate::format::Kind;
 use crate::optional_time::OptionalTime;
-use crate::position::{Members, Place, Position};
+use crate::position::{Members, Position, TopicPartition};
 use crate::tier::{HOUR_MS, Rate};
 
 /// The recorder assumes a consumer with `assign()` after this number of outside commits for one partition
@@ -130,10 +130,10 @@ impl Applier<'_> {
 
         // The start of a log may have moved on since the last event that said so, so the overtaking is
         // written again with its final extent.
-        let mut overtaken_places = BTreeSet::new();
+        let mut overtaken_partitions = BTreeSet::new();
         let mut overtakings = Vec::new();
         for change in changes.iter().filter(|change| change.was_overtaken) {
-            overtaken_places.insert(change.moved.place.clone());
+            overtaken_partitions.insert(change.moved.partition.clone());
             overtakings.extend(self.overtaking_before(&change.moved));
         }
         self.write_event(group_index, EventKind::Overtaken, overtakings);
@@ -148,7 +148,7 @@ impl Applier<'_> {
                 self.write_event(group_index, EventKind::Reset, moves);
             }
         } else {
-            self.write_commits(group_index, moves, &overtaken_places);
+            self.write_commits(group_index, moves, &overtaken_partitions);
         }
     }
 
@@ -171,7 +171,12 @@ impl Applier<'_> {
     }
 
     /// Writes a run of commits as a reset, or as the starts, jumps and rewinds of a consumer.
-    fn write_commits(&mut self, group_index: usize, moves: Vec<Move>, overtaken_places: &BTreeSet<Place>) {
+    fn write_commits(
+        &mut self,
+        group_index: usize,
+        moves: Vec<Move>,
+        overtaken_partitions: &BTreeSet<TopicPartition>,
+    ) {
         let group = self.groups.at(group_index);
         // Most groups commit all their partitions with their first request, and need no room for more.
         if self.run.previous.is_none() {
@@ -196,7 +201,7 @@ impl Applier<'_> {
             }
             self.write_self_assigned(group_index, &moves);
         }
-        self.write_consumer_events(group_index, moves, overtaken_places);
+        self.write_consumer_events(group_index, moves, overtaken_partitions);
     }
 
     /// Whether a run has only the starts that a server commits for partitions that it adds.
@@ -254,7 +259,7 @@ impl Applier<'_> {
         &mut self,
         group_index: usize,
         moves: Vec<Move>,
-        overtaken_places: &BTreeSet<Place>,
+        overtaken_partitions: &BTreeSet<TopicPartition>,
     ) {
         // A rewind in a group that uses `assign()` may be a tool's. Its undo then needs all partitions, also
         // those that moved forward.
@@ -272,7 +277,7 @@ impl Applier<'_> {
                 rewinds.push(moved);
             } else if had_position && moved.delivery.is_miss() && (!is_outsider || moved.is_jump()) {
                 jumps.push(moved);
-            } else if is_first_commit(&moved) || overtaken_places.contains(&moved.place) {
+            } else if is_first_commit(&moved) || overtaken_partitions.contains(&moved.partition) {
                 // After an overtaking, `auto.offset.reset` decides where a consumer begins, as it does
                 // without an offset.
                 starts.push(moved);
@@ -288,12 +293,12 @@ impl Applier<'_> {
     /// overtaking.
     fn overtaking_before(&self, moved: &Move) -> Option<Move> {
         let (before, after) = moved.offsets()?;
-        let log_start = self.logs.start(&moved.place.topic, moved.place.partition)?;
+        let log_start = self.logs.start(&moved.partition.topic, moved.partition.partition)?;
         let deleted_until = log_start.min(after);
         if deleted_until <= before {
             return None;
         }
-        Some(Move::new(moved.place.clone(), moved.before.clone(), Some(Position::at(deleted_until))))
+        Some(Move::new(moved.partition.clone(), moved.before.clone(), Some(Position::at(deleted_until))))
     }
 
     /// Guesses the cause of a removal from its time. [`Applier::write_event`] replaces the guess if the
@@ -312,7 +317,7 @@ impl Applier<'_> {
             retention_ms: self.context.offsets_retention_ms(&group.name),
             is_polled: self.run.at.record.is_none(),
         };
-        let has_whole_topics = moves.iter().all(|moved| group.series.find(&moved.place.topic).is_err());
+        let has_whole_topics = moves.iter().all(|moved| group.series.find(&moved.partition.topic).is_err());
         match removal.was_due(group) {
             Some(true) => EventKind::Expiry,
             Some(false) if has_whole_topics => EventKind::Deletion,
@@ -325,7 +330,7 @@ impl Applier<'_> {
     /// Writes an event of the current run, with what the driver knows about it. Writes nothing if there are
     /// no moves, or if an earlier recorder has written the event.
     fn write_event(&mut self, group_index: usize, kind: EventKind, moves: Vec<Move>) {
-        let Some(first_place) = moves.first().map(|first| first.place.clone()) else { return };
+        let Some(first_partition) = moves.first().map(|first| first.partition.clone()) else { return };
         let group = self.groups.at(group_index);
         let is_in_live_move = kind == EventKind::Reset && self.run.committer == Committer::GuestOrMember;
         // A move without any position is the removal of an offset that the recorder had missed.
@@ -346,7 +351,7 @@ impl Applier<'_> {
             is_group_gone: group.series.lists.is_empty(),
             actor: None,
             operation: None,
-            is_between_looks: false,
+            is_between_commands: false,
             moves,
         };
         if self.source.has_recorded(&event) {
@@ -356,7 +361,7 @@ impl Applier<'_> {
         // The record of an overtaking is the next commit, which has not caused it.
         if kind != EventKind::Overtaken
             && let Some(record) = event.record
-            && let Some(cause) = self.context.cause(&group.name, &first_place, record)
+            && let Some(cause) = self.context.cause(&group.name, &first_partition, record)
         {
             add_cause(&mut event, cause);
         }
@@ -370,9 +375,9 @@ impl Applier<'_> {
                 && !first.is_new_log
                 && !is_own_change
             {
-                first.began = self.context.first_fetch(&group.name, &first.place, record);
+                first.began = self.context.first_fetch(&group.name, &first.partition, record);
             }
-            if let Some(began) = self.context.began_at(&group.name, &first.place, event.actor.as_ref()) {
+            if let Some(began) = self.context.began_at(&group.name, &first.partition, event.actor.as_ref()) {
                 first.began = Some(began);
                 first.delivery = Delivery::Unknown;
             }
@@ -415,9 +420,9 @@ fn add_cause(event: &mut Event, cause: Cause) {
 /// Sorts moves by partition, and merges the moves of each partition into one. Several requests can share a
 /// batch, and so a run.
 fn one_move_per_partition(mut moves: Vec<Move>) -> Vec<Move> {
-    moves.sort_by(|left, right| left.place.cmp(&right.place));
+    moves.sort_by(|left, right| left.partition.cmp(&right.partition));
     moves.dedup_by(|later, earlier| {
-        let is_same_partition = later.place == earlier.place;
+        let is_same_partition = later.partition == earlier.partition;
         if is_same_partition {
             merge_moves(earlier, later);
         }

@@ -19,7 +19,7 @@ use super::run::{At, Change, Committer, RunKey};
 use crate::delivery::Advance;
 use crate::event::Move;
 use crate::optional_time::OptionalTime;
-use crate::position::{Members, Place, Position, RecordId};
+use crate::position::{Members, Position, RecordId, TopicPartition};
 use crate::series::{List, Membership};
 use crate::settled::{Open, Written};
 use crate::slots::{Slots, insert_tightly};
@@ -33,11 +33,11 @@ pub(super) struct Pending {
     /// The offset of its record in `__consumer_offsets`.
     pub(super) written: Offset,
     pub(super) group: String,
-    pub(super) place: Place,
+    pub(super) partition: TopicPartition,
     pub(super) position: Position,
 }
 
-crate::save_fields!(Pending { written, group, place, position });
+crate::save_fields!(Pending { written, group, partition, position });
 
 /// A committed offset, borrowed from its record.
 #[derive(Clone, Copy, Debug)]
@@ -112,7 +112,7 @@ impl Applier<'_> {
             Some(Pending {
                 written: written.offset,
                 group: key.group.to_owned(),
-                place: Place::new(key.topic, key.partition),
+                partition: TopicPartition::new(key.topic, key.partition),
                 position: Commit::from(value).to_position(),
             })
         };
@@ -122,8 +122,9 @@ impl Applier<'_> {
         // Clients only ever see the last commit for a partition. The sort is stable, so after the reversal
         // that commit comes first and stays. Sorting by group also gives each group a single run.
         committed.reverse();
-        committed.sort_by(|left, right| (&left.group, &left.place).cmp(&(&right.group, &right.place)));
-        committed.dedup_by(|left, right| left.group == right.group && left.place == right.place);
+        committed
+            .sort_by(|left, right| (&left.group, &left.partition).cmp(&(&right.group, &right.partition)));
+        committed.dedup_by(|left, right| left.group == right.group && left.partition == right.partition);
 
         let marker = At::from(Written { log, offset: batch.base_offset(), time: batch.max_timestamp() });
         for pending in &committed {
@@ -291,8 +292,8 @@ impl Applier<'_> {
 
     /// Applies a commit of a transaction, unless a later record has set or removed the offset (KAFKA-14505).
     fn settle(&mut self, marker: At, pending: &Pending) {
-        let Pending { written, group, place, position } = pending;
-        let key = OffsetCommitKey { group, topic: &place.topic, partition: place.partition };
+        let Pending { written, group, partition, position } = pending;
+        let key = OffsetCommitKey { group, topic: &partition.topic, partition: partition.partition };
         if let Some(group_index) = self.groups.find(group) {
             // A removed offset leaves no slot, so the group's last tombstone stands in for its record.
             let last_removal = self.groups.at(group_index).last_removal;
@@ -390,7 +391,7 @@ impl Applier<'_> {
 
         series.note_change();
         let list = &series.lists[list_index];
-        let mut moved = Move::new(list.place(slot), before, Some(list.position(slot)));
+        let mut moved = Move::new(list.topic_partition(slot), before, Some(list.position(slot)));
         // After a move back, the offset may lie before the start of the log, so the next pass must compare
         // them.
         if moved.is_backward() {
@@ -418,7 +419,7 @@ impl Applier<'_> {
             let is_new_log = group_since < at.time
                 && commit.offset > Offset::ZERO
                 && !self.source.is_uncertain
-                && self.context.is_newer(&moved.place, group_since);
+                && self.context.is_newer(&moved.partition, group_since);
             if !is_new_log {
                 return;
             }
@@ -441,9 +442,9 @@ impl Applier<'_> {
         };
         let advance = Advance {
             group: &group.name,
-            topic: &moved.place.topic,
+            topic: &moved.partition.topic,
             topic_id: commit.topic_id,
-            partition: moved.place.partition,
+            partition: moved.partition.partition,
             offsets: from..commit.offset,
             record,
             is_read_here,
@@ -454,10 +455,10 @@ impl Applier<'_> {
         // this topic before the records were.
         if moved.is_new_log
             && moved.delivery.is_miss()
-            && let Ok(list_index) = group.series.find(&moved.place.topic)
+            && let Ok(list_index) = group.series.find(&moved.partition.topic)
         {
             let in_topic_since = group.series.lists[list_index].since;
-            moved.is_new_log = self.context.is_newer(&moved.place, in_topic_since);
+            moved.is_new_log = self.context.is_newer(&moved.partition, in_topic_since);
         }
     }
 
@@ -521,7 +522,7 @@ impl Applier<'_> {
             // The group may have had an offset all the same, if compaction has removed the commit, or if
             // there was no memory for it.
             if self.source.gap_number != 0 || self.groups.has_left_out {
-                let moved = Move::new(Place::new(key.topic, key.partition), None, None);
+                let moved = Move::new(TopicPartition::new(key.topic, key.partition), None, None);
                 self.run.push(Change { moved, was_overtaken: false });
             }
             return;
@@ -536,7 +537,7 @@ impl Applier<'_> {
         if self.run.last_commit.is_none_or(|last_commit| last_commit < list.time) {
             self.run.last_commit = Some(list.time);
         }
-        let moved = Move::new(list.place(slot), Some(list.position(slot)), None);
+        let moved = Move::new(list.topic_partition(slot), Some(list.position(slot)), None);
 
         let mut freed_bytes = list.slots.bytes_of(slot);
         list.slots.remove(slot);

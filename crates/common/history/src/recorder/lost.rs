@@ -60,7 +60,7 @@ fn lost_moves(sampled: &Series, remaining: &Series) -> Vec<Move> {
             // A transaction can write its commit before a sample, and end after it. That is progress.
             let may_be_progress = offset > before.offset && has_records_after_sample;
             if offset != before.offset && !may_be_progress {
-                moves.push(Move::new(list.place(slot), Some(before), Some(list.position(slot))));
+                moves.push(Move::new(list.topic_partition(slot), Some(before), Some(list.position(slot))));
             }
         }
     }

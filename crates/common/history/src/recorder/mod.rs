@@ -55,7 +55,7 @@ use crate::event::{Actor, Event, EventKind, Gap, GapReason, Move};
 use crate::format::Chunk;
 use crate::format::damage::Damage;
 use crate::planted_bug::PlantedBug;
-use crate::position::{LogEnds, Members, Place, Position, RecordId};
+use crate::position::{LogEnds, Members, Position, RecordId, TopicPartition};
 use crate::rebalance::RebalanceCauses;
 use crate::settled::Open;
 use crate::tier::{HOUR_MS, MINUTE_MS, Rate, Tier};
@@ -155,9 +155,9 @@ pub trait Context {
         None
     }
 
-    /// What caused the record with which an event of this group begins. `place` is the first partition of the
+    /// What caused the record with which an event of this group begins. `partition` is the first partition of the
     /// event.
-    fn cause(&mut self, _group: &str, _place: &Place, _record: RecordId) -> Option<Cause> {
+    fn cause(&mut self, _group: &str, _partition: &TopicPartition, _record: RecordId) -> Option<Cause> {
         None
     }
 
@@ -175,12 +175,22 @@ pub trait Context {
 
     /// Where the client that makes the first commit began to read a partition for which its group had no
     /// offset.
-    fn began_at(&mut self, _group: &str, _place: &Place, _committer: Option<&Actor>) -> Option<Offset> {
+    fn began_at(
+        &mut self,
+        _group: &str,
+        _partition: &TopicPartition,
+        _committer: Option<&Actor>,
+    ) -> Option<Offset> {
         None
     }
 
     /// The same for a group that has lost no offset there. `record` is the commit.
-    fn first_fetch(&mut self, _group: &str, _place: &Place, _record: RecordId) -> Option<Offset> {
+    fn first_fetch(
+        &mut self,
+        _group: &str,
+        _partition: &TopicPartition,
+        _record: RecordId,
+    ) -> Option<Offset> {
         None
     }
 
@@ -191,13 +201,17 @@ pub trait Context {
     }
 
     /// Whether the first record of a partition is known to be newer than this time.
-    fn is_newer(&mut self, _place: &Place, _time: Timestamp) -> bool {
+    fn is_newer(&mut self, _partition: &TopicPartition, _time: Timestamp) -> bool {
         false
     }
 
     /// The partitions in which a commit that no poll has shown yet may take the group to the start of the
     /// log. Only a recorder that polls asks, when it finds a group below these `starts`.
-    fn covered_by_commits(&mut self, _group: &str, _starts: &BTreeMap<Place, Offset>) -> BTreeSet<Place> {
+    fn covered_by_commits(
+        &mut self,
+        _group: &str,
+        _starts: &BTreeMap<TopicPartition, Offset>,
+    ) -> BTreeSet<TopicPartition> {
         BTreeSet::new()
     }
 
@@ -399,7 +413,7 @@ impl Recorder {
     pub fn note_jumps(
         &mut self,
         name: &str,
-        jumps: &[(Place, Range<Offset>)],
+        jumps: &[(TopicPartition, Range<Offset>)],
         actor: Actor,
         time: Timestamp,
         context: &mut dyn Context,
@@ -411,13 +425,13 @@ impl Recorder {
         // good.
         self.groups.note_if_gone(index);
 
-        let jump = |(place, offsets): &(Place, Range<Offset>)| Move {
+        let jump = |(partition, offsets): &(TopicPartition, Range<Offset>)| Move {
             began: Some(offsets.end),
             delivery: Delivery::Nothing,
-            ..Move::new(place.clone(), Some(Position::at(offsets.start)), Some(Position::at(offsets.end)))
+            ..Move::new(partition.clone(), Some(Position::at(offsets.start)), Some(Position::at(offsets.end)))
         };
         let mut moves: Vec<Move> = jumps.iter().map(jump).collect();
-        moves.sort_by(|left, right| left.place.cmp(&right.place));
+        moves.sort_by(|left, right| left.partition.cmp(&right.partition));
         let event = Event::new(name, EventKind::Jump, time, Members::Active, moves);
         self.write_consumer_event(index, &Event { is_exact: true, actor: Some(actor), ..event }, context);
     }

@@ -14,7 +14,7 @@ use super::run::At;
 use super::source::Source;
 use super::{Context, NoContext, Recorder};
 use crate::event::{Event, Gap, GapReason};
-use crate::position::{Members, Place, Position};
+use crate::position::{Members, Position, TopicPartition};
 
 impl Recorder {
     /// The groups that have offsets.
@@ -25,7 +25,7 @@ impl Recorder {
 
     /// The offsets of a group.
     #[must_use]
-    pub fn positions(&mut self, group: &str) -> BTreeMap<Place, Position> {
+    pub fn positions(&mut self, group: &str) -> BTreeMap<TopicPartition, Position> {
         let Some(index) = self.groups.find(group) else { return BTreeMap::new() };
         self.groups.at(index).series.positions().collect()
     }
@@ -36,7 +36,7 @@ impl Recorder {
         &mut self,
         group: &str,
         members: Members,
-        positions: &BTreeMap<Place, Position>,
+        positions: &BTreeMap<TopicPartition, Position>,
         time: Timestamp,
         context: &mut dyn Context,
     ) {
@@ -48,7 +48,7 @@ impl Recorder {
         mut source: Source,
         group: &str,
         members: Members,
-        positions: &BTreeMap<Place, Position>,
+        positions: &BTreeMap<TopicPartition, Position>,
         time: Timestamp,
         context: &mut dyn Context,
     ) {
@@ -67,21 +67,21 @@ impl Recorder {
         // If a topic was created again since the last poll, its deletion has removed the old offsets. That
         // removal is an event of its own, which must sort before the new commits.
         let just_before = At { record: None, time: time.plus_ms(-1) };
-        let is_recreated = |place: &Place, old: &mut Position| {
-            positions.get(place).is_some_and(|new| old.is_of_other_topic(new))
+        let is_recreated = |partition: &TopicPartition, old: &mut Position| {
+            positions.get(partition).is_some_and(|new| old.is_of_other_topic(new))
         };
-        for (place, _) in known.extract_if(.., is_recreated) {
-            applier.remove(just_before, commit_key(group, &place));
+        for (partition, _) in known.extract_if(.., is_recreated) {
+            applier.remove(just_before, commit_key(group, &partition));
         }
         applier.finish_run();
 
-        for place in known.keys().filter(|place| !positions.contains_key(place)) {
-            applier.remove(at, commit_key(group, place));
+        for partition in known.keys().filter(|partition| !positions.contains_key(partition)) {
+            applier.remove(at, commit_key(group, partition));
         }
-        for (place, position) in positions {
-            let is_unchanged = known.get(place).is_some_and(|old| is_same_commit(old, position));
+        for (partition, position) in positions {
+            let is_unchanged = known.get(partition).is_some_and(|old| is_same_commit(old, position));
             if !is_unchanged {
-                applier.commit(at, Offset::ZERO, commit_key(group, place), position.into());
+                applier.commit(at, Offset::ZERO, commit_key(group, partition), position.into());
             }
         }
 
@@ -101,7 +101,7 @@ impl Recorder {
     pub fn note_removed(
         &mut self,
         group: &str,
-        places: &[Place],
+        partitions: &[TopicPartition],
         time: Timestamp,
         context: &mut dyn Context,
     ) {
@@ -114,8 +114,8 @@ impl Recorder {
         source.gap_number = u16::MAX;
 
         let mut applier = self.applier(&mut source, context);
-        for place in places {
-            applier.remove(At { record: None, time }, commit_key(group, place));
+        for partition in partitions {
+            applier.remove(At { record: None, time }, commit_key(group, partition));
         }
         applier.finish_run();
     }
@@ -136,7 +136,7 @@ impl Recorder {
             let mut context = NoContext;
             let mut applier = self.applier(&mut source, &mut context);
             for moved in &moves {
-                let key = commit_key(&group, &moved.place);
+                let key = commit_key(&group, &moved.partition);
                 match &moved.after {
                     Some(position) => applier.commit(at, Offset::ZERO, key, position.into()),
                     None => applier.remove(at, key),
@@ -159,6 +159,6 @@ fn is_same_commit(old: &Position, new: &Position) -> bool {
     old.offset == new.offset && old.leader_epoch == new.leader_epoch && old.metadata == new.metadata
 }
 
-fn commit_key<'a>(group: &'a str, place: &'a Place) -> OffsetCommitKey<'a> {
-    OffsetCommitKey { group, topic: &place.topic, partition: place.partition }
+fn commit_key<'a>(group: &'a str, partition: &'a TopicPartition) -> OffsetCommitKey<'a> {
+    OffsetCommitKey { group, topic: &partition.topic, partition: partition.partition }
 }

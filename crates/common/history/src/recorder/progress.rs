@@ -86,7 +86,7 @@ impl Applier<'_> {
         for Step { list_index, slot, before } in std::mem::take(&mut self.run.steps) {
             let list = &lists[list_index];
             let before = Position { offset: before, ..list.position(slot) };
-            let moved = Move::new(list.place(slot), Some(before), Some(list.position(slot)));
+            let moved = Move::new(list.topic_partition(slot), Some(before), Some(list.position(slot)));
             self.run.push(Change { moved, was_overtaken: false });
         }
     }

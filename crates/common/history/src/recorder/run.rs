@@ -132,7 +132,7 @@ impl Run {
     #[inline]
     pub(super) fn push(&mut self, change: Change) {
         let moved = &change.moved;
-        self.bytes += CHANGE_BYTES + moved.place.topic.len();
+        self.bytes += CHANGE_BYTES + moved.partition.topic.len();
         self.bytes += metadata_bytes(moved.before.as_ref()) + metadata_bytes(moved.after.as_ref());
         self.is_notable |=
             is_first_commit(moved) || change.was_overtaken || moved.delivery.is_miss() || moved.is_backward();

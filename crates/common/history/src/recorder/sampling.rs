@@ -15,7 +15,7 @@ use super::{Context, Recorder};
 use crate::event::{Event, EventKind, Move};
 use crate::format::cursor::{Cursor, SourceCursor};
 use crate::format::{Kind, samples};
-use crate::position::{Place, Position};
+use crate::position::{Position, TopicPartition};
 use crate::series::Series;
 use crate::tier::Rate;
 
@@ -264,8 +264,8 @@ impl Recorder {
         // Kafka Streams deletes the records of a repartition topic as soon as it has committed them, and the
         // marker of that transaction comes later. They are lost only if it aborts, so a later pass tries
         // again.
-        for place in self.covered_by_commits(index, &starts, budget, context) {
-            starts.remove(&place);
+        for partition in self.covered_by_commits(index, &starts, budget, context) {
+            starts.remove(&partition);
             self.logs.has_new_starts = true;
         }
 
@@ -273,16 +273,17 @@ impl Recorder {
         // The last commit may have set such a position, and the event of that commit must sort first.
         let mut time = group.series.time.plus_ms(1);
         let mut moves = Vec::new();
-        for (place, start) in starts {
-            let Some((list_index, slot)) = group.series.find_slot(&place.topic, place.partition) else {
+        for (partition, start) in starts {
+            let Some((list_index, slot)) = group.series.find_slot(&partition.topic, partition.partition)
+            else {
                 continue;
             };
             let list = &mut group.series.lists[list_index];
             list.slots.note_overtaken(slot);
-            if let Some((_, starts_since)) = self.logs.starts(&place.topic) {
+            if let Some((_, starts_since)) = self.logs.starts(&partition.topic) {
                 time = time.max(starts_since);
             }
-            moves.push(Move::new(place, Some(list.position(slot)), Some(Position::at(start))));
+            moves.push(Move::new(partition, Some(list.position(slot)), Some(Position::at(start))));
         }
         if moves.is_empty() {
             return;
@@ -295,7 +296,7 @@ impl Recorder {
     }
 
     /// Returns the starts of the logs that have passed the positions of a group, unless an event says so.
-    fn starts_beyond_positions(&mut self, index: usize) -> BTreeMap<Place, Offset> {
+    fn starts_beyond_positions(&mut self, index: usize) -> BTreeMap<TopicPartition, Offset> {
         let mut passed = BTreeMap::new();
         for list in &self.groups.at(index).series.lists {
             let Some((starts, starts_since)) = self.logs.starts(&list.name) else { continue };
@@ -312,7 +313,7 @@ impl Recorder {
                 // A negative offset means none, so retention cannot pass it.
                 let is_before_start = (Offset::ZERO..start).contains(&list.slots.offset(slot));
                 if is_before_start && !list.slots.is_overtaken(slot) {
-                    passed.insert(list.place(slot), start);
+                    passed.insert(list.topic_partition(slot), start);
                 }
             }
         }
@@ -323,10 +324,10 @@ impl Recorder {
     fn covered_by_commits(
         &mut self,
         index: usize,
-        starts: &BTreeMap<Place, Offset>,
+        starts: &BTreeMap<TopicPartition, Offset>,
         budget: &mut Budget<'_>,
         context: &mut dyn Context,
-    ) -> BTreeSet<Place> {
+    ) -> BTreeSet<TopicPartition> {
         let group = self.groups.at(index);
         if self.settings.is_polling {
             return context.covered_by_commits(&group.name, starts);
@@ -341,8 +342,8 @@ impl Recorder {
             for pending in self.open.records(*source) {
                 budget.spend(1);
                 let reaches_start = |start: &Offset| pending.position.offset >= *start;
-                if pending.group == *group.name && starts.get(&pending.place).is_some_and(reaches_start) {
-                    covered.insert(pending.place.clone());
+                if pending.group == *group.name && starts.get(&pending.partition).is_some_and(reaches_start) {
+                    covered.insert(pending.partition.clone());
                 }
             }
         }

@@ -12,7 +12,7 @@ use milepost_batch::BatchView;
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use crate::event::{Event, EventKind, Gap, GapReason};
-use crate::position::Place;
+use crate::position::TopicPartition;
 
 #[derive(Debug)]
 pub(super) struct Source {
@@ -58,7 +58,7 @@ impl Sources {
 
     #[inline]
     pub(super) fn get(&self, index: PartitionIndex) -> Option<&Source> {
-        self.find(index).ok().map(|place| &self.0[place].1)
+        self.find(index).ok().map(|partition| &self.0[partition].1)
     }
 
     #[inline]
@@ -67,11 +67,11 @@ impl Sources {
         index: PartitionIndex,
         new: impl FnOnce(PartitionIndex) -> Source,
     ) -> &mut Source {
-        let place = self.find(index).unwrap_or_else(|place| {
-            self.0.insert(place, (index, new(index)));
-            place
+        let partition = self.find(index).unwrap_or_else(|partition| {
+            self.0.insert(partition, (index, new(index)));
+            partition
         });
-        &mut self.0[place].1
+        &mut self.0[partition].1
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &(PartitionIndex, Source)> {
@@ -89,7 +89,7 @@ pub(super) struct EventKey {
     group: Arc<str>,
     /// An overtaking has the same record and partition as the commit that ends it.
     is_overtaking: bool,
-    first_place: Option<Place>,
+    first_partition: Option<TopicPartition>,
 }
 
 impl EventKey {
@@ -97,7 +97,7 @@ impl EventKey {
         Self {
             group: Arc::clone(&event.group),
             is_overtaking: event.kind == EventKind::Overtaken,
-            first_place: event.moves.first().map(|moved| moved.place.clone()),
+            first_partition: event.moves.first().map(|moved| moved.partition.clone()),
         }
     }
 }

@@ -12,7 +12,7 @@ use milepost_model::{Offset, Timestamp};
 use super::source::Source;
 use super::{Context, Recorder};
 use crate::event::{Event, EventKind, Move};
-use crate::position::{Members, Place, Position};
+use crate::position::{Members, Position, TopicPartition};
 
 /// What the last poll has shown of one group. The driver keeps it.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ pub struct Poll<'a> {
     /// The ids of its members.
     pub member_ids: &'a [&'a str],
     /// All its committed offsets. They must be newer than a turnover of the members.
-    pub positions: &'a BTreeMap<Place, Position>,
+    pub positions: &'a BTreeMap<TopicPartition, Position>,
     /// The time of the poll.
     pub time: Timestamp,
 }
@@ -92,7 +92,7 @@ impl Recorder {
             jump.moves.retain(|moved| if is_running { moved.is_forward() } else { shows_tool(moved) });
             self.write_consumer_event(index, &jump, context);
 
-            for moved in stop.moves.iter_mut().filter(|moved| jump.move_in(&moved.place).is_some()) {
+            for moved in stop.moves.iter_mut().filter(|moved| jump.move_in(&moved.partition).is_some()) {
                 moved.before.clone_from(&moved.after);
             }
         }
@@ -112,15 +112,15 @@ impl Recorder {
     /// Returns the partitions that have stayed or advanced. All other changes are events of their own.
     fn moves_within_logs(&mut self, poll: Poll<'_>) -> Vec<Move> {
         let mut moves = Vec::new();
-        for (place, before) in self.positions(poll.group) {
-            let Some(after) = poll.positions.get(&place) else { continue };
-            let log_start = self.logs.start(&place.topic, place.partition).unwrap_or(Offset::ZERO);
+        for (partition, before) in self.positions(poll.group) {
+            let Some(after) = poll.positions.get(&partition) else { continue };
+            let log_start = self.logs.start(&partition.topic, partition.partition).unwrap_or(Offset::ZERO);
             let is_within =
                 before.offset == after.offset || (log_start..after.offset).contains(&before.offset);
             if is_within && !before.is_of_other_topic(after) {
                 // In the stored form, only `began` tells a stop from a start.
                 let began = Some(after.offset);
-                moves.push(Move { began, ..Move::new(place, Some(before), Some(after.clone())) });
+                moves.push(Move { began, ..Move::new(partition, Some(before), Some(after.clone())) });
             }
         }
         moves

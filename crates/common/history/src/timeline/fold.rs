@@ -154,9 +154,9 @@ impl<'a> Fold<'a> {
 
         let follows_ours = step.from.is_some() && step.from == self.own_offset;
         let facts = Facts { delivery, ..step.facts(change, follows_ours) };
-        // Looks are too rare to see a consumer start after an undo, whose finding would so always return.
+        // Commands poll too rarely to see a consumer start after an undo, whose finding would so always return.
         let is_start = change == Change::Advance && facts.presence == Presence::Partly && !step.is_ours();
-        if follows_ours && is_start && step.event.is_between_looks {
+        if follows_ours && is_start && step.event.is_between_commands {
             return self.read_to(to);
         }
         let claim = claim(facts);
@@ -262,7 +262,7 @@ impl<'a> Fold<'a> {
         // Streams recreates its repartition topics at each reset, and always reads them from the start.
         let is_recreated = change == Change::FirstInNewLog
             && step.from.is_some()
-            && !is_repartition_topic(&step.event.group, &step.moved.place.topic);
+            && !is_repartition_topic(&step.event.group, &step.moved.partition.topic);
         let change = if is_recreated { Change::Return } else { change };
         let claim = claim(step.return_facts(change, delivery, resumed.is_ours));
         step.return_claim = Some(claim);
@@ -281,7 +281,7 @@ impl<'a> Fold<'a> {
         let Some(began) = *began else {
             // Kafka Streams always resumes a repartition topic at the start of its log. Its commits have
             // metadata, unlike those of tools.
-            let is_streams_return = is_repartition_topic(&step.event.group, &step.moved.place.topic)
+            let is_streams_return = is_repartition_topic(&step.event.group, &step.moved.partition.topic)
                 && position.metadata.is_some();
             if is_streams_return && step.event.kind.is_removal() {
                 return Delivery::All;

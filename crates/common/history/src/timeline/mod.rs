@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use milepost_model::{Offset, Timestamp};
 
 use crate::event::{Event, Move};
-use crate::position::{Members, Place};
+use crate::position::{Members, TopicPartition};
 use crate::reader::{History, PARTS_WITHIN_MS};
 use crate::tier::DAY_MS;
 use fold::Fold;
@@ -44,7 +44,7 @@ pub use track::{Answer, Coverage, Present, Track, Unknown};
 pub const SKIP_LASTS_MS: i64 = 7 * DAY_MS;
 
 /// The timelines of one group, by partition.
-pub type Timelines<'a> = BTreeMap<Place, Timeline<'a>>;
+pub type Timelines<'a> = BTreeMap<TopicPartition, Timeline<'a>>;
 
 /// What a group has done in one partition.
 #[derive(Debug, Default)]
@@ -134,7 +134,7 @@ fn build<'a>(
     for (event, _) in &all {
         for moved in event.moves.iter().filter(|moved| moved.before.is_some()) {
             if Step::new(event, moved).enters_new_log() {
-                recreated_at.insert(&moved.place, event.time);
+                recreated_at.insert(&moved.partition, event.time);
             }
         }
     }
@@ -155,18 +155,18 @@ fn build<'a>(
             && event.actor.is_none()
             && !own_changes.iter().any(|period| period.contains(&event.time));
         for moved in &event.moves {
-            let is_in_old_log = recreated_at.get(&moved.place).is_some_and(|time| event.time < *time);
-            let log_end = if is_in_old_log { None } else { history.log_ends.get(&moved.place).copied() };
+            let is_in_old_log = recreated_at.get(&moved.partition).is_some_and(|time| event.time < *time);
+            let log_end = if is_in_old_log { None } else { history.log_ends.get(&moved.partition).copied() };
             let mut step = Step { is_stop, had_members, is_beside_guest, log_end, ..Step::new(event, moved) };
             // A stop also has the partitions that have not moved, or were only renewed.
             if is_stop && step.from == step.to {
-                if let Some(timeline) = timelines.get_mut(&moved.place) {
+                if let Some(timeline) = timelines.get_mut(&moved.partition) {
                     timeline.fold.note_own_commit(&step);
                 }
                 continue;
             }
 
-            let timeline = timelines.entry(moved.place.clone()).or_default();
+            let timeline = timelines.entry(moved.partition.clone()).or_default();
             timeline.fold.take(&mut step);
             timeline.steps.push(step);
         }

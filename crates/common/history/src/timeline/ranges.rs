@@ -7,7 +7,7 @@ use milepost_model::{Offset, Timestamp};
 use super::claim::Verdict;
 use super::step::Step;
 use crate::event::Event;
-use crate::position::Place;
+use crate::position::TopicPartition;
 
 /// How sure a skip is, from the most to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +26,7 @@ pub struct Skip<'a> {
     /// The event that caused the skip.
     pub event: &'a Event,
     /// The partition.
-    pub place: &'a Place,
+    pub partition: &'a TopicPartition,
     /// The offsets. On a topic with compaction or transactions, there are fewer records than offsets.
     pub offsets: Range<Offset>,
     /// When the group passed over the offsets.
@@ -67,7 +67,7 @@ impl<'a> Skip<'a> {
         };
         Some(Self {
             event: step.event,
-            place: &step.moved.place,
+            partition: &step.moved.partition,
             offsets,
             time: step.event.time,
             evidence,

@@ -174,7 +174,7 @@ impl<'a> Step<'a> {
             return Source::Log;
         }
         let is_close = event.previous.is_some_and(|poll| event.time <= poll.plus_ms(CLOSE_POLLS_MS_MAX));
-        if is_close && !event.is_between_looks { Source::ClosePolls } else { Source::DistantPolls }
+        if is_close && !event.is_between_commands { Source::ClosePolls } else { Source::DistantPolls }
     }
 
     fn presence(&self) -> Presence {
@@ -194,8 +194,8 @@ impl<'a> Step<'a> {
 
     fn epoch(&self, follows_ours: bool) -> Epoch {
         let moved = self.moved;
-        // Between two looks, the offset may have expired together with its epoch.
-        let has_epoch_before = moved.has_epoch_before() && !self.event.is_between_looks;
+        // Between the polls of two commands, the offset may have expired together with its epoch.
+        let has_epoch_before = moved.has_epoch_before() && !self.event.is_between_commands;
         if moved.has_epoch_after() && (has_epoch_before || follows_ours) {
             return Epoch::Kept;
         }

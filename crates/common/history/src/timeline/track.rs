@@ -9,7 +9,7 @@ use milepost_model::{Offset, Timestamp, TopicId};
 use super::Timeline;
 use super::advances::{Advances, Doubt, Sample, Witnesses};
 use super::ranges::{Certainty, Fate, Skip};
-use crate::position::{LogEnds, Place};
+use crate::position::{LogEnds, TopicPartition};
 use crate::reader::{History, LogPoint};
 
 /// What the cluster has said about a partition of a group, before the history was read.
@@ -108,7 +108,7 @@ impl<'a> Track<'a> {
     #[must_use]
     pub fn new(
         history: &'a History,
-        (group, place): (&'a str, &Place),
+        (group, partition): (&'a str, &TopicPartition),
         timeline: Option<Timeline<'a>>,
         present: Present,
         coverage: Coverage,
@@ -118,7 +118,7 @@ impl<'a> Track<'a> {
         let since = new_log.map_or(Timestamp(i64::MIN), |index| steps[index].event.time);
         let steps = &steps[new_log.unwrap_or(0)..];
 
-        let mut samples = samples(history, (group, place), since, present.topic_id);
+        let mut samples = samples(history, (group, partition), since, present.topic_id);
         let lowest_sample = samples.iter().map(|sample| sample.offset).min();
         let is_last_sample_certain = coverage == Coverage::Present
             && samples.last().is_some_and(|last| !history.has_gap_between(group, last.time, present.time));
@@ -139,7 +139,7 @@ impl<'a> Track<'a> {
             }
         }
 
-        let log_points = history.log_points(place);
+        let log_points = history.log_points(partition);
         let log_points = &log_points[log_points.partition_point(|point| point.time < since)..];
         let gaps = history.gaps_of(group).collect();
         let witnesses = Witnesses {
@@ -269,7 +269,7 @@ impl<'a> Track<'a> {
         if offset == loss.offsets.start {
             return self.deletion(offset, loss.event.time);
         }
-        let resumed = loss.event.move_in(loss.place).and_then(|moved| moved.resumed.as_ref());
+        let resumed = loss.event.move_in(loss.partition).and_then(|moved| moved.resumed.as_ref());
         self.deletion(offset, resumed.map_or(self.present.time, |resumed| resumed.time))
     }
 
@@ -314,11 +314,11 @@ impl Present {
 /// Returns the usable offsets that the group has had in the present log, the oldest first.
 fn samples(
     history: &History,
-    (group, place): (&str, &Place),
+    (group, partition): (&str, &TopicPartition),
     since: Timestamp,
     topic_id: Option<TopicId>,
 ) -> Vec<Sample> {
-    let points = history.points_in(group, place);
+    let points = history.points_in(group, partition);
     // The points at the time of a topic's deletion begin with the offset that it has removed.
     let mut first = points.partition_point(|point| point.time < since);
     if points.get(first).is_some_and(|point| point.time == since) {

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use milepost_batch::{BatchBuilder, BatchOptions, BatchView};
-use milepost_history::{LogEnds, NoContext, Place, Recorder, Settings, Tier};
+use milepost_history::{LogEnds, NoContext, Recorder, Settings, Tier, TopicPartition};
 use milepost_kafka_admin::history::kept::{FolderLogs, FolderWriter, Limits, Writer as _};
 use milepost_kafka_admin::history::load::{self, Wanted};
 use milepost_model::{
@@ -244,7 +244,7 @@ pub(super) fn run(day: &Day) -> Result<Report, BenchError> {
         "{total:.1} MB (events {events:.1}, coarse {coarse:.1}, fine {fine:.1}); {per_day:.0} MB a day"
     );
     line(&mut text, "size", &size);
-    let first: Option<(&Place, _)> = history.points_of(group).next();
+    let first: Option<(&TopicPartition, _)> = history.points_of(group).next();
     let (place, points) = first.ok_or_else(|| unexpected(format!("the history lacks the group {group}")))?;
     let read = format!(
         "{:.0} ms; in each partition {} positions and {} ends of the log",

@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::TopicPartition;
-use milepost_history::{Event, EventKind, History, Place, Point};
+use milepost_history::{Event, EventKind, History, Point};
 use milepost_model::{Offset, Timestamp};
 
 use super::rate;
@@ -136,14 +136,14 @@ fn time_grid<'a>(points: impl Iterator<Item = &'a Point>) -> Vec<Timestamp> {
 }
 
 /// Returns, for each partition, the sorted times of the events that changed its position.
-fn jump_times<'a>(events: impl Iterator<Item = &'a Event>) -> BTreeMap<&'a Place, Vec<Timestamp>> {
-    let mut jumps: BTreeMap<&Place, Vec<Timestamp>> = BTreeMap::new();
+fn jump_times<'a>(events: impl Iterator<Item = &'a Event>) -> BTreeMap<&'a TopicPartition, Vec<Timestamp>> {
+    let mut jumps: BTreeMap<&TopicPartition, Vec<Timestamp>> = BTreeMap::new();
     for event in events {
         // The first commit of a consumer is where its reading begins. It is dated earlier, so that a stride
         // can begin with it.
         let time = if event.kind == EventKind::Start { event.time.plus_ms(-1) } else { event.time };
         for moved in &event.moves {
-            jumps.entry(&moved.place).or_default().push(time);
+            jumps.entry(&moved.partition).or_default().push(time);
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::TopicPartition;
-use milepost_history::{EventKind, History, Place};
+use milepost_history::{EventKind, History};
 use milepost_model::Offset;
 
 use crate::facts::{GroupFacts, Logs, Position};
@@ -68,7 +68,7 @@ impl Start {
 pub fn recorded_topics(group: &str, history: &History) -> BTreeSet<String> {
     match history.events_of(group).rfind(|event| event.kind.is_removal()) {
         Some(removal) if removal.kind != EventKind::TopicDeletion => {
-            removal.moves.iter().map(|moved| moved.place.topic.to_string()).collect()
+            removal.moves.iter().map(|moved| moved.partition.topic.to_string()).collect()
         }
         _ => BTreeSet::new(),
     }
@@ -132,7 +132,7 @@ fn known_positions<'a>(
 }
 
 /// Returns the offset before the last removal in each partition, if that offset is known and can be restored.
-fn removed_offsets<'a>(group: &'a str, history: &'a History) -> BTreeMap<&'a Place, Offset> {
+fn removed_offsets<'a>(group: &'a str, history: &'a History) -> BTreeMap<&'a TopicPartition, Offset> {
     let mut removed = BTreeMap::new();
     for event in history.events_of(group).filter(|event| event.kind.is_removal()) {
         for moved in &event.moves {
@@ -141,9 +141,9 @@ fn removed_offsets<'a>(group: &'a str, history: &'a History) -> BTreeMap<&'a Pla
                 && before.offset >= Offset::ZERO
                 && event.kind != EventKind::TopicDeletion
             {
-                removed.insert(&moved.place, before.offset);
+                removed.insert(&moved.partition, before.offset);
             } else {
-                removed.remove(&moved.place);
+                removed.remove(&moved.partition);
             }
         }
     }

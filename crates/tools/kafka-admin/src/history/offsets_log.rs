@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::{self, Pending, Retention};
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, history, topics};
-use milepost_history::{Context, Event, Place, Recorder};
+use milepost_history::{Context, Event, Recorder};
 use milepost_model::{Offset, Timestamp};
 
 use crate::collect;
@@ -207,18 +207,24 @@ impl Context for ClusterContext<'_> {
         self.cached_retention(group).map(to_ms)
     }
 
-    fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
-        if !self.cache.first_records.contains_key(place) {
+    fn is_newer(&mut self, partition: &TopicPartition, time: Timestamp) -> bool {
+        if !self.cache.first_records.contains_key(partition) {
             if self.cache.first_records.len() >= FIRST_RECORDS_MAX {
                 self.cache.first_records.clear();
             }
             // Without an answer, the record is not known to be newer.
-            self.cache.first_records.extend(first_records(self.cluster, &place.topic).unwrap_or_default());
+            self.cache
+                .first_records
+                .extend(first_records(self.cluster, &partition.topic).unwrap_or_default());
         }
-        self.cache.first_records.entry(place.clone()).or_default().is_some_and(|first| first > time)
+        self.cache.first_records.entry(partition.clone()).or_default().is_some_and(|first| first > time)
     }
 
-    fn covered_by_commits(&mut self, group: &str, starts: &BTreeMap<Place, Offset>) -> BTreeSet<Place> {
+    fn covered_by_commits(
+        &mut self,
+        group: &str,
+        starts: &BTreeMap<TopicPartition, Offset>,
+    ) -> BTreeSet<TopicPartition> {
         let answers = groups::committed(self.cluster, &[group], Pending::Refused);
         let stable = answers.and_then(|mut answers| answers.remove(group).unwrap_or(Ok(BTreeMap::new())));
         collect::covered_by_commits(stable.as_ref(), starts)

@@ -30,7 +30,7 @@ pub fn choose<'a>(
         return Ok(*step);
     }
 
-    let selected = timelines.iter().filter(|(place, _)| is_selected(topics, place));
+    let selected = timelines.iter().filter(|(partition, _)| is_selected(topics, partition));
     let changes = selected.filter_map(|(_, timeline)| last_change(timeline, &is_undo));
     if let Some(last) =
         changes.max_by_key(|step| (!step.is_idle_expiry(), step.event.time, step.event.record))
@@ -57,7 +57,7 @@ pub fn choose<'a>(
 pub fn unchecked_steps<'a>(timelines: &Timelines<'a>, topics: &[TopicFilter]) -> Vec<Step<'a>> {
     let steps = timelines.values().flat_map(|timeline| &timeline.steps);
     let mut unchecked: Vec<_> = steps
-        .filter(|step| step.may_hide_reset() && is_selected(topics, &step.moved.place))
+        .filter(|step| step.may_hide_reset() && is_selected(topics, &step.moved.partition))
         .copied()
         .collect();
     unchecked.sort_by_key(|step| std::cmp::Reverse((step.event.time, step.event.record)));

@@ -23,11 +23,11 @@ pub fn add_losses(cluster: &mut Cluster, history: &mut History) -> Result<(), Cl
     let first_times = first_times(cluster, starts.keys().cloned().collect())?;
 
     history.add_losses_in_stops(|stop: &Event, moved: &Move| {
-        let start = *starts.get(&moved.place)?;
+        let start = *starts.get(&moved.partition)?;
         let (old_offset, _) = moved.offsets()?;
-        let has_outlasted = stop.previous?.plus_ms(*retentions_ms.get(&*moved.place.topic)?) < stop.time;
+        let has_outlasted = stop.previous?.plus_ms(*retentions_ms.get(&*moved.partition.topic)?) < stop.time;
         // Otherwise the group may have read all records, and retention has deleted them afterwards.
-        let had_first_record = *first_times.get(&moved.place)? < stop.time;
+        let had_first_record = *first_times.get(&moved.partition)? < stop.time;
         (old_offset < start && has_outlasted && had_first_record).then_some(start)
     });
     Ok(())
@@ -41,7 +41,7 @@ fn starts_beyond_old_offsets(
     let mut lowest_offsets: BTreeMap<TopicPartition, Offset> = BTreeMap::new();
     for moved in history.long_stops().flat_map(|stop| &stop.moves) {
         let Some((old_offset, _)) = moved.offsets() else { continue };
-        let lowest = lowest_offsets.entry(moved.place.clone()).or_insert(old_offset);
+        let lowest = lowest_offsets.entry(moved.partition.clone()).or_insert(old_offset);
         *lowest = old_offset.min(*lowest);
     }
 

@@ -3,7 +3,7 @@
 //! else is pure.
 //!
 //! An *event* is a change of a group's offsets that is no ordinary progress, such as a reset. It has a *move*
-//! for each partition that it changed. A *place* is the history's name for a partition.
+//! for each partition that it changed.
 
 pub mod choice;
 pub mod long_stops;
@@ -23,7 +23,7 @@ use std::ops::Range;
 
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_history::{EventKind, History, Place, Position};
+use milepost_history::{EventKind, History, Position};
 use milepost_model::{Offset, Timestamp, TopicId};
 
 use crate::reason::Reason;
@@ -60,11 +60,11 @@ impl Earlier {
 
     /// Sets the earlier position of a partition, and remembers the id of its topic. `None` means that the
     /// partition had no offset.
-    fn set(&mut self, place: &Place, position: Option<&Position>) {
+    fn set(&mut self, partition: &TopicPartition, position: Option<&Position>) {
         if let Some(topic_id) = position.and_then(|position| position.topic_id) {
-            self.topic_ids.insert(place.clone(), topic_id);
+            self.topic_ids.insert(partition.clone(), topic_id);
         }
-        self.positions.insert(place.clone(), position.map(committed));
+        self.positions.insert(partition.clone(), position.map(committed));
     }
 
     fn leave_out(&mut self, partition: TopicPartition, why: Reason) {
@@ -77,12 +77,13 @@ impl Earlier {
     fn leave_out_if_deleted(
         &mut self,
         deletions: &BTreeMap<&str, Timestamp>,
-        place: &Place,
+        partition: &TopicPartition,
         since: Timestamp,
     ) {
-        if deletions.get(&*place.topic).is_some_and(|time| *time >= since) {
-            let why = format!("{place}: the topic was deleted since, and with it the records of this offset");
-            self.leave_out(place.clone(), Reason::other(why));
+        if deletions.get(&*partition.topic).is_some_and(|time| *time >= since) {
+            let why =
+                format!("{partition}: the topic was deleted since, and with it the records of this offset");
+            self.leave_out(partition.clone(), Reason::other(why));
         }
     }
 }
@@ -90,7 +91,9 @@ impl Earlier {
 /// Returns when each topic of a group was last deleted.
 fn topic_deletions<'a>(history: &'a History, group: &'a str) -> BTreeMap<&'a str, Timestamp> {
     let deletions = history.events_of(group).filter(|event| event.kind == EventKind::TopicDeletion);
-    deletions.flat_map(|event| event.moves.iter().map(|moved| (&*moved.place.topic, event.time))).collect()
+    deletions
+        .flat_map(|event| event.moves.iter().map(|moved| (&*moved.partition.topic, event.time)))
+        .collect()
 }
 
 /// Converts a position of the history to the commit that would set it.

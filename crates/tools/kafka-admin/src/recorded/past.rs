@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{EventKind, History, PastPosition, Place, Position};
+use milepost_history::{EventKind, History, PastPosition, Position, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 
 use super::Earlier;
@@ -51,58 +51,63 @@ pub fn positions(
     for partition in committed.keys() {
         past_positions.entry(partition.clone()).or_insert(PastPosition::Unknown);
     }
-    past_positions.retain(|place, _| is_selected(topics, place));
+    past_positions.retain(|topic_partition, _| is_selected(topics, topic_partition));
 
     let has_every_commit = density == Density::EveryCommit && !history.is_cut;
     let deletions = super::topic_deletions(history, &group.group);
     let mut earlier = Earlier::default();
     let mut doubts = Doubts { is_cut: history.is_cut, ..Doubts::default() };
     let beginnings = later_beginnings(history, group, time);
-    for (place, mut past) in past_positions {
+    for (topic_partition, mut past) in past_positions {
         // Consumers treat a negative offset as none.
         if matches!(&past, PastPosition::At { position, .. } if position.offset < Offset::ZERO) {
             past = PastPosition::NoOffset;
         }
         match past {
             PastPosition::Unknown => {
-                let why = format!("{place}: the history does not have the position at {}", write_time(time));
-                earlier.leave_out(place.clone(), Reason::other(why));
+                let why = format!(
+                    "{topic_partition}: the history does not have the position at {}",
+                    write_time(time)
+                );
+                earlier.leave_out(topic_partition.clone(), Reason::other(why));
             }
             // The group's next commit may be among the parts that were dropped.
             PastPosition::NoOffset if history.is_cut => {
-                let why =
-                    format!("{place}: the history is too large to tell the position at {}", write_time(time));
-                earlier.leave_out(place.clone(), Reason::other(why));
+                let why = format!(
+                    "{topic_partition}: the history is too large to tell the position at {}",
+                    write_time(time)
+                );
+                earlier.leave_out(topic_partition.clone(), Reason::other(why));
             }
-            PastPosition::NoOffset => match beginnings.get(&place) {
+            PastPosition::NoOffset => match beginnings.get(&topic_partition) {
                 Some(Beginning::Seen(offset)) => {
-                    earlier.set(&place, Some(&Position::at(*offset)));
-                    doubts.begun_later.push(place.to_string());
+                    earlier.set(&topic_partition, Some(&Position::at(*offset)));
+                    doubts.begun_later.push(topic_partition.to_string());
                 }
                 Some(Beginning::Unseen { log_start }) => {
-                    earlier.set(&place, Some(&Position::at(*log_start)));
-                    doubts.begun_unseen.push(place.to_string());
+                    earlier.set(&topic_partition, Some(&Position::at(*log_start)));
+                    doubts.begun_unseen.push(topic_partition.to_string());
                 }
-                None => earlier.set(&place, None),
+                None => earlier.set(&topic_partition, None),
             },
             PastPosition::At { position, seen, at_most, may_miss_rewind } => {
-                earlier.set(&place, Some(&position));
+                earlier.set(&topic_partition, Some(&position));
 
                 // If the history has no later sample, the current offset limits how far the group can have
                 // been.
-                let current = committed.get(&place).map(|current| current.offset);
+                let current = committed.get(&topic_partition).map(|current| current.offset);
                 let upper_bound = at_most.or(current.filter(|current| *current >= position.offset));
                 let max_error = upper_bound.map(|bound| bound.0.abs_diff(position.offset.0));
                 let is_exact = has_every_commit || seen == time || max_error == Some(0);
                 if may_miss_rewind {
-                    doubts.in_gap.push(place.to_string());
+                    doubts.in_gap.push(topic_partition.to_string());
                 } else if !is_exact {
                     doubts.note_sample(seen, max_error);
                 }
             }
         }
         // The positions already include a deletion at exactly that time, so only later ones count.
-        earlier.leave_out_if_deleted(&deletions, &place, time.plus_ms(1));
+        earlier.leave_out_if_deleted(&deletions, &topic_partition, time.plus_ms(1));
     }
 
     doubts.begun_unseen.extend(start_unread_partitions(&mut earlier, named_logs));
@@ -150,12 +155,16 @@ enum Beginning {
 
 /// Returns a beginning for each partition that the group may have read after `time`. If such a partition went
 /// back to having no offset, a consumer would by default skip to its end.
-fn later_beginnings(history: &History, group: &GroupFacts, time: Timestamp) -> BTreeMap<Place, Beginning> {
-    let mut offsets_since: BTreeMap<Place, BTreeSet<Offset>> = BTreeMap::new();
-    for (place, points) in history.points_of(&group.group) {
+fn later_beginnings(
+    history: &History,
+    group: &GroupFacts,
+    time: Timestamp,
+) -> BTreeMap<TopicPartition, Beginning> {
+    let mut offsets_since: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
+    for (partition, points) in history.points_of(&group.group) {
         let later = points.iter().filter(|point| point.time > time);
         let offsets = later.filter_map(|point| Some(point.position.as_ref()?.offset));
-        offsets_since.insert(place.clone(), offsets.filter(|offset| *offset >= Offset::ZERO).collect());
+        offsets_since.insert(partition.clone(), offsets.filter(|offset| *offset >= Offset::ZERO).collect());
     }
     let mut log_starts = BTreeMap::new();
     for facts in &group.partitions {
@@ -167,16 +176,16 @@ fn later_beginnings(history: &History, group: &GroupFacts, time: Timestamp) -> B
     let mut first_moves = BTreeMap::new();
     for event in history.events_of(&group.group).filter(|event| event.time > time) {
         for moved in &event.moves {
-            first_moves.entry(&moved.place).or_insert((event, moved));
+            first_moves.entry(&moved.partition).or_insert((event, moved));
         }
     }
 
     let mut beginnings = BTreeMap::new();
-    for (place, offsets) in offsets_since {
+    for (partition, offsets) in offsets_since {
         let Some(&lowest) = offsets.first() else { continue };
         let mut beginning =
-            Beginning::Unseen { log_start: log_starts.get(&place).copied().unwrap_or(Offset::ZERO) };
-        if let Some((event, moved)) = first_moves.get(&place) {
+            Beginning::Unseen { log_start: log_starts.get(&partition).copied().unwrap_or(Offset::ZERO) };
+        if let Some((event, moved)) = first_moves.get(&partition) {
             // A tool has added this offset, perhaps for the wrong topic, and no consumer has moved it.
             if event.kind == EventKind::Reset && event.is_exact && offsets.len() == 1 {
                 continue;
@@ -190,7 +199,7 @@ fn later_beginnings(history: &History, group: &GroupFacts, time: Timestamp) -> B
                 beginning = Beginning::Seen(began.min(lowest));
             }
         }
-        beginnings.insert(place, beginning);
+        beginnings.insert(partition, beginning);
     }
     beginnings
 }

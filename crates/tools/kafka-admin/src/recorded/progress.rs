@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{EventKind, History, PARTS_WITHIN_MS, Place, Verdict};
+use milepost_history::{EventKind, History, PARTS_WITHIN_MS, TopicPartition, Verdict};
 use milepost_model::{Offset, Timestamp};
 
 use crate::facts::GroupFacts;
@@ -37,7 +37,7 @@ struct Series {
 }
 
 /// A change of a committed offset that an event caused: the partition, the time and the new offset.
-pub type Jump<'a> = (&'a Place, Timestamp, Option<Offset>);
+pub type Jump<'a> = (&'a TopicPartition, Timestamp, Option<Offset>);
 
 /// Divides the time after `since` into steps, and returns the steps in which the group advanced or its lag
 /// changed.
@@ -98,10 +98,10 @@ pub fn jumps<'a>(history: &'a History, group: &str) -> BTreeSet<Jump<'a>> {
             }
             // A loss to retention does not change the committed offset. Only the commit after it does.
             if step.event.kind != EventKind::Overtaken {
-                jumps.insert((&step.moved.place, step.event.time, step.to));
+                jumps.insert((&step.moved.partition, step.event.time, step.to));
             }
             if let Some(resumed) = &step.moved.resumed {
-                jumps.insert((&step.moved.place, resumed.time, step.to));
+                jumps.insert((&step.moved.partition, resumed.time, step.to));
             }
         }
     }
@@ -111,16 +111,16 @@ pub fn jumps<'a>(history: &'a History, group: &str) -> BTreeSet<Jump<'a>> {
 /// Returns, for the times of the samples, how many offsets the group has consumed since each partition's
 /// previous sample.
 fn consumed_by_time(
-    partitions: &BTreeMap<Place, Series>,
+    partitions: &BTreeMap<TopicPartition, Series>,
     jumps: &BTreeSet<Jump<'_>>,
 ) -> BTreeMap<Timestamp, u64> {
     let mut consumed: BTreeMap<Timestamp, u64> = BTreeMap::new();
-    for (place, series) in partitions {
+    for (partition, series) in partitions {
         for pair in series.offsets.windows(2) {
             let [(_, Some(from)), (time, Some(to))] = *pair else { continue };
             // An event that arrived in parts, as over two polls, has the time of its first part.
             let mut near_jumps =
-                jumps.range((place, time.plus_ms(-PARTS_WITHIN_MS), None)..=(place, time, Some(to)));
+                jumps.range((partition, time.plus_ms(-PARTS_WITHIN_MS), None)..=(partition, time, Some(to)));
             if to > from && !near_jumps.any(|(_, _, offset)| *offset == Some(to)) {
                 let sum = consumed.entry(time).or_default();
                 *sum = sum.saturating_add(to.0.abs_diff(from.0));
@@ -152,19 +152,19 @@ fn value_at<T: Copy>(samples: &[(Timestamp, T)], time: Timestamp) -> Option<T> {
 }
 
 /// Returns the samples that the history has for each partition of the group.
-fn recorded_series(history: &History, group: &str) -> BTreeMap<Place, Series> {
+fn recorded_series(history: &History, group: &str) -> BTreeMap<TopicPartition, Series> {
     let mut partitions = BTreeMap::new();
-    for (place, points) in history.points_of(group) {
+    for (partition, points) in history.points_of(group) {
         let offsets =
             points.iter().map(|point| (point.time, point.position.as_ref().map(|position| position.offset)));
-        let ends = history.log_points(place).iter().map(|point| (point.time, point.ends.end));
-        partitions.insert(place.clone(), Series { offsets: offsets.collect(), ends: ends.collect() });
+        let ends = history.log_points(partition).iter().map(|point| (point.time, point.ends.end));
+        partitions.insert(partition.clone(), Series { offsets: offsets.collect(), ends: ends.collect() });
     }
     partitions
 }
 
 /// Appends the group's current offsets and the current ends of the logs as the last sample.
-fn add_current_sample(partitions: &mut BTreeMap<Place, Series>, group: &GroupFacts, now: Timestamp) {
+fn add_current_sample(partitions: &mut BTreeMap<TopicPartition, Series>, group: &GroupFacts, now: Timestamp) {
     // The clock of the cluster may be ahead of ours, but this sample must come after all recorded ones.
     let mut time = now;
     for series in partitions.values() {
@@ -188,7 +188,7 @@ fn add_current_sample(partitions: &mut BTreeMap<Place, Series>, group: &GroupFac
 
 /// Returns the lag of the group at a time. Returns `None` if the group had no offset, or the end of one of
 /// its logs is unknown.
-fn lag_at(partitions: &BTreeMap<Place, Series>, time: Timestamp) -> Option<u64> {
+fn lag_at(partitions: &BTreeMap<TopicPartition, Series>, time: Timestamp) -> Option<u64> {
     let mut sum = None;
     for series in partitions.values() {
         let Some(offset) = value_at(&series.offsets, time).flatten() else { continue };

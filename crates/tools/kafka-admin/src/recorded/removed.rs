@@ -49,7 +49,7 @@ pub fn removed_offsets<'a>(
     let present: BTreeSet<_> =
         group.partitions.iter().filter(has_offset).map(|facts| &facts.partition).collect();
 
-    for (place, timeline) in timelines.iter().filter(|(place, _)| is_selected(topics, place)) {
+    for (partition, timeline) in timelines.iter().filter(|(partition, _)| is_selected(topics, partition)) {
         for skip in timeline.skips().iter().filter(|skip| skip.event.kind.is_removal()) {
             removed.skipped.push(skip_in_words(skip));
             if removed.to_undo.is_none_or(|oldest| skip.event.time < oldest.time) {
@@ -60,12 +60,12 @@ pub fn removed_offsets<'a>(
         let commits = timeline.steps.iter().rev().filter(|step| step.event.kind != EventKind::Overtaken);
         let mut removals =
             commits.take_while(|step| step.event.kind.is_removal() && step.to.is_none()).peekable();
-        if removals.peek().is_none() || present.contains(place) {
+        if removals.peek().is_none() || present.contains(partition) {
             continue;
         }
         let Some(removal @ Step { event, moved, .. }) = removals.find(|step| step.from.is_some()) else {
-            let why = format!("{place}: the history does not have the offset before the removal");
-            removed.earlier.leave_out(place.clone(), Reason::other(why));
+            let why = format!("{partition}: the history does not have the offset before the removal");
+            removed.earlier.leave_out(partition.clone(), Reason::other(why));
             continue;
         };
 
@@ -76,8 +76,8 @@ pub fn removed_offsets<'a>(
         {
             before = outside.moved.before.as_ref().or(before);
         }
-        removed.earlier.set(place, before);
-        removed.earlier.leave_out_if_deleted(&deletions, place, event.time);
+        removed.earlier.set(partition, before);
+        removed.earlier.leave_out_if_deleted(&deletions, partition, event.time);
         let verb = match event.kind {
             EventKind::Expiry => "expired",
             EventKind::Removal => "expired or was deleted",
@@ -85,10 +85,10 @@ pub fn removed_offsets<'a>(
         };
         removed.times.push(if moved.is_assumed {
             format!(
-                "{place}: the group had no offset, so it goes to the start of the log, and may repeat records"
+                "{partition}: the group had no offset, so it goes to the start of the log, and may repeat records"
             )
         } else {
-            format!("{place}: the offset {verb} at {}", write_time(event.time))
+            format!("{partition}: the offset {verb} at {}", write_time(event.time))
         });
     }
     removed
@@ -97,7 +97,7 @@ pub fn removed_offsets<'a>(
 /// Whether the group has got back the very offsets of its last removal in the selected partitions.
 #[must_use]
 pub fn is_restored(history: &History, group: &GroupFacts, topics: &[TopicFilter]) -> bool {
-    let is_wanted = |moved: &Move| is_selected(topics, &moved.place);
+    let is_wanted = |moved: &Move| is_selected(topics, &moved.partition);
     let mut removals = history.events_of(&group.group).filter(|event| event.kind.is_removal());
     let Some(last) = removals.rfind(|event| event.moves.iter().any(is_wanted)) else { return false };
 
@@ -105,7 +105,7 @@ pub fn is_restored(history: &History, group: &GroupFacts, topics: &[TopicFilter]
     let committed = gather::committed(group);
     last.moves.iter().filter(|moved| is_wanted(moved)).all(|moved| {
         let (Some(before), Some(resumed)) = (&moved.before, &moved.resumed) else { return false };
-        resumed.position.offset == before.offset && committed.contains_key(&moved.place)
+        resumed.position.offset == before.offset && committed.contains_key(&moved.partition)
     })
 }
 
@@ -113,12 +113,12 @@ pub fn is_restored(history: &History, group: &GroupFacts, topics: &[TopicFilter]
 fn skip_in_words(skip: &Skip<'_>) -> String {
     let offsets = std::slice::from_ref(&skip.offsets);
     let verb = if skip.is_bound { "may have skipped up to" } else { "skipped" };
-    let had_no_offset = skip.event.move_in(skip.place).is_some_and(|moved| moved.is_assumed);
+    let had_no_offset = skip.event.move_in(skip.partition).is_some_and(|moved| moved.is_assumed);
     let position =
         if had_no_offset { "had no offset".to_owned() } else { format!("was at {}", skip.offsets.start) };
     format!(
         "{}: the group {position} before {}; it has committed again since, and {verb} {}{}",
-        skip.place,
+        skip.partition,
         words::headline(skip.event),
         counted(count(offsets), "record"),
         words::offsets(offsets)
@@ -140,7 +140,7 @@ pub(super) fn removed_offset<'a>(event: &'a Event, moved: &'a Move) -> Option<Re
     }
     Some(RemovedOffset {
         event,
-        place: &moved.place,
+        partition: &moved.partition,
         position: moved.before.as_ref()?,
         is_assumed: moved.is_assumed,
     })
@@ -190,7 +190,7 @@ fn is_accepted(history: &History, removed: &RemovedOffset<'_>) -> bool {
     history.acknowledgements.iter().any(|acknowledgement| {
         acknowledgement.group == removed.event.group
             && acknowledgement.until.unwrap_or(acknowledgement.time) >= removed.event.time
-            && acknowledgement.ranges.iter().any(|range| range.place == *removed.place)
+            && acknowledgement.ranges.iter().any(|range| range.partition == *removed.partition)
     })
 }
 
@@ -205,11 +205,11 @@ pub fn find_recreated<'a>(
     logs: &Logs,
 ) -> Result<BTreeMap<TopicPartition, Reason>, ClientError> {
     let mut starts_by_time: BTreeMap<Timestamp, BTreeMap<TopicPartition, Offset>> = BTreeMap::new();
-    for RemovedOffset { event, place, position, .. } in removed {
-        let Some(Ok(log)) = logs.get(place) else { continue };
+    for RemovedOffset { event, partition, position, .. } in removed {
+        let Some(Ok(log)) = logs.get(partition) else { continue };
         let is_cause_known = event.kind == EventKind::Expiry || event.actor.is_some();
         if !is_cause_known && position.topic_id.is_none() && log.start.offset < position.offset {
-            starts_by_time.entry(event.time).or_default().insert(place.clone(), log.start.offset);
+            starts_by_time.entry(event.time).or_default().insert(partition.clone(), log.start.offset);
         }
     }
 

@@ -47,7 +47,8 @@ impl<'a> Scope<'a> {
     #[must_use]
     pub fn new(timelines: &'a Timelines<'a>, chosen: &Step<'a>, topics: &[TopicFilter]) -> Self {
         let mut parts = BTreeMap::new();
-        for (place, timeline) in timelines.iter().filter(|(place, _)| is_selected(topics, place)) {
+        for (partition, timeline) in timelines.iter().filter(|(partition, _)| is_selected(topics, partition))
+        {
             for (index, step) in timeline.steps.iter().enumerate() {
                 let is_foreign = !chosen.is_ours() && !step.is_ours();
                 let is_related = is_foreign
@@ -58,7 +59,7 @@ impl<'a> Scope<'a> {
                 }
                 let log_start = if is_foreign { missed_log_start(step) } else { None };
                 let part = Part { timeline, step, later: &timeline.steps[index + 1..], log_start };
-                parts.insert(place.clone(), part);
+                parts.insert(partition.clone(), part);
                 // The oldest skip has the lowest offset, from which the group gets the later ones too.
                 if part.has_skipped(Offset::ZERO) {
                     break;
@@ -86,7 +87,7 @@ impl<'a> Scope<'a> {
             let Part { step: Step { event, moved, .. }, log_start, .. } = part;
             if let Some(log_start) = log_start {
                 let topic_id = moved.next_position().and_then(|next| next.topic_id);
-                earlier.set(&moved.place, Some(&Position { topic_id, ..Position::at(*log_start) }));
+                earlier.set(&moved.partition, Some(&Position { topic_id, ..Position::at(*log_start) }));
                 continue;
             }
             // A missing position means "no offset" only in an exact event that has removed none.
@@ -100,8 +101,8 @@ impl<'a> Scope<'a> {
             if let Some(topic_id) = moved.after.as_ref().and_then(|after| after.topic_id) {
                 earlier.topic_ids.insert(partition.clone(), topic_id);
             }
-            earlier.set(&moved.place, part.position_before());
-            earlier.leave_out_if_deleted(&deletions, &moved.place, event.time);
+            earlier.set(&moved.partition, part.position_before());
+            earlier.leave_out_if_deleted(&deletions, &moved.partition, event.time);
         }
         earlier
     }

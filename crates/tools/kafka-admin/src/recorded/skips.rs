@@ -23,7 +23,7 @@ fn follows_old_offset(skip: &Skip<'_>) -> bool {
     if matches!(skip.event.kind, EventKind::Overtaken | EventKind::TopicDeletion) {
         return false;
     }
-    let before = skip.event.move_in(skip.place).and_then(|moved| moved.before.as_ref());
+    let before = skip.event.move_in(skip.partition).and_then(|moved| moved.before.as_ref());
     before.is_some_and(|before| before.offset <= skip.offsets.start)
 }
 
@@ -50,8 +50,8 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
     let cause_prefix = if is_caused_by_event { "" } else { "the first commit after " };
 
     SkipFacts {
-        topic: skip.place.topic.to_string(),
-        partition: skip.place.partition,
+        topic: skip.partition.topic.to_string(),
+        partition: skip.partition.partition,
         offsets: skip.offsets.clone(),
         is_certain: skip.evidence == Certainty::Certain,
         is_bound: skip.is_bound,
@@ -67,7 +67,7 @@ pub fn facts(skip: &Skip<'_>) -> SkipFacts {
 
 /// Names what leaves the same evidence as a skip that is not certain, and misses no record.
 fn harmless_reading(skip: &Skip<'_>) -> &'static str {
-    let moved = skip.event.move_in(skip.place);
+    let moved = skip.event.move_in(skip.partition);
     let resumed = moved.and_then(|moved| moved.resumed.as_ref());
     let delivery = resumed.map(|resumed| resumed.delivery).or(moved.map(|moved| moved.delivery));
 

@@ -2,8 +2,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{Bounds, Found};
 use milepost_history::{
-    Damage, Event, EventKind, Evidence, History, Members, Move, OwnChange, Place, Position, Query, Rank,
-    Reader, RecordId, Step, Tier, merge,
+    Damage, Event, EventKind, Evidence, History, Members, Move, OwnChange, Position, Query, Rank, Reader,
+    RecordId, Step, Tier, TopicPartition, merge,
 };
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
@@ -16,8 +16,8 @@ use crate::facts::{self, GroupFacts, PartitionFacts};
 use crate::plan::reset::{self, Destination, Metadata};
 use crate::plan::{OffsetPlan, Presence};
 
-fn place() -> Place {
-    Place::new("t", PartitionIndex(0))
+fn topic_partition() -> TopicPartition {
+    TopicPartition::new("t", PartitionIndex(0))
 }
 
 /// An event of `g` in `t:0` at this second.
@@ -33,10 +33,10 @@ fn event(second: i64, kind: EventKind, before: Option<i64>, after: Option<i64>) 
         members: if is_member { Members::Active } else { Members::Empty },
         is_exact: true,
         is_group_gone: false,
-        is_between_looks: false,
+        is_between_commands: false,
         actor: None,
         operation: None,
-        moves: vec![Move::new(place(), position(before), position(after))],
+        moves: vec![Move::new(topic_partition(), position(before), position(after))],
     }
 }
 
@@ -56,7 +56,7 @@ fn group(now: Option<i64>) -> GroupFacts {
     let position = now.map(|offset| facts::Position::Committed(committed(&Position::at(Offset(offset)))));
     let facts = PartitionFacts {
         position: position.unwrap_or(facts::Position::Never),
-        ..PartitionFacts::unasked(place())
+        ..PartitionFacts::unasked(topic_partition())
     };
     GroupFacts { group: "g".to_owned(), description: None, unknown: None, partitions: vec![facts] }
 }
@@ -83,7 +83,7 @@ fn undone_event(
 ) -> (OffsetPlan, Effects) {
     let chosen = choose(history, Some(event)).unwrap();
     let mut timelines = history.timelines("g");
-    timelines.get_mut(&place()).unwrap().read_to(Offset(now));
+    timelines.get_mut(&topic_partition()).unwrap().read_to(Offset(now));
     let scope = Scope::new(&timelines, &chosen, &[]);
     let earlier = scope.earlier(history);
     let found = |offset| Found { offset: Offset(offset), timestamp: None, leader_epoch: None };
@@ -94,7 +94,7 @@ fn undone_event(
         committed: crate::gather::committed(&group(Some(now))),
         scope: earlier.partitions().cloned().collect(),
         left_out: earlier.left_out,
-        logs: BTreeMap::from([(place(), Ok(log))]),
+        logs: BTreeMap::from([(topic_partition(), Ok(log))]),
     };
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
     scope.leave_settled(&mut plan, &BTreeSet::new());
@@ -129,9 +129,9 @@ fn a_retry_moves_only_the_partitions_in_doubt() {
     let (plan, _) = undone(&history([moved(1, 10, 100)]), 120, (0, 200));
     let history = history([moved(1, 10, 100), moved(99, 110, 10)]);
     let timelines = history.timelines("g");
-    let scope = Scope::new(&timelines, &timelines[&place()].steps[0], &[]);
-    let other = Place::new("t", PartitionIndex(1));
-    for (in_doubt, settled_count) in [(place(), 0), (other, 1)] {
+    let scope = Scope::new(&timelines, &timelines[&topic_partition()].steps[0], &[]);
+    let other = TopicPartition::new("t", PartitionIndex(1));
+    for (in_doubt, settled_count) in [(topic_partition(), 0), (other, 1)] {
         assert_eq!(scope.leave_settled(&mut plan.clone(), &BTreeSet::from([in_doubt])), settled_count);
     }
 }
@@ -178,8 +178,8 @@ fn the_end_of_a_recreated_log_puts_no_reset_in_the_old_one_outside() {
         event(10, EventKind::TopicDeletion, Some(100), None),
         event(20, EventKind::Reset, None, Some(1_260)),
     ]);
-    history.log_ends.insert(place(), Offset(8));
-    let timeline = &history.timelines("g")[&place()];
+    history.log_ends.insert(topic_partition(), Offset(8));
+    let timeline = &history.timelines("g")[&topic_partition()];
     assert_eq!(timeline.steps[0].claim.map(|claim| claim.row), Some(9));
     assert!(timeline.outside_commit().is_none() && timeline.skips().is_empty());
 }
@@ -187,7 +187,7 @@ fn the_end_of_a_recreated_log_puts_no_reset_in_the_old_one_outside() {
 #[test]
 fn the_undo_of_a_commit_beyond_the_end_ends_the_replay_of_a_consumer_without_membership() {
     let mut history = history([moved(1, 52, 5_000), moved(9, 5_000, 3)]);
-    history.log_ends.insert(place(), Offset(61));
+    history.log_ends.insert(topic_partition(), Offset(61));
     assert_eq!(undone(&history, 3, (0, 61)).0.moves[0].new.offset, Offset(52));
 }
 
@@ -252,7 +252,7 @@ fn a_position_between_samples_is_the_earlier_one_and_says_how_far_off_it_is() {
         &[],
         &BTreeMap::new(),
     );
-    assert_eq!(earlier.positions[&place()].as_ref().unwrap().offset, Offset(10));
+    assert_eq!(earlier.positions[&topic_partition()].as_ref().unwrap().offset, Offset(10));
     assert!(
         message.len() == 1 && message[0].ends_with("further on, by at most 40 records in total"),
         "{message:?}"
@@ -270,7 +270,7 @@ fn a_partition_that_was_first_read_later_goes_back_to_where_the_group_began() {
             &[],
             &BTreeMap::new(),
         );
-        earlier.positions[&place()].as_ref().map(|committed| committed.offset.0)
+        earlier.positions[&topic_partition()].as_ref().map(|committed| committed.offset.0)
     };
     let mut start = event(9, EventKind::Start, None, Some(50));
     assert_eq!(at_fifth_second(start.clone(), Some(50)), Some(0));
@@ -302,7 +302,7 @@ fn a_cut_history_vouches_neither_for_a_position_nor_for_its_absence() {
 
     let (earlier, _) = at_fifth_second(event(1, EventKind::Expiry, Some(5), None));
     assert!(earlier.positions.is_empty());
-    assert!(earlier.left_out[&place()].message.contains("too large"));
+    assert!(earlier.left_out[&topic_partition()].message.contains("too large"));
 }
 
 #[test]
@@ -367,7 +367,7 @@ fn an_undo_is_done_until_the_records_are_skipped_again() {
 fn the_undo_of_a_reset_beyond_the_end_also_ends_the_replay_that_it_has_caused() {
     let events = [moved(1, 10, 5_000), event(9, EventKind::Rewind, Some(5_000), Some(3))];
     let mut known = history(events.clone());
-    known.log_ends.insert(place(), Offset(200));
+    known.log_ends.insert(topic_partition(), Offset(200));
     assert_eq!(choose(&known, None).unwrap().event.kind, EventKind::Reset);
     assert_eq!([5, 20].map(|now| target(&events, now)), [Some(10), None]);
 }
@@ -394,12 +394,12 @@ fn after_an_expiry_only_a_skip_or_a_needless_replay_is_undone() {
 #[test]
 fn the_undo_of_an_expiry_ignores_an_earlier_stop() {
     let mut old = event(1, EventKind::Expiry, Some(5), None);
-    let quiet = Move { place: Place::new("t", PartitionIndex(1)), ..old.moves[0].clone() };
+    let quiet = Move { partition: TopicPartition::new("t", PartitionIndex(1)), ..old.moves[0].clone() };
     old.moves.push(quiet);
     let resumed = event(9, EventKind::Start, None, Some(20));
     let history = history([old, resumed, event(99, EventKind::Expiry, Some(70), None)]);
     let earlier = earlier(&history, &history.events[1]);
-    assert_eq!(earlier.positions[&place()].as_ref().unwrap().offset, Offset(70));
+    assert_eq!(earlier.positions[&topic_partition()].as_ref().unwrap().offset, Offset(70));
 }
 
 /// An event that a poll at this second has found. The last change before it was at the second `previous`.
@@ -428,7 +428,7 @@ fn nothing_counts_as_read_between_a_reset_and_an_undo_that_polls_have_seen_with_
 #[test]
 fn a_reset_that_two_polls_have_seen_in_parts_is_no_reading() {
     let mut second_part = polled(10, 11, 30, 100);
-    second_part.moves[0].place = Place::new("t", PartitionIndex(1));
+    second_part.moves[0].partition = TopicPartition::new("t", PartitionIndex(1));
     let history = history([polled(1, 10, 30, 100), second_part]);
     assert_eq!((history.events.len(), consumed(&history)), (1, 0));
 }
@@ -437,7 +437,7 @@ fn a_reset_that_two_polls_have_seen_in_parts_is_no_reading() {
 fn only_an_advance_around_a_stop_that_keeps_an_epoch_is_shown_as_reading() {
     for (leader_epoch, expected) in [(Some(milepost_model::LeaderEpoch(0)), 70), (None, 0)] {
         let at = |offset| Some(Position { leader_epoch, ..Position::at(Offset(offset)) });
-        let moves = vec![Move { began: Some(Offset(100)), ..Move::new(place(), at(30), at(100)) }];
+        let moves = vec![Move { began: Some(Offset(100)), ..Move::new(topic_partition(), at(30), at(100)) }];
         let stop = Event { kind: EventKind::Stop, moves, ..polled(10, 20, 30, 100) };
         assert_eq!(consumed(&history([polled(1, 10, 50, 30), stop])), expected);
     }
@@ -456,7 +456,7 @@ fn a_plain_undo_takes_a_step_that_is_not_checked_only_if_it_is_alone() {
 #[test]
 fn reading_in_another_topic_does_not_hide_an_expiry() {
     let mut reading = Event { members: Members::Never, ..moved(100, 5, 9) };
-    reading.moves[0].place = Place::new("other", PartitionIndex(0));
+    reading.moves[0].partition = TopicPartition::new("other", PartitionIndex(0));
     let expiry = Event { members: Members::Never, ..event(10, EventKind::Expiry, Some(36), None) };
     let history = history([expiry, reading]);
     assert_eq!(choose(&history, None).unwrap().event.kind, EventKind::Expiry);
@@ -501,7 +501,7 @@ fn reading_that_a_poll_has_seen_beside_our_rewind_is_no_event() {
     let mut seen = Event { kind: EventKind::Rewind, members: Members::Never, ..polled(1, 10, 190, 0) };
     let own = Event::from_operation("g", Timestamp(9_000), seen.moves.clone());
     let read = moved(10, 170, 174).moves.remove(0);
-    seen.moves.push(Move { place: Place::new("u", PartitionIndex(0)), ..read });
+    seen.moves.push(Move { partition: TopicPartition::new("u", PartitionIndex(0)), ..read });
 
     let mut reader = Reader::new(Query::default());
     reader.take_event(seen);
@@ -518,7 +518,7 @@ fn a_commit_beyond_the_end_of_the_log_is_no_reading() {
             moved(20, 10, 100),
             moved(30, 100, 10),
         ]);
-        history.log_ends.insert(place(), Offset(200));
+        history.log_ends.insert(topic_partition(), Offset(200));
         assert_eq!(undone(&history, 10, (0, 200)).1.skipped_again, 90, "{first_commit}");
     }
 }

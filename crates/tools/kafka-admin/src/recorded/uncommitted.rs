@@ -32,9 +32,9 @@ pub fn add_to(cluster: &mut Cluster, history: &mut History) -> Result<(), Client
     }
 
     let mut found = history.uncommitted(&partitions);
-    found.retain(|Uncommitted { place, topic_id, .. }| {
-        let present_id = metadata.topic(&place.topic).and_then(|topic| topic.id);
-        same_topic::check(place, *topic_id, present_id).is_ok()
+    found.retain(|Uncommitted { partition, topic_id, .. }| {
+        let present_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
+        same_topic::check(partition, *topic_id, present_id).is_ok()
     });
     drop_committed(cluster, &mut found)?;
     if !found.is_empty() {
@@ -52,8 +52,8 @@ fn drop_committed(cluster: &mut Cluster, found: &mut Vec<Uncommitted>) -> Result
         committed.extend(groups::committed(cluster, part, Pending::Passed)?);
     }
 
-    found.retain(|Uncommitted { group, place, is_proven, .. }| {
-        let lacks_offset = |commits: &Commits| !commits.contains_key(place);
+    found.retain(|Uncommitted { group, partition, is_proven, .. }| {
+        let lacks_offset = |commits: &Commits| !commits.contains_key(partition);
         *is_proven || committed.get(&**group).is_some_and(|commits| commits.as_ref().is_ok_and(lacks_offset))
     });
     Ok(())
@@ -64,26 +64,27 @@ fn with_records(
     cluster: &mut Cluster,
     found: Vec<Uncommitted>,
 ) -> Result<Vec<(Uncommitted, Offset)>, ClientError> {
-    let places: BTreeSet<_> = found.iter().map(|uncommitted| uncommitted.place.clone()).collect();
+    let partitions: BTreeSet<_> = found.iter().map(|uncommitted| uncommitted.partition.clone()).collect();
     let mut starts = BTreeMap::new();
-    for (place, log) in collect::logs(cluster, places)? {
+    for (partition, log) in collect::logs(cluster, partitions)? {
         match log {
-            Ok(log) if log.start.offset < log.end.offset => starts.insert(place, log.start.offset),
+            Ok(log) if log.start.offset < log.end.offset => starts.insert(partition, log.start.offset),
             Ok(_) => continue,
             Err(reason) if reason.is_gone() || reason.code() == Some("TOPIC_AUTHORIZATION_FAILED") => {
                 continue;
             }
             // The partition stays, so that an undo fails there, and does not pass for complete.
-            Err(_) => starts.insert(place, Offset::ZERO),
+            Err(_) => starts.insert(partition, Offset::ZERO),
         };
     }
 
-    let timed = found.iter().filter(|found| found.returned.is_some() && starts.contains_key(&found.place));
-    let first_times = first_times(cluster, timed.map(|found| found.place.clone()).collect())?;
+    let timed =
+        found.iter().filter(|found| found.returned.is_some() && starts.contains_key(&found.partition));
+    let first_times = first_times(cluster, timed.map(|found| found.partition.clone()).collect())?;
     let mut with_records = Vec::new();
     for uncommitted in found {
-        let Some(start) = starts.get(&uncommitted.place) else { continue };
-        let times = first_times.get(&uncommitted.place).zip(uncommitted.returned);
+        let Some(start) = starts.get(&uncommitted.partition) else { continue };
+        let times = first_times.get(&uncommitted.partition).zip(uncommitted.returned);
         if times.is_none_or(|(first, returned)| *first <= returned) {
             with_records.push((uncommitted, *start));
         }
@@ -94,11 +95,11 @@ fn with_records(
 /// Returns the time of the first record in each log, as far as the brokers tell it.
 pub(super) fn first_times(
     cluster: &mut Cluster,
-    places: BTreeSet<TopicPartition>,
+    partitions: BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<TopicPartition, Timestamp>, ClientError> {
-    if places.is_empty() {
+    if partitions.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let firsts = offsets::look_up_all(cluster, places, Moment::Time(Timestamp(0)))?.into_iter();
-    Ok(firsts.filter_map(|(place, first)| Some((place, first.ok()??.timestamp?))).collect())
+    let firsts = offsets::look_up_all(cluster, partitions, Moment::Time(Timestamp(0)))?.into_iter();
+    Ok(firsts.filter_map(|(partition, first)| Some((partition, first.ok()??.timestamp?))).collect())
 }

@@ -100,7 +100,7 @@ pub fn effects(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPlan, 
         ),
     };
     effects.summary.push(format!("{group}: undoing {}{total}", words::headline(event)));
-    if let Some(repeats) = repeats_since_look(event) {
+    if let Some(repeats) = repeats_since_poll(event) {
         effects.summary.push(format!("{group}: the undo repeats {repeats}"));
     } else if !event.is_exact {
         effects.summary.push(format!(
@@ -183,12 +183,12 @@ pub fn repeats<'a>(timelines: impl IntoIterator<Item = &'a Timeline<'a>>, event:
     count(&repeated)
 }
 
-/// Says what the undo of a removal repeats if only a look has seen the offsets before it. That may be weeks
+/// Says what the undo of a removal repeats if only a command's poll has seen the offsets before it. That may be weeks
 /// ago, so no count is known.
 #[must_use]
-pub fn repeats_since_look(event: &Event) -> Option<String> {
-    let looked = event.previous.filter(|_| event.is_between_looks && event.kind.is_removal())?;
-    Some(format!("all that the group has read since this machine saw its offsets at {}", write_time(looked)))
+pub fn repeats_since_poll(event: &Event) -> Option<String> {
+    let polled = event.previous.filter(|_| event.is_between_commands && event.kind.is_removal())?;
+    Some(format!("all that the group has read since this machine saw its offsets at {}", write_time(polled)))
 }
 
 /// Says that an undo passes this many offsets which the group has only probably read. That is no warning.

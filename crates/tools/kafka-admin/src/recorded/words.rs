@@ -28,7 +28,7 @@ pub fn headline(event: &Event) -> String {
     } else if event.is_around_stop() {
         "advance around a stop"
     } else if event.kind == EventKind::Reset
-        && event.is_between_looks
+        && event.is_between_commands
         && event.moves.iter().all(Move::may_be_progress)
     {
         "advance"
@@ -46,7 +46,7 @@ fn is_recreation(event: &Event) -> bool {
     let topics = event.recreated_topics();
     let mut removed = event.moves.iter().filter(|moved| !moved.is_assumed);
     let is_by_client = event.is_ours() || event.actor.is_some();
-    !topics.is_empty() && !is_by_client && removed.all(|moved| topics.contains_key(&*moved.place.topic))
+    !topics.is_empty() && !is_by_client && removed.all(|moved| topics.contains_key(&*moved.partition.topic))
 }
 
 /// Returns the noun for this kind of event in a sentence.
@@ -77,9 +77,9 @@ pub fn who(actor: &Actor) -> String {
 /// Describes what an event did to the offsets.
 #[must_use]
 pub fn what(event: &Event) -> String {
-    let topics: BTreeSet<&str> = event.moves.iter().map(|moved| &*moved.place.topic).collect();
+    let topics: BTreeSet<&str> = event.moves.iter().map(|moved| &*moved.partition.topic).collect();
     let change = match &event.moves[..] {
-        [only] => format!("{}: {}", only.place, describe_move(event, only)),
+        [only] => format!("{}: {}", only.partition, describe_move(event, only)),
         moves => {
             format!("{} of {}: {}", counted(moves.len(), "partition"), few(topics), summarize_moves(event))
         }
@@ -230,11 +230,11 @@ pub fn unseen_history(groups: &str) -> String {
 /// Says which log of a history is damaged, and what is lost by that.
 #[must_use]
 pub fn damage(Damage { tier, until }: Damage) -> String {
-    let place =
+    let partition =
         if until == Damage::OPEN { "at its end".to_owned() } else { format!("before {}", write_time(until)) };
     let cost = if tier == Tier::Events { "events may be missing" } else { "past positions are less exact" };
     format!(
-        "the {} log of the history is damaged {place}, so {cost}; check the disk that holds it",
+        "the {} log of the history is damaged {partition}, so {cost}; check the disk that holds it",
         tier.name()
     )
 }

@@ -279,7 +279,8 @@ mod tests {
         let create = |name: &str, age_days: u64| {
             let folder = ClusterFolder::below(root.path(), name, name.to_owned(), None);
             folder.lock().unwrap();
-            let written = SystemTime::now() - Duration::from_secs(age_days * 86_400);
+            let written = fs::metadata(&folder.path).unwrap().modified().unwrap()
+                - Duration::from_secs(age_days * 86_400);
             File::open(&folder.path).unwrap().set_modified(written).unwrap();
             folder.path
         };

@@ -13,7 +13,7 @@ use milepost_doctor::{
     CommitFacts, Facts, GroupFacts, GroupKind, KAFKAS_DEFAULT_MS, PartitionFacts, Position, Retention,
     expires,
 };
-use milepost_history::{History, Place, Point};
+use milepost_history::{History, Point};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::{Reason, few};
 use milepost_model::Timestamp;
@@ -104,10 +104,10 @@ fn add_polled_commits(
 
 /// Whether the history lacks the group's present offset in a partition with lag.
 fn lacks_sample(group: &GroupFacts, history: &History) -> bool {
-    let points: BTreeMap<&Place, &[Point]> = history.points_of(&group.group).collect();
+    let points: BTreeMap<&TopicPartition, &[Point]> = history.points_of(&group.group).collect();
     group.partitions.iter().filter(|facts| has_lag(facts)).any(|facts| {
         let Position::Committed { offset, .. } = facts.position else { return false };
-        let place = Place::new(facts.topic.as_str(), facts.partition);
+        let place = TopicPartition::new(facts.topic.as_str(), facts.partition);
         points.get(&place).and_then(|points| stops::reached_at(points, offset)).is_none()
     })
 }
@@ -120,7 +120,7 @@ fn add_commits(
     lifetime: std::ops::Range<Timestamp>,
 ) -> bool {
     let name = group.group.as_str();
-    let points: BTreeMap<&Place, &[Point]> = history.points_of(name).collect();
+    let points: BTreeMap<&TopicPartition, &[Point]> = history.points_of(name).collect();
     let stopped_at = history.stopped_at(name);
     let first_seen =
         history.events_of(name).next().filter(|event| event.previous.is_none()).map(|event| event.time);
@@ -133,7 +133,7 @@ fn add_commits(
     let mut earliest_times = BTreeMap::new();
     for facts in &mut group.partitions {
         let Position::Committed { offset, leader_epoch, .. } = facts.position else { continue };
-        let place = Place::new(facts.topic.as_str(), facts.partition);
+        let place = TopicPartition::new(facts.topic.as_str(), facts.partition);
         let reached = points.get(&place).and_then(|points| stops::reached_at(points, offset));
         let reached = reached.unwrap_or(lifetime.end);
         is_dated |= !counts_from_stop && first_seen.is_none_or(|first_seen| reached > first_seen);

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use milepost_client::Cluster;
 use milepost_doctor::over_time::UNCERTAIN_START;
 use milepost_doctor::{AddedPartition, Facts, Finding, PartitionAtRisk, Subject, examine_added_partitions};
-use milepost_history::{Delivery, History, Place, Timeline, Timelines};
+use milepost_history::{Delivery, History, Timeline, Timelines, TopicPartition};
 use milepost_kafka_admin::shown_name;
 use milepost_model::Offset;
 
@@ -51,7 +51,7 @@ pub(super) fn judge(
         let timelines = timelines_by_group.remove(name.as_str()).unwrap_or_default();
         for added in in_group {
             let Some(risk) = PartitionAtRisk::new(added, group) else { continue };
-            let place = Place::new(added.topic.as_str(), added.partition);
+            let place = TopicPartition::new(added.topic.as_str(), added.partition);
             let is_known = timelines.get(&place).is_some_and(|timeline| knows_fetches(timeline, added));
             if is_known || is_accepted(history, added) {
                 settled.push(added.clone());
@@ -76,7 +76,7 @@ fn timelines_by_group(history: &History) -> BTreeMap<&str, Timelines<'_>> {
     let mut by_group: BTreeMap<&str, Timelines<'_>> = BTreeMap::new();
     for timeline in history.all_timelines() {
         let Some(first) = timeline.steps.first().copied() else { continue };
-        by_group.entry(&first.event.group).or_default().insert(first.moved.place.clone(), timeline);
+        by_group.entry(&first.event.group).or_default().insert(first.moved.partition.clone(), timeline);
     }
     by_group
 }

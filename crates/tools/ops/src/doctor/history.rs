@@ -6,7 +6,9 @@ use std::ops::Range;
 use milepost_client::Cluster;
 use milepost_client::history::Doubt;
 use milepost_doctor::{AddedPartition, GroupFacts, GroupKind, Log, PartitionFacts, Position};
-use milepost_history::{Certainty, EventKind, Fate, Gap, GapReason, Place, SKIP_LASTS_MS, Skip, Step};
+use milepost_history::{
+    Certainty, EventKind, Fate, Gap, GapReason, SKIP_LASTS_MS, Skip, Step, TopicPartition,
+};
 use milepost_kafka_admin::checkup::{Checkup, Withheld};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{Reason, few, shown_name};
@@ -114,8 +116,9 @@ pub(super) fn note_skips(
     // The finding `uncertain-start` says more about the first commit in a new partition.
     let added: BTreeSet<_> =
         added.iter().map(|added| (&*added.group, &*added.topic, added.partition)).collect();
-    unverified.retain(|Skip { event, place, .. }| {
-        event.kind != EventKind::Start || !added.contains(&(&*event.group, &*place.topic, place.partition))
+    unverified.retain(|Skip { event, partition, .. }| {
+        event.kind != EventKind::Start
+            || !added.contains(&(&*event.group, &*partition.topic, partition.partition))
     });
     note_gaps_of_groups(found, now, checkup);
     if !scope.groups.is_empty() {
@@ -156,9 +159,12 @@ pub(super) fn note_skips(
 fn jumps_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
     let is_jump = |kind| matches!(kind, EventKind::Jump | EventKind::Stop);
     let mut topics_without_skip: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
-    for Skip { event, place, .. } in skips.iter().filter(|skip| is_jump(skip.event.kind)) {
-        let all_topics = || event.moves.iter().map(|moved| &*moved.place.topic).collect();
-        topics_without_skip.entry(event.id().to_string()).or_insert_with(all_topics).remove(&*place.topic);
+    for Skip { event, partition, .. } in skips.iter().filter(|skip| is_jump(skip.event.kind)) {
+        let all_topics = || event.moves.iter().map(|moved| &*moved.partition.topic).collect();
+        topics_without_skip
+            .entry(event.id().to_string())
+            .or_insert_with(all_topics)
+            .remove(&*partition.topic);
     }
     topics_without_skip.retain(|_, topics| !topics.is_empty());
     topics_without_skip.into_keys().collect()
@@ -168,14 +174,14 @@ fn jumps_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
 /// skip. A consumer with `assign()` commits like that, so a fix must leave that partition alone.
 fn returns_beside_reading(skips: &[Skip<'_>]) -> BTreeSet<String> {
     let losses = skips.iter().filter(|skip| skip.is_deleted);
-    let overtaken: BTreeSet<_> = losses.map(|loss| (&loss.event.group, loss.place)).collect();
+    let overtaken: BTreeSet<_> = losses.map(|loss| (&loss.event.group, loss.partition)).collect();
     let resets = skips.iter().filter(|skip| skip.event.kind == EventKind::Reset);
-    let skipped: BTreeSet<_> = resets.clone().map(|skip| (skip.event.id(), skip.place)).collect();
+    let skipped: BTreeSet<_> = resets.clone().map(|skip| (skip.event.id(), skip.partition)).collect();
 
-    let returns = resets.filter(|skip| overtaken.contains(&(&skip.event.group, skip.place)));
+    let returns = resets.filter(|skip| overtaken.contains(&(&skip.event.group, skip.partition)));
     let mut events: BTreeMap<_, _> = returns.map(|skip| (skip.event.id(), skip.event)).collect();
     events.retain(|id, event| {
-        event.moves.iter().any(|moved| moved.is_forward() && !skipped.contains(&(*id, &moved.place)))
+        event.moves.iter().any(|moved| moved.is_forward() && !skipped.contains(&(*id, &moved.partition)))
     });
     events.keys().map(ToString::to_string).collect()
 }
@@ -203,7 +209,7 @@ fn note_outside_commits(found: &Found, checkup: &mut Checkup) {
     }
     for timeline in found.history.all_timelines() {
         if let Some(Step { event, moved, .. }) = timeline.outside_commit() {
-            let key = (event.group.to_string(), moved.place.to_string());
+            let key = (event.group.to_string(), moved.partition.to_string());
             checkup.facts.outside_commits.insert(key, event.id().to_string());
         }
     }
@@ -326,7 +332,7 @@ fn note_unchecked_ranges(scope: &Scope<'_>, found: &Found, skips: &[Skip<'_>], c
 
         let mut timelines = found.history.timelines(&group.group);
         for facts in &group.partitions {
-            let timeline = timelines.get_mut(&Place::new(facts.topic.as_str(), facts.partition));
+            let timeline = timelines.get_mut(&TopicPartition::new(facts.topic.as_str(), facts.partition));
             if let (Some(timeline), Position::Committed { offset, .. }) = (timeline, &facts.position) {
                 timeline.read_to(*offset);
             }
@@ -336,7 +342,7 @@ fn note_unchecked_ranges(scope: &Scope<'_>, found: &Found, skips: &[Skip<'_>], c
             shown_name(&group.group),
             offsets.start,
             offsets.end.plus(-1),
-            skip.place,
+            skip.partition,
             words::headline(skip.event),
             past::undo_advice(scope.session, &timelines, skip.event, group.has_members())
         );
@@ -349,7 +355,7 @@ fn note_unchecked_ranges(scope: &Scope<'_>, found: &Found, skips: &[Skip<'_>], c
 
 /// Returns the offsets of a skip that its log still has, if there are any.
 fn existing_offsets(skip: &Skip<'_>, group: &GroupFacts) -> Option<Range<Offset>> {
-    let wanted = (&*skip.place.topic, skip.place.partition);
+    let wanted = (&*skip.partition.topic, skip.partition.partition);
     let index =
         group.partitions.binary_search_by(|facts| (&*facts.topic, facts.partition).cmp(&wanted)).ok()?;
     let Log::Ends { start, end, .. } = group.partitions[index].log else { return None };

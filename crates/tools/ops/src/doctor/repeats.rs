@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_doctor::{Facts, Finding, Fix, GroupFacts, Log, MoveKind, Position};
-use milepost_history::{Event, History, Place, Timeline};
-use milepost_kafka_admin::recorded::undo::{repeats_since_look, way_back};
+use milepost_history::{Event, History, Timeline, TopicPartition};
+use milepost_kafka_admin::recorded::undo::{repeats_since_poll, way_back};
 use milepost_kafka_admin::{TopicFilter, counted, is_selected};
 
 /// A fix that takes an event back.
@@ -120,11 +120,11 @@ fn count_all<'a>(
         let total: &mut Passed = passed.entry(undo).or_default();
         let Some(id) = undo.event.clone() else {
             let last_removal = history.events_of(&undo.group).rfind(|event| event.kind.is_removal());
-            total.uncounted = last_removal.and_then(repeats_since_look);
+            total.uncounted = last_removal.and_then(repeats_since_poll);
             continue;
         };
         let Some(event) = events.get(&(undo.group.as_str(), id)) else { continue };
-        total.uncounted = repeats_since_look(event);
+        total.uncounted = repeats_since_poll(event);
         // A group that does not exist has read nothing since the event.
         let Some(group) = groups.get(undo.group.as_str()) else { continue };
 
@@ -141,7 +141,7 @@ fn count_all<'a>(
 /// Counts the offsets that the log has between the target of an undo and the group's present offset.
 fn count_in_partition(
     group: &GroupFacts,
-    place: &Place,
+    place: &TopicPartition,
     timeline: &mut Timeline<'_>,
     event: &Event,
 ) -> Passed {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
 use milepost_doctor::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
-use milepost_history::{History, Place, Tier};
+use milepost_history::{History, Tier};
 use milepost_kafka_admin::ledger::Ledger;
 use milepost_kafka_admin::trace::Trace;
 use milepost_model::{Offset, Timestamp};
@@ -236,7 +236,7 @@ fn lane_past(
         Some(PastPosition { time_ms: time.0, offset: u64::try_from(offset.0).ok()?, is_next_commit })
     };
     let log = TopicPartition::new(partition.topic.as_str(), partition.partition);
-    let place = Place::new(partition.topic.as_str(), partition.partition);
+    let place = TopicPartition::new(partition.topic.as_str(), partition.partition);
     let commits = trace.and_then(|trace| trace.moves.get(&log)).map_or(&[][..], Vec::as_slice);
     let samples = history
         .points_of(group)

@@ -229,8 +229,8 @@ fn shown_acknowledgements(history: &history::History) -> Vec<Acknowledgement> {
 impl Event {
     fn new(event: &history::Event, operation: Option<&Operation>) -> Self {
         let partition = |moved: &history::Move| Partition {
-            topic: moved.place.topic.to_string(),
-            partition: moved.place.partition.0,
+            topic: moved.partition.topic.to_string(),
+            partition: moved.partition.partition.0,
             offsets: OldAndNew::new(
                 moved.before.as_ref().map(committed).as_ref(),
                 moved.after.as_ref().map(committed).as_ref(),

@@ -78,7 +78,7 @@ impl Skips {
         for skip in skips.iter().filter(|skip| skip.evidence != Certainty::Unverified) {
             totals.add(
                 &skip.event.group,
-                &skip.place.topic,
+                &skip.partition.topic,
                 skip.evidence == Certainty::Certain,
                 skip.count(),
             );

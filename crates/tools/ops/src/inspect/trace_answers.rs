@@ -120,12 +120,14 @@ impl Answering<'_> {
             // Whatever the history lacks, the undo repeats all that the group has read up to its present
             // offset.
             let timelines = self.recorded.found.timelines(self.group);
-            message +=
-                &format!("; its undo repeats {}", past::undo_repeats(timelines.get(skip.place), skip.event));
+            message += &format!(
+                "; its undo repeats {}",
+                past::undo_repeats(timelines.get(skip.partition), skip.event)
+            );
             undo = Some(past::undo_command(
                 self.session,
                 skip.event,
-                Some(skip.place),
+                Some(skip.partition),
                 self.group.has_members(),
             ));
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use milepost_client::Cluster;
-use milepost_history::{Event, History, Place};
+use milepost_history::{Event, History, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 use milepost_systems::kafka::logs;
 
@@ -94,7 +94,7 @@ fn may_have_changed(subject: &Subject, cluster_id: Option<&str>) -> bool {
 
 /// Reads a logged change as one in Kafka: its partition, and its offsets before and after, each `None` where
 /// there was no offset. Returns `None` if the lane is no partition, or if a position is no offset.
-pub(crate) fn offsets(change: &LaneChange) -> Option<(Place, [Option<Offset>; 2])> {
+pub(crate) fn offsets(change: &LaneChange) -> Option<(TopicPartition, [Option<Offset>; 2])> {
     let partition = logs::partition_of(&change.lane)?;
     let parse = |text: &Option<String>| text.as_deref().map(|text| text.parse().map(Offset)).transpose();
     let from = parse(&change.from).ok()?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_history::{Event, EventKind, Move, OwnChange, Place, Position, SKIP_LASTS_MS};
+use milepost_history::{Event, EventKind, Move, OwnChange, Position, SKIP_LASTS_MS, TopicPartition};
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_model::Timestamp;
 
@@ -59,10 +59,10 @@ fn moves(subject: &Subject) -> Vec<Move> {
 fn add_saved_positions(session: &Session, operation: &Operation, group: &str, moves: &mut [Move]) {
     let Some(snapshot) = load_snapshot(session, operation) else { return };
     let rows = snapshot.rows.iter().filter(|row| row.group == group).flat_map(|row| &row.place);
-    let saved: BTreeMap<Place, _> = rows.map(|row| (row.partition.clone(), row)).collect();
+    let saved: BTreeMap<TopicPartition, _> = rows.map(|row| (row.partition.clone(), row)).collect();
 
     for moved in moves {
-        let Some(row) = saved.get(&moved.place) else { continue };
+        let Some(row) = saved.get(&moved.partition) else { continue };
         for position in moved.before.iter_mut().chain(&mut moved.after) {
             position.topic_id = row.topic_id();
         }

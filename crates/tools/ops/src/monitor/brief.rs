@@ -2,7 +2,7 @@
 
 use milepost_client::groups::GroupDescription;
 use milepost_doctor::over_time::STUCK;
-use milepost_history::{GroupPoll, Place};
+use milepost_history::GroupPoll;
 use milepost_kafka_admin::watch::Headline;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, PositionStatus};
 use milepost_model::Timestamp;
@@ -101,8 +101,7 @@ fn has_unread_records(facts: &PartitionFacts) -> bool {
 
 /// Whether the committed offset is still that of an old poll, and its record has waited for long too.
 fn has_stood_since(poll: &GroupPoll, facts: &PartitionFacts, now: Timestamp) -> bool {
-    let place = Place::new(&*facts.partition.topic, facts.partition.partition);
-    let Some(earlier) = poll.positions.get(&place) else { return false };
+    let Some(earlier) = poll.positions.get(&facts.partition) else { return false };
     let Some(waited_ms) = facts.time_lag_ms() else { return false };
 
     let stood_ms = waited_ms.min(now.0 - poll.time().0);
@@ -156,7 +155,7 @@ mod tests {
     fn a_standstill_needs_an_old_poll_at_the_same_offset_and_an_old_record() {
         let mut poll = GroupPoll::new("g", Timestamp(0), Members::Active, []);
         let earlier = milepost_history::Position::at(Offset(5));
-        poll.positions.insert(Place::new("orders", PartitionIndex(2)), earlier);
+        poll.positions.insert(TopicPartition::new("orders", PartitionIndex(2)), earlier);
         let stands =
             |offset, age_ms, now_ms| has_stood_since(&poll, &partition(offset, age_ms), Timestamp(now_ms));
 

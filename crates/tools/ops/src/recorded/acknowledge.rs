@@ -11,7 +11,7 @@ use milepost_client::Cluster;
 use milepost_client::history::{self, SkippedRange};
 use milepost_doctor::{AddedPartition, OverwrittenFacts, RemovedFacts};
 use milepost_history::{
-    AcknowledgedRange, Acknowledgement, Certainty, ChunkHeader, EventId, History, Place, Skip, Tier,
+    AcknowledgedRange, Acknowledgement, Certainty, ChunkHeader, EventId, History, Skip, Tier, TopicPartition,
 };
 use milepost_kafka_admin::history::kept::Location;
 use milepost_kafka_admin::history::offsets_log;
@@ -37,13 +37,17 @@ struct Accepted {
 
 impl Accepted {
     fn skip(skip: &Skip<'_>) -> Self {
-        let Skip { place, offsets, event, .. } = skip;
+        let Skip { partition, offsets, event, .. } = skip;
         Self {
-            range: AcknowledgedRange { place: (*place).clone(), from: Some(offsets.start), to: offsets.end },
+            range: AcknowledgedRange {
+                partition: (*partition).clone(),
+                from: Some(offsets.start),
+                to: offsets.end,
+            },
             time: skip.time,
             is_unverified: skip.evidence == Certainty::Unverified,
             sentence: format!(
-                "offsets {} to {} of {place}, passed with {}",
+                "offsets {} to {} of {partition}, passed with {}",
                 offsets.start,
                 offsets.end.plus(-1),
                 words::headline(event)
@@ -52,33 +56,34 @@ impl Accepted {
     }
 
     fn added(added: &AddedPartition) -> Self {
-        let place = Place::new(added.topic.as_str(), added.partition);
-        let sentence = format!("offsets 0 to {} of the new partition {place}", added.end.plus(-1));
-        let range = AcknowledgedRange { place, from: Some(Offset::ZERO), to: added.end };
+        let partition = TopicPartition::new(added.topic.as_str(), added.partition);
+        let sentence = format!("offsets 0 to {} of the new partition {partition}", added.end.plus(-1));
+        let range = AcknowledgedRange { partition, from: Some(Offset::ZERO), to: added.end };
         Self { range, time: added.since, sentence, is_unverified: true }
     }
 
     fn removed(removed: &RemovedFacts) -> Self {
-        let place = Place::new(removed.topic.as_str(), removed.partition);
-        let lost = Self::offset(place, removed.offset, removed.time, &format!("lost with {}", removed.cause));
+        let partition = TopicPartition::new(removed.topic.as_str(), removed.partition);
+        let lost =
+            Self::offset(partition, removed.offset, removed.time, &format!("lost with {}", removed.cause));
         if !removed.is_assumed {
             return lost;
         }
         Self {
-            sentence: format!("the lack of an offset in {} at {}", lost.range.place, removed.cause),
+            sentence: format!("the lack of an offset in {} at {}", lost.range.partition, removed.cause),
             ..lost
         }
     }
 
     fn overwritten(overwritten: &OverwrittenFacts) -> Self {
-        let place = Place::new(overwritten.topic.as_str(), overwritten.partition);
-        Self::offset(place, overwritten.renewed, overwritten.time, "which a renewal wrote over a move")
+        let partition = TopicPartition::new(overwritten.topic.as_str(), overwritten.partition);
+        Self::offset(partition, overwritten.renewed, overwritten.time, "which a renewal wrote over a move")
     }
 
-    fn offset(place: Place, offset: Offset, time: Timestamp, fate: &str) -> Self {
-        let sentence = format!("the offset {offset} of {place}, {fate}");
+    fn offset(partition: TopicPartition, offset: Offset, time: Timestamp, fate: &str) -> Self {
+        let sentence = format!("the offset {offset} of {partition}, {fate}");
         Self {
-            range: AcknowledgedRange { place, from: Some(offset), to: offset },
+            range: AcknowledgedRange { partition, from: Some(offset), to: offset },
             time,
             sentence,
             is_unverified: false,
@@ -92,13 +97,13 @@ pub enum Accepts<'a> {
     /// Skips, lost offsets, overwritten moves, gaps, and the risk in new partitions.
     All,
     /// Only the lost offsets of these partitions.
-    LostOffsetsIn(&'a [Place]),
+    LostOffsetsIn(&'a [TopicPartition]),
     /// Only the moves that a renewal has overwritten.
     OverwrittenMoves,
     /// The risk in new partitions.
     NewPartitions,
     /// Only the skips that overlap these offsets of their partition.
-    SkipsIn(&'a [(Place, Range<Offset>)]),
+    SkipsIn(&'a [(TopicPartition, Range<Offset>)]),
     /// Only the skips of this event.
     SkipsOf(EventId),
     /// Only the skips whose records retention has deleted.
@@ -109,11 +114,13 @@ impl Accepts<'_> {
     fn takes_skip(self, skip: &Skip<'_>, group: &GroupFacts) -> bool {
         match self {
             Self::SkipsOf(id) => skip.event.id() == id,
-            Self::SkipsIn(shown) => shown.iter().any(|(place, offsets)| {
-                place == skip.place && offsets.start < skip.offsets.end && skip.offsets.start < offsets.end
+            Self::SkipsIn(shown) => shown.iter().any(|(partition, offsets)| {
+                partition == skip.partition
+                    && offsets.start < skip.offsets.end
+                    && skip.offsets.start < offsets.end
             }),
             Self::DeletedSkips => {
-                let facts = group.partitions.iter().find(|facts| facts.partition == *skip.place);
+                let facts = group.partitions.iter().find(|facts| facts.partition == *skip.partition);
                 let log = facts.and_then(|facts| facts.log.as_ref().ok());
                 log.is_some_and(|log| skip.offsets.end <= log.start.offset)
             }
@@ -181,12 +188,12 @@ pub fn acknowledge(
     if topics.is_empty() && accepts == Accepts::All {
         gaps.extend(found.open_gaps(group, now));
     }
-    accepted.retain(|accepted| is_selected(topics, &accepted.range.place));
+    accepted.retain(|accepted| is_selected(topics, &accepted.range.partition));
 
     let times = accepted.iter().map(|accepted| accepted.time).chain(gaps.iter().map(|gap| gap.until));
     let Some(until) = times.max() else { return Ok(Vec::new()) };
     let mut seen = BTreeSet::new();
-    accepted.retain(|Accepted { range, .. }| seen.insert((range.place.clone(), range.from, range.to)));
+    accepted.retain(|Accepted { range, .. }| seen.insert((range.partition.clone(), range.from, range.to)));
     let whole = Acknowledgement {
         group: group.into(),
         time: now,
@@ -240,7 +247,7 @@ fn choose(accepts: Accepts<'_>, mut events: Vec<Accepted>, added: &[AddedPartiti
         Accepts::All => {}
         Accepts::NewPartitions => events.retain(|event| event.is_unverified && is_in_added(event)),
         Accepts::LostOffsetsIn(shown) => {
-            events.retain(|event| shown.contains(&event.range.place));
+            events.retain(|event| shown.contains(&event.range.partition));
             return events;
         }
         _ => return events,
@@ -260,15 +267,15 @@ pub(crate) fn is_accepted(history: &History, added: &AddedPartition) -> bool {
 }
 
 fn is_start_of(range: &AcknowledgedRange, added: &AddedPartition) -> bool {
-    *range.place.topic == *added.topic
-        && range.place.partition == added.partition
+    *range.partition.topic == *added.topic
+        && range.partition.partition == added.partition
         && range.from == Some(Offset::ZERO)
 }
 
 fn to_wire(range: &AcknowledgedRange) -> SkippedRange<'_> {
     SkippedRange {
-        topic: &range.place.topic,
-        partition: range.place.partition.0,
+        topic: &range.partition.topic,
+        partition: range.partition.partition.0,
         first_offset: range.from.unwrap_or_default().0,
         end_offset: range.to.0,
     }
@@ -321,7 +328,7 @@ pub(crate) fn acknowledge_own_moves(
 /// Returns an acknowledgement of the partitions that a plan has moved, or given their first offset.
 fn own_moves(plan: &OffsetPlan, operation: &Operation) -> Acknowledgement {
     let ranges = plan.written().map(|change| AcknowledgedRange {
-        place: change.partition.clone(),
+        partition: change.partition.clone(),
         from: change.old.as_ref().map(|old| old.offset),
         to: change.new.offset,
     });
@@ -372,9 +379,10 @@ mod tests {
             has_waited: true,
             has_begun: true,
         }];
-        let shown = [Place::new("refunds", PartitionIndex(0))];
+        let shown = [TopicPartition::new("refunds", PartitionIndex(0))];
         let lost = || Accepted::offset(shown[0].clone(), Offset(5), time, "lost");
-        let unshown = || Accepted::offset(Place::new("retired", PartitionIndex(0)), Offset(7), time, "lost");
+        let unshown =
+            || Accepted::offset(TopicPartition::new("retired", PartitionIndex(0)), Offset(7), time, "lost");
 
         for (accepts, expected) in [
             (Accepts::All, &[5, 7, 9][..]),

@@ -16,9 +16,9 @@ pub(super) fn extend(cluster: &mut Cluster, history: &mut History) -> Result<(),
     for event in history.events.iter_mut().filter(|event| !event.is_renewal()) {
         for moved in &mut event.moves {
             if event.kind == EventKind::Overtaken && moved.resumed.is_none() {
-                open.entry(Arc::clone(&event.group)).or_default().insert(moved.place.clone(), moved);
+                open.entry(Arc::clone(&event.group)).or_default().insert(moved.partition.clone(), moved);
             } else if let Some(losses) = open.get_mut(&event.group) {
-                losses.remove(&moved.place);
+                losses.remove(&moved.partition);
             }
         }
     }
@@ -54,7 +54,7 @@ pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Resu
     };
     let moves = history.events.iter().filter(|event| !event.is_renewal());
     let moves = moves.flat_map(|event| event.moves.iter().filter(|moved| needs_end(event.kind, moved)));
-    let partitions: BTreeSet<_> = moves.map(|moved| moved.place.clone()).collect();
+    let partitions: BTreeSet<_> = moves.map(|moved| moved.partition.clone()).collect();
     if !partitions.is_empty() {
         // The plans and checks that need a log report why it cannot be read.
         for (partition, log) in collect::logs(cluster, partitions)? {
@@ -68,11 +68,11 @@ pub(super) fn add_log_ends(cluster: &mut Cluster, history: &mut History) -> Resu
 fn forget_ends_of_newer_logs(cluster: &mut Cluster, history: &mut History) -> Result<(), Error> {
     let mut ids_beyond_end = BTreeMap::new();
     for moved in history.events.iter().flat_map(|event| &event.moves) {
-        let Some(end) = history.log_ends.get(&moved.place) else { continue };
+        let Some(end) = history.log_ends.get(&moved.partition) else { continue };
         let Some(last) = moved.next_position().or(moved.before.as_ref()) else { continue };
         match last.topic_id {
-            Some(id) if last.offset > *end => ids_beyond_end.insert(moved.place.clone(), id),
-            _ => ids_beyond_end.remove(&moved.place),
+            Some(id) if last.offset > *end => ids_beyond_end.insert(moved.partition.clone(), id),
+            _ => ids_beyond_end.remove(&moved.partition),
         };
     }
     for partition in same_topic::find_recreated(cluster, &ids_beyond_end)?.keys() {

@@ -37,14 +37,14 @@ impl SkipNews {
         let skips = found.history.unconfirmed_skips(session.clock.now());
         for skip in skips.iter().filter(|skip| skip.evidence != Certainty::Unverified) {
             let hash = hashes.entry(skip.event.group.to_string()).or_default();
-            let text = format!("{hash} {} {:?} {:?}", skip.place, skip.offsets, skip.evidence);
+            let text = format!("{hash} {} {:?} {:?}", skip.partition, skip.offsets, skip.evidence);
             *hash = stable_hash([text.as_str()]);
         }
         let replays = needless_replays(&found.history, session.clock.now());
         for removed in found.history.removed_offsets().into_iter().chain(replays) {
             if !session.is_throw_away(&removed.event.group) {
                 let hash = hashes.entry(removed.event.group.to_string()).or_default();
-                let text = format!("{hash} {} {}", removed.place, removed.event.id());
+                let text = format!("{hash} {} {}", removed.partition, removed.event.id());
                 *hash = stable_hash([text.as_str()]);
             }
         }

@@ -32,27 +32,31 @@ pub fn find(
         let timelines = history.timelines(&subject.name);
         for lane in &subject.lanes {
             let Some(overwrote) = lane.overwrote else { continue };
-            let Some((place, [_, Some(renewed)])) = events::offsets(lane) else { continue };
+            let Some((partition, [_, Some(renewed)])) = events::offsets(lane) else { continue };
             // This is `None` if the overwritten move was a removal of the offset.
             let wanted = overwrote.offset.map(Offset);
             let time = Timestamp(operation.time_ms);
-            let last = timelines.get(&place).and_then(|timeline| last_move(timeline, time));
+            let last = timelines.get(&partition).and_then(|timeline| last_move(timeline, time));
 
-            let is_made_again = committed.get(&place).map(|committed| committed.offset) == wanted;
+            let is_made_again = committed.get(&partition).map(|committed| committed.offset) == wanted;
             // The last event is not the renewal itself, so somebody has moved the group since.
             let is_superseded = last.is_some_and(|step| step.to != Some(renewed));
             // A renewal that comes just after the expiry has rescued the offset.
             let is_rescue = wanted.is_none() && last.is_some_and(|step| step.event.kind == EventKind::Expiry);
             let mut accepted = history.acknowledged_at(&subject.name, time).flat_map(|noted| &noted.ranges);
-            if is_made_again || is_superseded || is_rescue || accepted.any(|range| range.place == place) {
+            if is_made_again
+                || is_superseded
+                || is_rescue
+                || accepted.any(|range| range.partition == partition)
+            {
                 continue;
             }
 
             let renewal = last.filter(|step| !step.event.kind.is_removal());
             found.push(OverwrittenFacts {
                 group: subject.name.clone(),
-                topic: place.topic.to_string(),
-                partition: place.partition,
+                topic: partition.topic.to_string(),
+                partition: partition.partition,
                 renewed,
                 wanted,
                 time,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
-use milepost_history::{Event, EventId, EventKind, History, Place, Step, Timeline, Timelines};
+use milepost_history::{Event, EventId, EventKind, History, Step, Timeline, Timelines, TopicPartition};
 use milepost_kafka_admin::recorded::past::{self, Density};
 use milepost_kafka_admin::recorded::{Earlier, choice, removed, uncommitted, undo, words};
 use milepost_kafka_admin::target::{PastTarget, write_time};
@@ -250,7 +250,7 @@ pub(crate) fn note_departures(session: &Session, history: &History, groups: &BTr
         let had_offsets = event.moves.iter().any(|moved| moved.before.is_some());
         // The offsets of a deleted topic cannot be restored.
         let advice = if had_offsets && event.kind != EventKind::TopicDeletion {
-            let repeats = undo::repeats_since_look(event).unwrap_or_else(|| "no record".to_owned());
+            let repeats = undo::repeats_since_poll(event).unwrap_or_else(|| "no record".to_owned());
             format!(
                 "; to get its offsets back, which repeats {repeats}: {}",
                 undo_command(session, event, None, false)
@@ -314,7 +314,7 @@ pub(crate) fn undo_repeats<'a>(
     timelines: impl IntoIterator<Item = &'a Timeline<'a>>,
     event: &Event,
 ) -> String {
-    undo::repeats_since_look(event).unwrap_or_else(|| match undo::repeats(timelines, event) {
+    undo::repeats_since_poll(event).unwrap_or_else(|| match undo::repeats(timelines, event) {
         0 => "no record".to_owned(),
         count => format!("up to {}", counted(count, "record")),
     })
@@ -324,10 +324,10 @@ pub(crate) fn undo_repeats<'a>(
 pub(crate) fn undo_command(
     session: &Session,
     event: &Event,
-    only: Option<&Place>,
+    only: Option<&TopicPartition>,
     has_members: bool,
 ) -> String {
-    let topic = only.map(|place| quote::flag("--topic", &place.to_string())).unwrap_or_default();
+    let topic = only.map(|partition| quote::flag("--topic", &partition.to_string())).unwrap_or_default();
     let live = if has_members { " --live" } else { "" };
     let flags =
         format!(" --event {}{topic}{live}{}{}", event.id(), session.history_flag(), session.cluster_flags());

@@ -110,26 +110,26 @@ fn keep_hidden_offsets(
     let mut missing = Vec::new();
     for (index, poll) in polls.iter().enumerate() {
         let positions = earlier.last_poll(&poll.group).into_iter().flat_map(|last| &last.positions);
-        let gone = positions.filter(|(place, _)| !poll.positions.contains_key(place));
-        missing.extend(gone.map(|(place, position)| (index, place, position)));
+        let gone = positions.filter(|(partition, _)| !poll.positions.contains_key(partition));
+        missing.extend(gone.map(|(partition, position)| (index, partition, position)));
     }
     if missing.is_empty() {
         return Ok(());
     }
 
-    let topics: BTreeSet<&str> = missing.iter().map(|(_, place, _)| &*place.topic).collect();
+    let topics: BTreeSet<&str> = missing.iter().map(|(_, partition, _)| &*partition.topic).collect();
     let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
     let mut with_hidden = BTreeSet::new();
     let mut with_removal = BTreeSet::new();
-    for (index, place, position) in missing {
+    for (index, partition, position) in missing {
         let poll = &mut polls[index];
-        if !metadata.existing_topic(&place.topic).is_err_and(|error| is_forbidden(&error)) {
+        if !metadata.existing_topic(&partition.topic).is_err_and(|error| is_forbidden(&error)) {
             with_removal.insert(poll.group.clone());
             continue;
         }
-        let log_start = earlier.last_poll(&poll.group).and_then(|last| last.log_starts.get(place));
-        poll.log_starts.extend(log_start.map(|start| (place.clone(), *start)));
-        poll.positions.insert(place.clone(), position.clone());
+        let log_start = earlier.last_poll(&poll.group).and_then(|last| last.log_starts.get(partition));
+        poll.log_starts.extend(log_start.map(|start| (partition.clone(), *start)));
+        poll.positions.insert(partition.clone(), position.clone());
         with_hidden.insert(poll.group.clone());
     }
     polls.retain(|poll| !(with_hidden.contains(&poll.group) && with_removal.contains(&poll.group)));

@@ -54,7 +54,7 @@ pub fn find(
         return Ok(Removed::default());
     }
     for offsets in by_group.values_mut() {
-        offsets.sort_by_key(|removed| removed.place);
+        offsets.sort_by_key(|removed| removed.partition);
     }
 
     let mut found = Removed::default();
@@ -84,9 +84,12 @@ fn unplanned_replays<'a>(
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
         let moved = subject.lanes.iter().filter(|lane| lane.from != lane.to);
-        let places: BTreeSet<_> = moved.filter_map(events::offsets).map(|(place, _)| place).collect();
-        replays.retain(|RemovedOffset { event, place, .. }| {
-            *event.group != *subject.name || operation.time_ms < event.time.0 || !places.contains(*place)
+        let partitions: BTreeSet<_> =
+            moved.filter_map(events::offsets).map(|(partition, _)| partition).collect();
+        replays.retain(|RemovedOffset { event, partition, .. }| {
+            *event.group != *subject.name
+                || operation.time_ms < event.time.0
+                || !partitions.contains(*partition)
         });
     }
     Ok(replays)
@@ -116,10 +119,10 @@ impl Removed {
 
         let mut lacking = Vec::new();
         for removed in removed {
-            let index = group.partitions.binary_search_by(|facts| facts.partition.cmp(removed.place));
+            let index = group.partitions.binary_search_by(|facts| facts.partition.cmp(removed.partition));
             let facts = index.ok().map(|index| &group.partitions[index]);
             let has_resumed =
-                removed.event.move_in(removed.place).is_some_and(|moved| moved.resumed.is_some());
+                removed.event.move_in(removed.partition).is_some_and(|moved| moved.resumed.is_some());
             if is_like_uncommitted(group, removed) {
                 continue;
             }
@@ -147,7 +150,8 @@ impl Removed {
         if lacking.is_empty() {
             return Ok(());
         }
-        let partitions: BTreeSet<_> = lacking.iter().map(|lacking| lacking.removed.place.clone()).collect();
+        let partitions: BTreeSet<_> =
+            lacking.iter().map(|lacking| lacking.removed.partition.clone()).collect();
         let topics: BTreeSet<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
         let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
         let logs = collect::logs(cluster, partitions)?;
@@ -159,7 +163,7 @@ impl Removed {
         let mut recreated_topics = BTreeSet::new();
         for (Lacking { removed, has_reader, repeated_records }, is_retired) in lacking.iter().zip(is_retired)
         {
-            let RemovedOffset { event, place: partition, position, is_assumed } = *removed;
+            let RemovedOffset { event, partition, position, is_assumed } = *removed;
             let log = match logs.get(partition) {
                 Some(Ok(log)) => log,
                 Some(Err(reason)) if !reason.is_gone() && !is_forbidden(reason) => {
@@ -212,7 +216,10 @@ impl Removed {
                 is_deletion: event.kind == EventKind::Deletion || is_ours,
                 is_throw_away: session.is_throw_away(&event.group),
                 is_in_doubt: event.kind != EventKind::Expiry || event.members == Members::Active,
-                has_other_topics: event.moves.iter().any(|moved| moved.place.topic != removed.place.topic),
+                has_other_topics: event
+                    .moves
+                    .iter()
+                    .any(|moved| moved.partition.topic != removed.partition.topic),
                 time: event.time,
                 event: event.id().to_string(),
                 cause: words::headline(event),
@@ -263,8 +270,8 @@ impl Removed {
 /// has passed no record, so the partition is like one without a first commit, which `partly-committed`
 /// reports.
 fn is_like_uncommitted(group: &GroupFacts, removed: &RemovedOffset<'_>) -> bool {
-    let RemovedOffset { event, place, position, is_assumed } = removed;
-    let mut in_topic = group.partitions.iter().filter(|facts| facts.partition.topic == place.topic);
+    let RemovedOffset { event, partition, position, is_assumed } = removed;
+    let mut in_topic = group.partitions.iter().filter(|facts| facts.partition.topic == partition.topic);
     !is_assumed
         && position.offset == Offset::ZERO
         && event.kind != EventKind::Deletion

@@ -43,16 +43,16 @@ pub(super) fn find(
 
         let mut oldest_unread = BTreeMap::new();
         for removed in of_event.iter().filter(|removed| !is_long_ago(removed.event.time, now)) {
-            let Some(Ok(log)) = logs.get(removed.place) else { continue };
+            let Some(Ok(log)) = logs.get(removed.partition) else { continue };
             let offset = removed.position.offset.max(log.start.offset);
             if offset < log.end.offset {
-                oldest_unread.insert(removed.place.clone(), offset);
+                oldest_unread.insert(removed.partition.clone(), offset);
             }
         }
         let stamps = stamps::first_at(cluster, &oldest_unread)?;
         for removed in of_event {
             // A record that cannot be read is no evidence, so the finding stays.
-            let written = match stamps.get(removed.place) {
+            let written = match stamps.get(removed.partition) {
                 Some(Ok(Some(stamp))) => stamp.timestamp,
                 _ => None,
             };
@@ -70,7 +70,7 @@ fn is_long_ago(time: Timestamp, now: Timestamp) -> bool {
 /// Returns when retention has deleted the record at the removed offset, if the history has seen that.
 fn overtaken_at(losses: &[&Event], removed: &RemovedOffset<'_>) -> Option<Timestamp> {
     let loss = losses.iter().filter(|event| event.group == removed.event.group).rfind(|event| {
-        event.move_in(removed.place).is_some_and(|moved| moved.before.as_ref() == Some(removed.position))
+        event.move_in(removed.partition).is_some_and(|moved| moved.before.as_ref() == Some(removed.position))
     })?;
     Some(loss.time)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use milepost_client::Cluster;
-use milepost_history::{EventKind, Place, Step, Timelines};
+use milepost_history::{EventKind, Step, Timelines, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 
 use crate::log::{Log, State, events};
@@ -28,7 +28,7 @@ struct LoggedMove {
 
 /// The moves in the operation log, by group and partition, the oldest first.
 pub(crate) struct Rewinds {
-    logged: BTreeMap<(String, Place), Vec<LoggedMove>>,
+    logged: BTreeMap<(String, TopicPartition), Vec<LoggedMove>>,
     now: Timestamp,
 }
 
@@ -41,17 +41,17 @@ impl Rewinds {
         for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
             // In an incomplete change, a known result may be a refusal, so the timeline must decide.
             for lane in subject.lanes.iter().filter(|lane| !lane.has_known_result) {
-                let Some((place, [_, Some(to)])) = events::offsets(lane) else { continue };
+                let Some((partition, [_, Some(to)])) = events::offsets(lane) else { continue };
                 let moved = LoggedMove { time: Timestamp(operation.time_ms), to, state: subject.state };
-                logged.entry((subject.name.clone(), place)).or_default().push(moved);
+                logged.entry((subject.name.clone(), partition)).or_default().push(moved);
             }
         }
         Ok(Self { logged, now: session.clock.now() })
     }
 
     /// Whether a command on this machine may still find that a consumer has overwritten its move.
-    pub(crate) fn may_still_fail(&self, group: &str, place: &Place) -> bool {
-        let mut logged = self.logged.get(&(group.to_owned(), place.clone())).into_iter().flatten();
+    pub(crate) fn may_still_fail(&self, group: &str, partition: &TopicPartition) -> bool {
+        let mut logged = self.logged.get(&(group.to_owned(), partition.clone())).into_iter().flatten();
         logged.any(|moved| self.now < moved.time.plus_ms(UNDERWAY_MS_MAX))
     }
 
@@ -60,11 +60,11 @@ impl Rewinds {
         &self,
         group: &str,
         timelines: &Timelines<'_>,
-        place: &Place,
+        partition: &TopicPartition,
         target: Offset,
         since: Timestamp,
     ) -> Rewind {
-        let mut logged = self.logged.get(&(group.to_owned(), place.clone())).into_iter().flatten();
+        let mut logged = self.logged.get(&(group.to_owned(), partition.clone())).into_iter().flatten();
         let last = logged.rfind(|moved| moved.time >= since && moved.to <= target);
         match last.map(|moved| moved.state) {
             Some(State::Done) => return Rewind::Done,
@@ -82,7 +82,7 @@ impl Rewinds {
                 || to == Offset::ZERO;
             is_move && step.event.time >= since && (Offset::ZERO..=target).contains(&to)
         };
-        if timelines.get(place).is_some_and(|timeline| timeline.steps.iter().any(reaches_target)) {
+        if timelines.get(partition).is_some_and(|timeline| timeline.steps.iter().any(reaches_target)) {
             return Rewind::Done;
         }
         if last.is_some_and(|moved| self.now < moved.time.plus_ms(UNDERWAY_MS_MAX)) {

@@ -67,7 +67,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let timelines = found.timelines(&group);
 
     let unread_ranges =
-        |skip: &Skip<'_>| timelines[skip.place].ranges().select(&skip.offsets, |fate| !fate.is_read());
+        |skip: &Skip<'_>| timelines[skip.partition].ranges().select(&skip.offsets, |fate| !fate.is_read());
     let is_wanted =
         |skip: &Skip<'_>| query.takes(skip, session.clock.now()) && !unread_ranges(skip).is_empty();
 
@@ -136,10 +136,10 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
 /// the corrupt batch that it saved.
 fn bad_records(session: &Session, skip: &Operation) -> Option<(TopicPartition, Range<Offset>)> {
     let lane = skip.subjects.first()?.lanes.first()?;
-    let (place, [_, target]) = events::offsets(lane)?;
+    let (partition, [_, target]) = events::offsets(lane)?;
     let end = target?;
     let start = saved_batch_start(session, &skip.id).unwrap_or(end.plus(-1));
-    Some((place, start..end))
+    Some((partition, start..end))
 }
 
 /// Returns the first offset of the corrupt batch that the operation `id` has saved, or `None` if it has saved
@@ -185,7 +185,7 @@ impl Skipped {
         let logs = read_logs(cluster, chosen)?;
         let mut notes = Vec::new();
         for skip in chosen {
-            let partition = skip.place;
+            let partition = skip.partition;
             for range in unread_ranges(skip) {
                 let log = match &logs[partition] {
                     Ok(log) => log,
@@ -267,7 +267,7 @@ impl Query<'_> {
         if skip.is_deleted && now >= skip.time.plus_ms(SKIP_LASTS_MS) {
             return false;
         }
-        is_selected(self.topics, skip.place)
+        is_selected(self.topics, skip.partition)
     }
 
     /// Chooses the skips of the named event. Without one, it chooses the unconfirmed skips, or else the skips
@@ -291,7 +291,9 @@ impl Query<'_> {
         if self.with_later {
             let mut later = unconfirmed;
             later.retain(|later| {
-                chosen.iter().any(|skip| skip.place == later.place && skip.offsets.end < later.offsets.end)
+                chosen
+                    .iter()
+                    .any(|skip| skip.partition == later.partition && skip.offsets.end < later.offsets.end)
             });
             chosen.append(&mut later);
         }
@@ -302,11 +304,11 @@ impl Query<'_> {
 /// Reads the bounds of the logs of these skips. A topic that was created again since its skip gets an error,
 /// because its offsets belong to other records.
 fn read_logs(cluster: &mut Cluster, skips: &[Skip<'_>]) -> Result<milepost_kafka_admin::Logs, Error> {
-    let mut logs = collect::logs(cluster, skips.iter().map(|skip| skip.place.clone()))?;
+    let mut logs = collect::logs(cluster, skips.iter().map(|skip| skip.partition.clone()))?;
 
     let recorded_topic_ids = skips.iter().filter_map(|skip| {
-        let position = skip.event.move_in(skip.place)?.next_position()?;
-        Some((skip.place.clone(), position.topic_id?))
+        let position = skip.event.move_in(skip.partition)?.next_position()?;
+        Some((skip.partition.clone(), position.topic_id?))
     });
     for (partition, reason) in same_topic::find_recreated(cluster, &recorded_topic_ids.collect())? {
         logs.insert(partition, Err(reason));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
-use milepost_history::{History, Members, Place, Point};
+use milepost_history::{History, Members, Point, TopicPartition};
 use milepost_kafka_admin::{GroupFacts, gather, shown_name};
 use milepost_model::{Offset, Timestamp};
 
@@ -71,9 +71,9 @@ pub(crate) fn read(
 /// Returns the last stop that polls have seen, unless the group's offsets show that it has run since.
 fn polled_stop(history: &History, group: &GroupFacts) -> Option<Timestamp> {
     let committed = gather::committed(group);
-    for (place, points) in history.points_of(&group.group) {
+    for (partition, points) in history.points_of(&group.group) {
         let known = points.last().and_then(|point| point.position.as_ref());
-        if let (Some(known), Some(present)) = (known, committed.get(place))
+        if let (Some(known), Some(present)) = (known, committed.get(partition))
             && present.offset > known.offset
             && present.leader_epoch.is_some()
         {
@@ -89,7 +89,7 @@ fn polled_stop(history: &History, group: &GroupFacts) -> Option<Timestamp> {
 
 /// Returns when polls first saw the newest of the group's offsets, if they have seen all.
 fn last_advance(history: &History, group: &GroupFacts) -> Option<Timestamp> {
-    let points: BTreeMap<&Place, &[Point]> = history.points_of(&group.group).collect();
+    let points: BTreeMap<&TopicPartition, &[Point]> = history.points_of(&group.group).collect();
     let mut last = None;
     for (partition, committed) in gather::committed(group) {
         let reached = reached_at(points.get(&partition)?, committed.offset)?;

@@ -62,14 +62,16 @@ fn mark_deleted_topics(
     topics: &BTreeSet<String>,
 ) -> Result<(), Error> {
     let removals = history.events.iter().filter(|event| event.kind.is_removal());
-    let places = removals.flat_map(|event| &event.moves).map(|moved| &moved.place);
-    let places: BTreeSet<_> = places.filter(|place| topics.contains(&*place.topic)).cloned().collect();
-    if places.is_empty() {
+    let partitions = removals.flat_map(|event| &event.moves).map(|moved| &moved.partition);
+    let partitions: BTreeSet<_> =
+        partitions.filter(|partition| topics.contains(&*partition.topic)).cloned().collect();
+    if partitions.is_empty() {
         return Ok(());
     }
-    let first_records = offsets::look_up_all(cluster, places, Moment::Time(Timestamp(0)))?;
+    let first_records = offsets::look_up_all(cluster, partitions, Moment::Time(Timestamp(0)))?;
     let is_newer_log = |moved: &Move, removed_at: Timestamp| {
-        let (Some(Ok(Some(first))), Some(removed)) = (first_records.get(&moved.place), &moved.before) else {
+        let (Some(Ok(Some(first))), Some(removed)) = (first_records.get(&moved.partition), &moved.before)
+        else {
             return false;
         };
         first.offset < removed.offset && first.timestamp.is_some_and(|written| written > removed_at)
@@ -77,9 +79,10 @@ fn mark_deleted_topics(
 
     for mut event in std::mem::take(&mut history.events) {
         let in_newer_logs = event.moves.iter().filter(|moved| is_newer_log(moved, event.time));
-        let recreated: BTreeSet<_> = in_newer_logs.map(|moved| moved.place.topic.clone()).collect();
+        let recreated: BTreeSet<_> = in_newer_logs.map(|moved| moved.partition.topic.clone()).collect();
         if event.kind.is_removal() && !recreated.is_empty() {
-            let moves = event.moves.extract_if(.., |moved| recreated.contains(&moved.place.topic)).collect();
+            let moves =
+                event.moves.extract_if(.., |moved| recreated.contains(&moved.partition.topic)).collect();
             history.events.push(Event { kind: EventKind::TopicDeletion, moves, ..event.clone() });
         }
         history.events.push(event);

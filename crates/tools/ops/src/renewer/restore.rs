@@ -47,7 +47,7 @@ pub(super) fn restorable(
         if *removed.event.group != *group {
             continue;
         }
-        let partition = removed.place;
+        let partition = removed.partition;
         let has_expired = expired.get(partition) == Some(&removed.position.offset);
         // Kafka removes the offsets of a running group only in topics that it has stopped reading. And a
         // removal with an actor or an operation is somebody's deletion.

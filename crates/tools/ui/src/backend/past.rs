@@ -137,10 +137,10 @@ fn number(offset: Offset) -> Option<u64> {
 
 fn group_recording(history: &History, facts: &GroupFacts) -> Recording {
     let group = facts.group.as_str();
-    let ends = |place: &milepost_history::Place| -> Vec<_> {
+    let ends = |place: &milepost_history::TopicPartition| -> Vec<_> {
         history.log_points(place).iter().map(|point| (point.time.0, number(point.ends.end))).collect()
     };
-    let name = |place: &milepost_history::Place| format!("{}:{}", place.topic, place.partition.0);
+    let name = |place: &milepost_history::TopicPartition| format!("{}:{}", place.topic, place.partition.0);
     let mut recording = Recording::default();
     for (place, points) in history.points_of(group) {
         let lane = recording.lanes.entry(name(place)).or_default();
@@ -159,7 +159,7 @@ fn group_recording(history: &History, facts: &GroupFacts) -> Recording {
     }
     for event in history.events_of(group).filter(|event| event.kind == EventKind::TopicDeletion) {
         for moved in &event.moves {
-            recording.lanes.entry(name(&moved.place)).or_default().note_deletion(event.time.0);
+            recording.lanes.entry(name(&moved.partition)).or_default().note_deletion(event.time.0);
         }
     }
     for (place, time, to) in progress::jumps(history, group) {

@@ -119,8 +119,9 @@ pub(super) fn own_topics(subject: &Subject, asked: &ChangeRequest) -> Result<BTr
             }
         }
         let moves = history.events_of(&subject.name).flat_map(|event| &event.moves);
-        topics
-            .extend(moves.filter(|moved| moved.before.is_some()).map(|moved| moved.place.topic.to_string()));
+        topics.extend(
+            moves.filter(|moved| moved.before.is_some()).map(|moved| moved.partition.topic.to_string()),
+        );
     }
     Ok(topics)
 }
@@ -128,13 +129,13 @@ pub(super) fn own_topics(subject: &Subject, asked: &ChangeRequest) -> Result<BTr
 /// Returns the topics in which a group had offsets after a time, or lost them with the deletion of the topic.
 fn recorded_topics(history: &History, group: &str, time: Timestamp) -> BTreeSet<String> {
     let mut topics = BTreeSet::new();
-    for (place, points) in history.points_of(group) {
+    for (partition, points) in history.points_of(group) {
         if points.last().is_some_and(|last| last.position.is_some() || last.time > time) {
-            topics.insert(place.topic.to_string());
+            topics.insert(partition.topic.to_string());
         }
     }
     for event in history.events_of(group).filter(|event| event.kind == EventKind::TopicDeletion) {
-        topics.extend(event.moves.iter().map(|moved| moved.place.topic.to_string()));
+        topics.extend(event.moves.iter().map(|moved| moved.partition.topic.to_string()));
     }
     topics
 }

@@ -2,7 +2,7 @@
 
 use milepost_engine::{Pace, Space};
 use milepost_history::EventKind::{Deletion, Reset, Start};
-use milepost_history::{GapReason, Place, Tier};
+use milepost_history::{GapReason, Tier, TopicPartition};
 use milepost_log::{LogKind, PartitionConfig};
 use milepost_metadata::{HISTORY_TOPIC, MetadataLog};
 use milepost_model::PartitionIndex;
@@ -148,7 +148,7 @@ fn an_idle_server_writes_nothing_and_samples_have_the_ends_of_the_logs() {
     pass_minutes(&mut broker, 180);
     assert_eq!(size_bytes(&mut broker), before);
     assert!(before.iter().all(|bytes| *bytes > 0), "{before:?}");
-    let (now, place) = (broker.now().wall, Place::new("t", PartitionIndex(0)));
+    let (now, place) = (broker.now().wall, TopicPartition::new("t", PartitionIndex(0)));
     assert_eq!(history(&mut broker).log_at(&place, now).map(|point| point.ends.end.0), Some(2));
 }
 

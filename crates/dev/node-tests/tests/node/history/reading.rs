@@ -40,7 +40,9 @@ fn a_client_sees_only_the_groups_and_topics_that_it_may_describe() {
     page.chunks.iter().for_each(|chunk| logs.take(chunk).unwrap());
     let logs = logs.finish();
     let has_log = |topic| {
-        !logs.log_points(&milepost_history::Place::new(topic, milepost_model::PartitionIndex(0))).is_empty()
+        !logs
+            .log_points(&milepost_history::TopicPartition::new(topic, milepost_model::PartitionIndex(0)))
+            .is_empty()
     };
     assert_eq!(["orders", "t"].map(has_log), [true, false]);
     let refused: Vec<_> =

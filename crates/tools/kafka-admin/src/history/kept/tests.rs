@@ -3,7 +3,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use milepost_history::{Members, NoContext, Place, Position};
+use milepost_history::{Members, NoContext, Position, TopicPartition};
 use milepost_model::{CLOCK_SETTLES_MS, ClockWatch, Instant, Now, Offset, PartitionIndex};
 
 use super::*;
@@ -165,7 +165,7 @@ fn a_restored_recorder_does_not_poll_an_event_twice() {
     let run = |offset: Option<i64>, ms: i64, takes_samples: bool| {
         let (mut writer, mut logs) = FolderWriter::open(folder.path(), Limits::default()).unwrap();
         let mut recorder = restore(&mut logs, settings()).unwrap();
-        let position = |offset| (Place::new("t", PartitionIndex(0)), Position::at(Offset(offset)));
+        let position = |offset| (TopicPartition::new("t", PartitionIndex(0)), Position::at(Offset(offset)));
         let now = Now { wall: at(0).wall.plus_ms(ms), ..at(0) };
         recorder.observe(
             "g",

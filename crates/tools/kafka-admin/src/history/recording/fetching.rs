@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, Commits, Pending, PerGroup};
 use milepost_client::{ClientError, Cluster};
-use milepost_history::{Place, Position, Recorder};
+use milepost_history::{Position, Recorder, TopicPartition};
 use milepost_model::Offset;
 
 use crate::history::offsets_log::is_forbidden;
 
-pub(super) type Positions = BTreeMap<Place, Position>;
+pub(super) type Positions = BTreeMap<TopicPartition, Position>;
 
 pub(super) struct Fetched {
     /// A position that the user may not see is here as the recorder knows it, so that it does not look
@@ -33,33 +33,35 @@ pub(super) fn positions(
         let positions = commits.map(|commits| to_positions(commits, &mut known));
         // What is left in `known` was not in the answer.
         if positions.is_ok() {
-            missing.extend(known.into_iter().map(|(place, position)| (group.clone(), place, position)));
+            missing
+                .extend(known.into_iter().map(|(partition, position)| (group.clone(), partition, position)));
         }
         by_group.insert(group, positions);
     }
 
-    let fetched_places = by_group.values().flatten().flat_map(Positions::keys);
-    let missing_places = missing.iter().map(|(_, place, _)| place);
-    let topics: BTreeSet<&str> = fetched_places.chain(missing_places).map(|place| &*place.topic).collect();
+    let fetched_partitions = by_group.values().flatten().flat_map(Positions::keys);
+    let missing_partitions = missing.iter().map(|(_, partition, _)| partition);
+    let topics: BTreeSet<&str> =
+        fetched_partitions.chain(missing_partitions).map(|partition| &*partition.topic).collect();
     let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
 
     // The fetched offsets come without the ids of their topics.
     let topic_ids: BTreeMap<&str, _> =
         metadata.topics.iter().map(|topic| (topic.name.as_str(), topic.id)).collect();
     for positions in by_group.values_mut().flatten() {
-        for (place, position) in positions {
-            position.topic_id = topic_ids.get(&*place.topic).copied().flatten();
+        for (partition, position) in positions {
+            position.topic_id = topic_ids.get(&*partition.topic).copied().flatten();
         }
     }
 
     // Brokers leave out the offsets in topics that the user may not describe.
     let mut refusals = BTreeMap::new();
-    for (group, place, position) in missing {
-        if let Err(error) = metadata.existing_topic(&place.topic)
+    for (group, partition, position) in missing {
+        if let Err(error) = metadata.existing_topic(&partition.topic)
             && is_forbidden(&error)
             && let Some(Ok(positions)) = by_group.get_mut(&group)
         {
-            positions.insert(place, position);
+            positions.insert(partition, position);
             refusals.insert(group, error);
         }
     }
@@ -69,8 +71,8 @@ pub(super) fn positions(
 /// Whether the answer for a group has an offset that the recorder does not know.
 pub(super) fn differs(commits: Commits, known: Positions) -> bool {
     let mut fetched = to_positions(commits, &mut known.clone());
-    for (place, position) in known {
-        if fetched.remove(&place).is_some_and(|new| new.offset != position.offset) {
+    for (partition, position) in known {
+        if fetched.remove(&partition).is_some_and(|new| new.offset != position.offset) {
             return true;
         }
     }

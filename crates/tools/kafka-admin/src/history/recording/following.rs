@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster, Metadata, Polled};
-use milepost_history::Place;
+use milepost_history::TopicPartition;
 use milepost_model::{Instant, Timestamp};
 
 use super::durable_recorder::DurableRecorder;
@@ -25,7 +25,7 @@ const FAR_BEHIND_BYTES: u64 = 1 << 20;
 const MARK_INTERVAL_MS: u64 = 1_000;
 
 /// Offsets that the recorder knows and the cluster lacks, by group.
-type Missing = BTreeMap<String, BTreeSet<Place>>;
+type Missing = BTreeMap<String, BTreeSet<TopicPartition>>;
 
 #[derive(Default)]
 pub(super) struct Following {
@@ -190,7 +190,7 @@ impl Following {
         let suspects: Vec<Arc<str>> = self.missing.keys().map(|group| group.as_str().into()).collect();
         for (group, missing_now) in find_missing(durable, cluster, &suspects)? {
             let Some(missing_before) = self.missing.get(&group) else { continue };
-            let removed: Vec<Place> = missing_now.intersection(missing_before).cloned().collect();
+            let removed: Vec<TopicPartition> = missing_now.intersection(missing_before).cloned().collect();
             let time = host.now().wall;
             durable.with_context(cluster, |recorder, context| {
                 recorder.note_removed(&group, &removed, time, context);
@@ -226,9 +226,10 @@ fn find_missing(
             };
 
             let known = durable.recorder.positions(&group).into_keys();
-            let places: BTreeSet<Place> = known.filter(|place| !found.contains_key(place)).collect();
-            if !places.is_empty() {
-                missing.insert(group, places);
+            let partitions: BTreeSet<TopicPartition> =
+                known.filter(|partition| !found.contains_key(partition)).collect();
+            if !partitions.is_empty() {
+                missing.insert(group, partitions);
             }
         }
     }

@@ -121,7 +121,7 @@ impl Logged {
                 let mut accepted =
                     history.acknowledged_at(group, attempts.first).flat_map(|noted| &noted.ranges);
                 let is_accepted =
-                    accepted.any(|range| range.place == *partition && range.from == Some(Offset::ZERO));
+                    accepted.any(|range| range.partition == *partition && range.from == Some(Offset::ZERO));
                 !(is_logged || is_recorded || is_accepted)
             });
             !partitions.is_empty()

@@ -362,16 +362,16 @@ fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) ->
     // If the log of operations cannot be read, the note may name a confirmed reset, which does no harm.
     let mut open = history.unconfirmed_skips(session.clock.now());
     open.retain(|skip| {
-        let is_brought_back = targets.get(skip.place).is_some_and(|target| *target <= skip.offsets.start);
+        let is_brought_back = targets.get(skip.partition).is_some_and(|target| *target <= skip.offsets.start);
         skip.evidence != Certainty::Unverified
             && !skip.is_deleted
             && skip.event.id() != last.event.id()
-            && options.takes(skip.place)
+            && options.takes(skip.partition)
             && !is_brought_back
     });
 
     // The undo of the oldest skip in a partition brings back the later ones there too.
-    open.dedup_by_key(|skip| skip.place);
+    open.dedup_by_key(|skip| skip.partition);
     let events: BTreeMap<_, _> =
         open.iter().map(|skip| ((skip.event.time, skip.event.id()), skip.event)).collect();
     let oldest = *events.values().next()?;
@@ -388,7 +388,7 @@ fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) ->
     if !last.is_ours() {
         let message = format!("{group}: any records that the event {} has skipped stay unread", oldest.id());
         let is_covered = |partition: &&TopicPartition| {
-            open.iter().any(|skip| skip.place == *partition && std::ptr::eq(skip.event, oldest))
+            open.iter().any(|skip| skip.partition == *partition && std::ptr::eq(skip.event, oldest))
         };
         let remedy = if events.len() == 1 && targets.keys().all(is_covered) {
             "undo that event instead".to_owned()

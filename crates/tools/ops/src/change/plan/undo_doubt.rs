@@ -133,7 +133,7 @@ impl<'a> GroupPast<'a> {
             let undone = cause.undoes.as_ref()?;
             return events.find(|event| self.causes.undo_id(event) == *undone);
         }
-        let steps = self.timelines[&step.moved.place].steps.iter();
+        let steps = self.timelines[&step.moved.partition].steps.iter();
         let mut earlier =
             steps.filter(|earlier| earlier.event.time < step.event.time && earlier.from != earlier.to);
         let restored = step.moved.after.as_ref().filter(|after| after.offset >= Offset::ZERO)?;
@@ -218,7 +218,7 @@ impl<'a> GroupPast<'a> {
         let staying = plan.moves.iter().filter(stays).map(|planned| planned.partition.clone()).collect();
         let planned = &plan.all_partitions() - &staying;
         let is_listed = |(moved, undo): &&(history::Move, PlainUndo)| {
-            *undo == PlainUndo::Yes || !(is_followed || planned.contains(&moved.place))
+            *undo == PlainUndo::Yes || !(is_followed || planned.contains(&moved.partition))
         };
         let notes = unrecorded.iter().filter(is_listed).filter_map(|(moved, _)| self.way_back(moved));
         session.note_few(&notes.collect::<Vec<_>>());
@@ -287,13 +287,13 @@ impl<'a> GroupPast<'a> {
     fn way_back(&self, moved: &history::Move) -> Option<String> {
         let (start, end) = moved.offsets().filter(|(start, end)| start < end)?;
         let live = self.group.live_flags();
-        let topic = quote::flag("--topic", &moved.place.to_string());
+        let topic = quote::flag("--topic", &moved.partition.to_string());
         let flags = format!("{topic} --if-at {end}{live}{}", self.session.cluster_flags());
         let command = quote::command("group reset", [self.group.group.as_str(), &start.to_string()], &flags);
         Some(format!(
             "{} {}: no history shows how the group came from {start} to {end}; if something has moved it there, run: {command}",
             shown_name(&self.group.group),
-            moved.place
+            moved.partition
         ))
     }
 

@@ -288,11 +288,11 @@ impl<'a> ReplayDriver<'a> {
                 continue;
             }
             for moved in &event.moves {
-                if !self.routes.contains_key(&moved.place) {
+                if !self.routes.contains_key(&moved.partition) {
                     continue;
                 }
                 let is_own = match &moved.after {
-                    Some(after) => unmatched.remove(&(moved.place.clone(), after.offset)),
+                    Some(after) => unmatched.remove(&(moved.partition.clone(), after.offset)),
                     None => false,
                 };
                 if !is_own {

@@ -14,7 +14,7 @@ pub(super) fn untruth(skip: &Skip<'_>, lane: &Lane, log: &Log) -> Option<String>
     let records_left = Some(records().filter(|offset| **offset >= log.start).count() as i64);
     let partition_facts = PartitionFacts {
         topic: "t".to_owned(),
-        partition: skip.place.partition,
+        partition: skip.partition.partition,
         position: Position::Committed {
             offset: Offset(lane.committed?.0),
             leader_epoch: None,

@@ -108,7 +108,7 @@ fn judge(world: &World, view: View, history: &History, noticed: &mut Noticed) ->
     for consumer in &world.consumers {
         for (partition, (lane, log)) in consumer.lanes.iter().zip(&world.logs).enumerate() {
             let is_its = |skip: &&Skip<'_>| {
-                *skip.event.group == consumer.group && skip.place.partition.0 as usize == partition
+                *skip.event.group == consumer.group && skip.partition.partition.0 as usize == partition
             };
             let skips: Vec<_> = skips.iter().filter(is_its).collect();
             let failed = |what: String| {

@@ -1,7 +1,8 @@
 //! A recorder beside the node, which sees what it would see of a Kafka cluster.
 
 use milepost_history::{
-    Chunk, Context, History, LogEnds, Place, Position, Query, Reader, Recorder, Restore, Settings, Tier,
+    Chunk, Context, History, LogEnds, Position, Query, Reader, Recorder, Restore, Settings, Tier,
+    TopicPartition,
 };
 use milepost_model::{Budget, LeaderEpoch, Offset, PartitionIndex, Timestamp};
 
@@ -19,7 +20,7 @@ pub(super) struct Watcher {
 struct Cluster<'a>(&'a [Log]);
 
 impl Context for Cluster<'_> {
-    fn is_newer(&mut self, place: &Place, time: Timestamp) -> bool {
+    fn is_newer(&mut self, place: &TopicPartition, time: Timestamp) -> bool {
         self.0[place.partition.0 as usize].filled_ms > Some(time.0)
     }
 }
@@ -65,7 +66,7 @@ impl Watcher {
             let positions = (0..).zip(&consumer.lanes).filter_map(|(index, lane)| {
                 let (offset, has_epoch) = lane.committed?;
                 Some((
-                    Place::new("t", PartitionIndex(index)),
+                    TopicPartition::new("t", PartitionIndex(index)),
                     Position {
                         leader_epoch: has_epoch.then_some(LeaderEpoch(0)),
                         ..Position::at(Offset(offset))
