@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -241,6 +242,36 @@ def a_lease_without_a_checkpoint_shows_the_wrong_stream(cli: Cli, moto: Moto) ->
     app, other = Application(moto, "narrow").with_table(), Application(moto, "wide", shards=3)
     other.produce(1)
     assert_needs(cli, "other-source", app, "group", "reset", app.address.replace("stream=narrow", "stream=wide"), "latest", "--yes")
+    # This move leaves the existing lease as it is, and only creates others.
+    assert_needs(cli, "other-source", app, "group", "reset", app.address.replace("stream=narrow", "stream=wide"), "earliest", "--yes")
+
+
+def an_old_snapshot_of_an_empty_shard_needs_consent(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "empty", shards=2).with_table()
+    moto.age(app.name, 100)
+    moto.call("dynamodb", "DeleteItem", TableName=app.name, Key={"leaseKey": {"S": shard(1)}})
+    cli.run("group", "snapshot", "create", app.address, "--name", "empty").ok()
+    app.write(shard(0), app.put(b"a"))
+    app.write(shard(1), app.put(b"b", LAST_HASH_KEY))
+    cli.run("group", "snapshot", "restore", "empty", "--dry-run").ok()
+
+    [path] = pathlib.Path(cli.folder.name).rglob("snapshots/empty.jsonl")
+    path.write_text(re.sub(r'(?<="created_ms":)\d+', lambda created: str(int(created[0]) - 25 * HOUR_MS), path.read_text()))
+    assert_needs(cli, "unchecked-rewind", app, "group", "snapshot", "restore", "empty", "--yes")
+    for index in range(2):
+        assert_needs(cli, "unchecked-rewind", app, "group", "reset", app.address, "snapshot:empty", "--lane", shard(index), "--yes")
+
+
+def an_undo_fails_if_a_shard_without_a_lease_is_finished(cli: Cli, moto: Moto) -> None:
+    app = Application(moto, "finished", shards=2).with_table()
+    app.put(b"a")
+    app.put(b"b", LAST_HASH_KEY)
+    moto.call("dynamodb", "DeleteItem", TableName=app.name, Key={"leaseKey": {"S": shard(1)}})
+    moved = cli.run("group", "reset", app.address, "latest", "--yes", "--format", "json").json()
+    moto.call("kinesis", "SplitShard", StreamName=app.name, ShardToSplit=shard(1), NewStartingHashKey=str(LAST_HASH_KEY - 5))
+    app.write(shard(1), "SHARD_END")
+    ran = cli.run(*shlex.split(moved["undo"])[1:])
+    assert ran.code == 1 and f"KCL has finished {shard(1)}" in ran.err, ran
 
 
 def test_a_move_promises_no_record_that_it_cannot_bring(cli: Cli) -> None:
@@ -249,6 +280,8 @@ def test_a_move_promises_no_record_that_it_cannot_bring(cli: Cli) -> None:
         an_undo_fails_if_the_records_of_a_shard_without_a_lease_have_expired(cli, moto)
         a_rewind_during_a_merge_names_the_finished_parent(cli, moto)
         a_lease_without_a_checkpoint_shows_the_wrong_stream(cli, moto)
+        an_old_snapshot_of_an_empty_shard_needs_consent(cli, moto)
+        an_undo_fails_if_a_shard_without_a_lease_is_finished(cli, moto)
 
 
 def test_a_move_covers_every_shard_of_the_right_stream(cli: Cli) -> None:

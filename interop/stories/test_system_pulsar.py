@@ -63,7 +63,7 @@ def after_an_undo_the_cursor_holds_its_entries(cli: Cli, server: Pulsar, client:
     moved = run_json(cli, "group", "reset", rig.address, "latest", "--yes", "--accept=keeper")
     rig.clean_up()
     run_printed(cli, moved["undo"])
-    assert moved["readers"][0]["undo"] == "exact" and not Suite(cli, rig).keepers(), moved
+    assert moved["readers"][0]["undo_detail"] == "a partly acknowledged batch comes again in full" and not Suite(cli, rig).keepers(), moved
     rig.clean_up()
     if is_killed:
         server.restart(signal.SIGKILL)
@@ -76,7 +76,7 @@ def an_undo_that_goes_forward_gets_a_keeper(cli: Cli, server: Pulsar, client: Cl
     rig = Subscription(server, client, "back")
     rig.produce(3)
     rig.consume(2)
-    moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes", "--accept=keeper")
+    moved = run_json(cli, "group", "reset", rig.address, "@-1h", "--yes", "--accept=keeper,unchecked-rewind")
     assert effects(moved) == [("replays", 2)] and "older than that time" in moved["readers"][0]["notes"][0], moved
     [undone] = run_printed(cli, moved["undo"])["readers"]
     run_printed(cli, undone["keeper"]["release"] + " --yes --accept last-copy")
@@ -284,9 +284,10 @@ def logins_work_and_stay_secret(cli: Cli, server: Pulsar, client: Client) -> Non
     seen = run_json(cli, "group", "describe", trusting, "--profile", "app")
     assert "retention" in seen["unseen"][0]["error"] and not seen["errors"], seen
     moved = run_json(cli, "group", "reset", trusting, "latest", "--profile", "app", "--yes", "--accept=keeper")
-    # This role cannot read the TTL, which would have taken the same entries without the move.
-    assert "--accept unchecked-rewind" in cli.run("group", "undo", trusting, "--profile", "app", "--yes").err
-    undone = run_printed(cli, moved["undo"])
+    # This role cannot read the TTL or the quotas, so only the user can know that the undo does no harm.
+    ran = cli.run(*shlex.split(moved["undo"])[1:])
+    assert ran.code == 1 and "stop the producers" in ran.err and "--accept unchecked-rewind" in ran.err and rig.backlog() == 0, ran
+    undone = run_printed(cli, ran.err.split("run: ")[-1])
     assert moved["readers"][0]["keeper"] and moved["readers"][0]["undo"] == "partial", moved
     rig.judge()
     stored = b"".join(path.read_bytes() for path in profiles.parent.rglob("*") if path.is_file() and path != profiles)
@@ -572,8 +573,13 @@ def a_rewind_to_deleted_entries_needs_consent(cli: Cli, server: Pulsar, client: 
     rig.produce(10)
     rig.consume(10)
     rig.trim_to(9)
-    ran = cli.run("group", "reset", rig.address, "@-1h", "--only-back", "--yes")
-    assert ran.code == 1 and "--accept unchecked-rewind" in ran.err and rig.backlog() == 0, ran
+    for _ in range(2):
+        ran = cli.run("group", "reset", rig.address, "@-1h", "--only-back", "--yes")
+        assert ran.code == 1 and "--accept unchecked-rewind" in ran.err and rig.backlog() == 0, ran
+        # The broker then no longer knows that it has deleted entries. A new one leaves something to rewind.
+        rig.unload()
+        rig.produce(1)
+        rig.consume(1)
 
 
 def no_move_ends_within_a_chunked_message(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -582,6 +588,16 @@ def no_move_ends_within_a_chunked_message(cli: Cli, server: Pulsar, client: Clie
     ran = cli.run("group", "reset", rig.address, "+1", "--yes", "--accept=keeper")
     assert ran.code == 1 and "within a chunked message" in ran.err, ran
     assert client.call("drain", rig.topic, "billing", 1) == [1]
+
+    # The three chunks of this message begin with the last entry of the first ledger.
+    rig = Subscription(server, client, "trimmed-chunks")
+    rig.produce(3)
+    client.call("produce_with", rig.topic, 4, {}, 250_000)
+    assert client.call("drain", rig.topic, "billing", 4) == [1, 2, 3, 4]
+    wait_until(lambda: rig.backlog() == 0, "the acknowledgements did not arrive")
+    rig.clean_up()
+    ran = cli.run("group", "reset", rig.address, "earliest", "--yes")
+    assert ran.code == 1 and "its first chunk is deleted" in ran.err and rig.backlog() == 0, ran
 
 
 def no_message_of_a_compacted_topic_is_skipped_unasked(cli: Cli, server: Pulsar, client: Client) -> None:
@@ -596,14 +612,30 @@ def no_message_of_a_compacted_topic_is_skipped_unasked(cli: Cli, server: Pulsar,
     assert client.call("read_compacted", rig.topic, "table", 10) == numbers
 
     address = server.address(f"{rig.topic}/table")
-    for command in (["skip", address, "--offset", rig.places[9]], ["reset", address, "+1", "--accept=keeper"]):
+    for command in (["skip", address, "--offset", rig.places[9]], ["reset", address, "latest", "--accept=keeper"], ["reset", rig.address, "-1"]):
         ran = cli.run("group", *command, "--yes")
         assert ran.code == 1 and "readCompacted" in ran.err, ran
     assert client.call("read_compacted", rig.topic, "table", 10) == numbers
 
 
+def a_skip_before_the_compaction_horizon_needs_consent(cli: Cli, server: Pulsar, client: Client) -> None:
+    rig = Subscription(server, client, "horizon")
+    places = [client.call("produce_with", rig.topic, number, {"partition_key": "a"}) for number in (1, 2, 3)]
+    server.admin("PUT", f"persistent/{rig.topic}/compaction")
+    wait_until(lambda: server.admin("GET", f"persistent/{rig.topic}/compaction")["status"] == "SUCCESS", "the compaction did not end", 0.2)
+    places += client.call("produce", rig.topic, [4, 5])
+    for place in places[:3]:
+        skip = ("group", "skip", rig.address, "--offset", place, "--yes")
+        ran = cli.run(*skip)
+        assert ran.code == 1 and "readCompacted" in ran.err and "--accept skips-records" in ran.err, ran
+        cli.run(*skip, "--accept=skips-records").ok()
+    cli.run("group", "skip", rig.address, "--offset", places[3], "--yes").ok()
+    assert client.call("drain", rig.topic, "billing", 1) == [5]
+
+
 def no_script_publishes_another_message(cli: Cli, server: Pulsar, client: Client) -> None:
     cases: list[dict[str, Any]] = [{"properties": {"signature": "YQ=="}}, {"event_timestamp": 1_700_000_000_000}, {"ordering_key": "a"}]
+    cases.append({"partition_key": "k "})
     for index, options in enumerate(cases):
         rig = Subscription(server, client, f"unsendable-{index}")
         place = client.call("produce_with", rig.topic, 100, options)
@@ -621,4 +653,5 @@ def test_a_move_promises_no_message_that_it_cannot_bring(cli: Cli, shared: tuple
     a_rewind_to_deleted_entries_needs_consent(cli, *shared)
     no_move_ends_within_a_chunked_message(cli, *shared)
     no_message_of_a_compacted_topic_is_skipped_unasked(cli, *shared)
+    a_skip_before_the_compaction_horizon_needs_consent(cli, *shared)
     no_script_publishes_another_message(cli, *shared)

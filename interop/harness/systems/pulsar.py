@@ -206,6 +206,7 @@ class Subscription(MovableRig):
 
     system = "pulsar"
     has_keeper = True
+    undo = "partial"
 
     def __init__(self, server: Pulsar, client: Client, namespace: str, partitions: int = 0) -> None:
         self.server, self.client = server, client

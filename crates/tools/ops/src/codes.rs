@@ -115,7 +115,7 @@ codes! {
     Keeper, "keeper", Consent, "The move makes a keeper, so the system retains all new data until you release it.";
     LastCopy, "last-copy", Consent, "The system may delete the last copy of records that a reader has not read.";
     UncheckedRewind, "unchecked-rewind", Consent, "Only something that milepost could not read shows whether the records come again.";
-    OtherSource, "other-source", Consent, "The move overwrites a position that belongs to another stream than the address names.";
+    OtherSource, "other-source", Consent, "The move changes a reader whose positions are of another stream than the address names.";
     FromBeyondEnd, "from-beyond-end", Consent, "An offset beyond the end moves to after records that the group may not have read, and the arguments do not name that place.";
     SkipsRecords, "skips-records", Consent, "The move takes an offset forward over unread records, and its arguments do not name that loss.";
 }

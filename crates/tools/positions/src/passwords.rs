@@ -11,6 +11,8 @@ pub(crate) const MASK: &str = "***";
 const PASSWORD_NAMES: [&str; 3] = ["password", "passwd", "pwd"];
 /// The text before the user, after the user and after the password: in Oracle's URLs, and in an encoded URL.
 const OTHER_LOGINS: [[&str; 3]; 2] = [["jdbc:oracle:", "/", "@"], ["%3a%2f%2f", "%3a", "%40"]];
+/// What follows the password in a data source name of Go, such as `app:PASSWORD@tcp(db:3306)/shop`.
+const GO_LOGIN_ENDS: [&str; 5] = ["@tcp(", "@tcp4(", "@tcp6(", "@unix(", "@/"];
 
 /// Returns the text with `***` in place of each password: in the login of a URL, in an option such as
 /// `password=…`, and in a field of JSON such as `"password":"…"`. JSON stays valid.
@@ -22,6 +24,7 @@ pub fn mask_passwords(text: &str) -> String {
 pub(crate) fn mask_with(text: &str, mask: &str) -> String {
     let mut passwords = passwords_in_logins(text);
     passwords.extend(passwords_in_other_logins(text));
+    passwords.extend(passwords_in_go_logins(text));
     passwords.extend(named_passwords(text));
     passwords.sort_by_key(|password| password.start);
 
@@ -42,31 +45,54 @@ fn passwords_in_logins(text: &str) -> Vec<Range<usize>> {
     let mut passwords = Vec::new();
     for (index, separator) in text.match_indices("://") {
         let start = index + separator.len();
-        let url = value_at(&text[start..], &[' ', '\n']);
-        let authority = url.split(['/', '?']).next().unwrap_or_default();
-
-        // A password with a slash or a space ends the authority early. What follows its colon is then no
-        // port, or the path has the `@`.
-        let after_colon =
-            authority.rsplit_once(':').map(|(_, rest)| rest).filter(|rest| !rest.ends_with(']'));
-        let mut login_end = authority.rfind('@');
-        if login_end.is_none()
-            && let Some(after_colon) = after_colon
-        {
-            login_end = if after_colon.parse::<u16>().is_ok() {
-                url.split('?').next().unwrap_or_default().rfind('@')
-            } else if after_colon.is_empty() || after_colon.ends_with([',', ';', ')', '`']) {
-                // A sentence goes on after the address, and its `@` is none of the address.
-                url.rfind('@')
-            } else {
-                url.rfind('@').or_else(|| value_at(&text[start..], &['\n']).find('@'))
-            };
-        }
-        if let Some(login_end) = login_end
+        if let Some(login_end) = login_end(value_at(&text[start..], &['\n']))
             && let Some(colon) = text[start..start + login_end].find(':')
         {
             passwords.push(start + colon + 1..start + login_end);
         }
+    }
+    passwords
+}
+
+/// Takes the rest of a line after `://`, and returns the index of the `@` that ends the login.
+///
+/// A password can have any character, so it may reach beyond what looks like the authority or the URL.
+fn login_end(line: &str) -> Option<usize> {
+    let url = value_at(line, &[' ']);
+    let authority = url.split(['/', '?']).next().unwrap_or_default();
+    if let Some((login, _)) = authority.rsplit_once('@') {
+        return if login.contains(':') { line.rfind('@') } else { None };
+    }
+
+    let (_, after_colon) = authority.rsplit_once(':').filter(|(_, rest)| !rest.ends_with(']'))?;
+    if after_colon.is_empty() || after_colon.ends_with([',', ';', ')', '`']) {
+        // A sentence goes on after the address, and its `@` is none of the address.
+        return url.rfind('@');
+    }
+    if after_colon.parse::<u16>().is_err() {
+        return line.rfind('@');
+    }
+
+    // After what may be a port, an `@` is harmless in the value of an option, and at the start of a word.
+    let reach = if url == authority { line } else { url };
+    let is_harmless = |before: &str| {
+        before.ends_with(' ') || before.split_once('?').is_some_and(|(_, query)| query.contains('='))
+    };
+    reach.rmatch_indices('@').map(|(index, _)| index).find(|index| !is_harmless(&reach[..*index]))
+}
+
+/// Finds the password before one of the [`GO_LOGIN_ENDS`], in each line and each string of JSON.
+fn passwords_in_go_logins(text: &str) -> Vec<Range<usize>> {
+    let mut passwords = Vec::new();
+    let mut start = 0;
+    while start < text.len() {
+        let value = value_at(&text[start..], &['\n']);
+        if let Some(end) = GO_LOGIN_ENDS.iter().filter_map(|login_end| value.rfind(login_end)).max()
+            && let Some(colon) = value[..end].find(':')
+        {
+            passwords.push(start + colon + 1..start + end);
+        }
+        start += value.len() + 1;
     }
     passwords
 }
@@ -97,10 +123,26 @@ fn named_passwords(text: &str) -> Vec<Range<usize>> {
         let rest = &lowercase[index + name.len()..];
         let Some(value) = after_separator(rest) else { continue };
         let start = text.len() - value.len();
-        let password = password_in(value);
+        let password = password_in(value, option_ends(&lowercase[..index]));
         passwords.push(start + password.start..start + password.end);
     }
     passwords
+}
+
+/// Takes the text before a name, and returns what ends its value: only the separator that began the option.
+fn option_ends(before: &str) -> &'static [char] {
+    let is_in_name = |character: char| character.is_alphanumeric() || "._- ".contains(character);
+    match before.trim_end_matches(is_in_name).chars().next_back() {
+        Some(';') => &[';', '\n'],
+        Some('?' | '&') => &['&', '\n'],
+        _ => &['\n'],
+    }
+}
+
+/// Returns the quote at the start of a text, with the backslashes that it has in nested JSON.
+fn leading_quote(text: &str) -> Option<&str> {
+    let rest = text.trim_start_matches('\\').strip_prefix(['"', '\''])?;
+    Some(&text[..text.len() - rest.len()])
 }
 
 /// Takes the text after a name, and returns it from the value on. In JSON, only a string counts as a value.
@@ -110,21 +152,19 @@ fn after_separator(text: &str) -> Option<&str> {
         // This quote ends the string of JSON that has the option.
         return if value.starts_with('"') { None } else { Some(value) };
     }
-    for quote in ["\"", "\\\"", "'"] {
-        if let Some(rest) = text.strip_prefix(quote) {
-            let value = rest.trim_start().strip_prefix(':')?.trim_start();
-            return if value.starts_with(quote) { Some(value) } else { None };
-        }
-    }
-    None
+    let quote = leading_quote(text)?;
+    let value = text[quote.len()..].trim_start().strip_prefix(':')?.trim_start();
+    if value.starts_with(quote) { Some(value) } else { None }
 }
 
 /// Returns where the password is in a text that begins with a value, which may be in quotes or braces.
-fn password_in(text: &str) -> Range<usize> {
+/// Any other value reaches to one of `ends`.
+fn password_in(text: &str, ends: &[char]) -> Range<usize> {
     if let Some(string) = text.strip_prefix('"') {
         return 1..1 + value_at(string, &[]).len();
     }
-    for (opening, closing) in [("\\\"", "\\\""), ("'", "'"), ("{", "}")] {
+    let quotes = leading_quote(text).map(|quote| (quote, quote));
+    for (opening, closing) in quotes.into_iter().chain([("{", "}")]) {
         let Some(rest) = text.strip_prefix(opening) else { continue };
         let rest = value_at(rest, &[]);
         // A backslash or a repetition makes the closing character a part of the password.
@@ -136,7 +176,7 @@ fn password_in(text: &str) -> Range<usize> {
         let length = rest.match_indices(closing).map(|(index, _)| index).find(is_end).unwrap_or(rest.len());
         return opening.len()..opening.len() + length;
     }
-    0..value_at(text, &['&', ';', '\n']).len()
+    0..value_at(text, ends).len()
 }
 
 /// Returns the beginning of the text, up to one of `ends` or to the quote that ends a string of JSON.
@@ -166,7 +206,17 @@ mod tests {
             ("jdbc:oracle:thin:scott/a/b@db:1521/x", "jdbc:oracle:thin:scott/***@db:1521/x"),
             ("a=1;password={a;}}b};c=2", "a=1;password={***};c=2"),
             ("password='a b' user=u", "password='***' user=u"),
-            ("Password = a b;c=2", "Password = ***;c=2"),
+            ("a=1; Password = a b;c=2", "a=1; Password = ***;c=2"),
+            ("password=a;b&c", "password=***"),
+            ("x://db;password=a&b;c=2", "x://db;password=***;c=2"),
+            ("x://db?ssl.password=a;b&c=2", "x://db?ssl.password=***&c=2"),
+            ("mongodb://app:a@b/c@db/x", "mongodb://app:***@db/x"),
+            ("mongodb://app:a@b c@db/x", "mongodb://app:***@db/x"),
+            ("mongodb://app:12?a@db/x", "mongodb://app:***@db/x"),
+            ("sftp://u:12 a@h/x", "sftp://u:***@h/x"),
+            (r#""{\"a\":\"{\\\"pwd\\\": \\\"b\\\"}\"}""#, r#""{\"a\":\"{\\\"pwd\\\": \\\"***\\\"}\"}""#),
+            (r#"{"dsn":"app:a:b@c@tcp(db:3306)/x"}"#, r#"{"dsn":"app:***@tcp(db:3306)/x"}"#),
+            ("app:a@/x", "app:***@/x"),
             (r#"{"a":"{\"password\": \"b\\\"c\"}"}"#, r#"{"a":"{\"password\": \"***\"}"}"#),
             (r#"{"a":"pwd=","b":"pwd={c"}"#, r#"{"a":"pwd=","b":"pwd={***"}"#),
             ("mongodb://app:1234/a@db/x", "mongodb://app:***@db/x"),

@@ -187,9 +187,6 @@ pub struct Plan {
     pub undo_recreates: bool,
     /// Whether the undo needs a keeper that the move does not make, as when it goes forward again.
     pub undo_needs_keeper: bool,
-    /// Whether the undo cannot check a limit that would take the same records without the move, such as a
-    /// TTL. The undo then risks nothing, so its printed command has that consent.
-    pub undo_has_unchecked_limit: bool,
     /// Whether a restore is known to bring all of the reader's records back, even if it stops short of the
     /// saved position.
     pub restores_all: bool,
@@ -227,7 +224,6 @@ impl Plan {
             recreates: None,
             undo_recreates: false,
             undo_needs_keeper: false,
-            undo_has_unchecked_limit: false,
             restores_all: false,
             unrestored: Vec::new(),
             hazards: Vec::new(),

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use milepost_model::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -37,6 +38,10 @@ pub struct Saved {
     /// before that move, and not at these positions. It is not stored here, but told by the snapshot's name.
     #[serde(skip)]
     pub is_target: bool,
+    /// When the positions were saved, if that is known. It is not stored here, but told by the snapshot or
+    /// the history.
+    #[serde(skip)]
+    pub time: Option<Timestamp>,
     /// The reader's own fields. A history has none.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub native: Value,
@@ -100,6 +105,7 @@ impl Saved {
             keeper: None,
             skipped_to: BTreeMap::new(),
             is_target: false,
+            time: None,
             native: Value::Null,
         }
     }

@@ -504,7 +504,11 @@ fn last_undoable_move(address: &Address, moves: &[OwnMove], id: Option<&str>) ->
         time_ms: own.time_ms(),
         kind: if own.operation.kind == Kind::Reset { "move" } else { own.operation.kind.name() },
         // The move may have named the reader through another host.
-        before: Saved { address: address.clone(), ..own.before.clone()? },
+        before: Saved {
+            address: address.clone(),
+            time: Some(Timestamp(own.time_ms())),
+            ..own.before.clone()?
+        },
         operation: Some(Operation::clone(&own.operation)),
         is_taking_back: own.is_taking_back(moves),
         is_superseded: false,

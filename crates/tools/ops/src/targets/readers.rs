@@ -68,10 +68,11 @@ fn in_snapshot(
     addresses: &[Address],
 ) -> Result<Vec<Result<Target, Problem>>, Error> {
     let snapshot = session.store()?.load(name)?;
+    let time = Some(snapshot.header.created);
     let mut readers: BTreeMap<String, Saved> =
         snapshot.readers.into_iter().map(|saved| (saved.address.key(), saved)).collect();
     let target = |address: &Address| match readers.remove(&address.key()) {
-        Some(saved) => Ok(Target::Saved(Saved { address: address.clone(), ..saved })),
+        Some(saved) => Ok(Target::Saved(Saved { address: address.clone(), time, ..saved })),
         None => Err(Problem::not_found(format!("the snapshot {name} has no reader {address}"))),
     };
     Ok(addresses.iter().map(target).collect())
@@ -97,7 +98,10 @@ fn in_history(
                 "using the positions that the recorder saw at {}; it polls, so it may have missed a move back until {when}",
                 write_time(Timestamp(time_ms))
             ));
-            Ok(Ok(Target::Saved(Saved::from_lanes(address, lanes))))
+            Ok(Ok(Target::Saved(Saved {
+                time: Some(Timestamp(time_ms)),
+                ..Saved::from_lanes(address, lanes)
+            })))
         }
         _ => Ok(Err(Problem::not_found(format!(
             "{address}: the history has no position at {when}; use a later time, or keep a history with `milepost record`"

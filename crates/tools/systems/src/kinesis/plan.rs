@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_model::Timestamp;
 use milepost_positions::{
     Activity, Effect, Hazard, HazardKind, Measure, Plan, Position, PositionStatus, Problem, Reader, Saved,
-    SavedLane, Start, Step, Target, Undo, Unit,
+    Start, Step, Target, Undo, Unit,
 };
 use serde::Deserialize as _;
 
@@ -210,6 +210,17 @@ impl<'a> Planner<'a> {
                 ));
             }
 
+            if lane.lease.is_none() && self.has_foreign_sibling(lane) {
+                plan.hazards.push(Hazard::new(
+                    HazardKind::OtherSource,
+                    format!(
+                        "the move creates a lease for {}, but the table has leases of another stream",
+                        lane.name
+                    ),
+                    "check that ?stream= names the application's stream",
+                ));
+            }
+
             // The write of a checkpoint clears the pending checkpoint, and the undo does not write that
             // again.
             if lane.lease.as_ref().is_some_and(|lease| lease.pending.is_some()) {
@@ -258,7 +269,7 @@ impl<'a> Planner<'a> {
         let finished_ancestors = self.finished_ancestors(&Vec::from_iter(self.lanes));
 
         for saved_lane in &saved.lanes {
-            if matches!(saved_lane.position, Position::Finished | Position::Never) {
+            if saved_lane.position == Position::Finished {
                 continue;
             }
 
@@ -340,19 +351,7 @@ impl<'a> Planner<'a> {
                 Ok(self.destination_before(lane, &boundary, arrival))
             }
             Target::Shift(count) => self.shifted_destination(lane, *count, &mut search),
-            Target::Saved(saved) => match saved.lane(&lane.name) {
-                // KCL must finish a shard itself, because it then creates the leases of the children.
-                Some(saved) if saved.position == Position::Finished => {
-                    self.destination_at_end(lane, &mut search)
-                }
-                // The shard had no lease at the snapshot, so all its records were unread.
-                Some(saved) if saved.position == Position::Never => {
-                    let at_start = SavedLane { position: checkpoint::trim_horizon(), ..saved.clone() };
-                    self.saved_destination(lane, &at_start, &mut search)
-                }
-                Some(saved) => self.saved_destination(lane, saved, &mut search),
-                None => Ok(Destination::new(checkpoint::trim_horizon())),
-            },
+            Target::Saved(saved) => self.restored_destination(lane, saved, &mut search),
             Target::File(_) => unreachable!("the plan has refused it"),
         }
     }
@@ -360,6 +359,13 @@ impl<'a> Planner<'a> {
     /// Whether the lane's checkpoint is known to be from another stream.
     fn has_foreign_checkpoint(&self, lane: &LaneState) -> bool {
         matches!(lane.status(self.now), PositionStatus::Invalid(_)) || lane.has_other_hash_keys()
+    }
+
+    /// Whether any lease that should be of the lane's stream is known to be from another one.
+    fn has_foreign_sibling(&self, lane: &LaneState) -> bool {
+        self.lanes
+            .iter()
+            .any(|other| other.key_prefix() == lane.key_prefix() && self.has_foreign_checkpoint(other))
     }
 
     /// Returns the lane's checkpoint, if it is a place from which the shard can be read.
@@ -494,15 +500,45 @@ impl<'a> Planner<'a> {
         Ok(destination)
     }
 
+    /// Returns the destination of a lane in a restore.
+    fn restored_destination(
+        &self,
+        lane: &LaneState,
+        saved: &Saved,
+        search: &mut Search<'_>,
+    ) -> Result<Destination, Problem> {
+        let saved_lane = saved.lane(&lane.name);
+        let position = match saved_lane.map(|saved_lane| &saved_lane.position) {
+            // KCL must finish a shard itself, because it then creates the leases of the children.
+            Some(Position::Finished) => return self.destination_at_end(lane, search),
+            // The shard had no lease at the snapshot, so all its records were unread.
+            Some(Position::Never) | None => checkpoint::trim_horizon(),
+            Some(position) => position.clone(),
+        };
+        let facts = saved_lane.and_then(|saved_lane| LaneFacts::deserialize(&saved_lane.native).ok());
+        let next_then = facts.and_then(|facts| facts.next_sequence_number);
+        let mut destination = self.saved_destination(lane, &position, next_then.as_deref(), search)?;
+
+        // Without a saved record to look for, only the age of the snapshot rules out that records expired.
+        let goes_to_start =
+            matches!(position, Position::Policy(Start::Earliest, _)) && !position.is_same(lane.position());
+        let is_beyond_retention =
+            lane.expired_until(self.now).is_some_and(|until| saved.time.is_none_or(|time| time < until));
+        if goes_to_start && next_then.is_none() && is_beyond_retention {
+            destination.gap = Some(Gap::BeforeRetention);
+        }
+        Ok(destination)
+    }
+
     /// Returns the destination at a saved position, and says if KCL may not go on exactly where it would
-    /// have.
+    /// have. `next_then` is the sequence number of the first record that was unread there.
     fn saved_destination(
         &self,
         lane: &LaneState,
-        saved_lane: &SavedLane,
+        saved: &Position,
+        next_then: Option<&str>,
         search: &mut Search<'_>,
     ) -> Result<Destination, Problem> {
-        let saved = &saved_lane.position;
         let mut destination = Destination::new(saved.clone());
         if saved.is_same(lane.position()) {
             return Ok(destination);
@@ -547,9 +583,7 @@ impl<'a> Planner<'a> {
         if after_saved.had_checkpoint == Some(true) {
             return Ok(destination);
         }
-        let next_then =
-            LaneFacts::deserialize(&saved_lane.native).ok().and_then(|facts| facts.next_sequence_number);
-        if next_then.is_some() && next_then != next_now {
+        if next_then.is_some() && next_then != next_now.as_deref() {
             destination.gap = Some(Gap::Certain);
         } else if next_then.is_none() && boundary.is_some() {
             destination.gap = Some(Gap::Possible);

@@ -128,6 +128,11 @@ impl Retention {
         self.minutes < 0 && self.megabytes < 0
     }
 
+    /// Whether Pulsar keeps every entry of this age. A limit of size can delete entries of any age.
+    pub(super) const fn covers(self, age_ms: i64) -> bool {
+        self.megabytes < 0 && (self.minutes < 0 || age_ms <= self.minutes.saturating_mul(60_000))
+    }
+
     pub(super) const fn keeps_nothing(self) -> bool {
         self.minutes == 0 || self.megabytes == 0
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_positions::{Effect, Hazard, HazardKind, Measure, Plan, Position, Problem, Step, Target, Unit};
+use milepost_positions::{Effect, Hazard, HazardKind, Measure, Plan, Problem, Step, Target, Unit};
 
 use super::answers::{Policies, Quota};
 use super::ledgers::Boundary;
@@ -116,40 +116,28 @@ pub(super) fn check_size(
     limit.fail(plan, target, &format!("a backlog of {backlog}, beyond {} ({allowed})", limit.setting))
 }
 
-/// Returns a doubt if a consumer at this position may be reading older messages, which only the compacted
-/// copy of the partition still has. Pulsar's admin interface neither shows nor counts them.
-pub(super) fn compaction_doubt(topic: &Topic, lane: &str, position: &Position) -> Option<String> {
-    let partition = topic.partition(lane).ok()?;
-    let cursor = Boundary::from_position(position)?;
-    if !partition.has_compacted_ledger || partition.ledgers.index(cursor) > 0 {
-        return None;
-    }
-    Some(format!(
-        "{lane} is compacted, so a consumer with readCompacted may still have older messages to read, which milepost cannot see"
-    ))
-}
-
-/// Takes back the counts of a plan that compaction makes uncertain.
-pub(super) fn check_compaction(plan: &mut Plan, target: &Target, topic: &Topic) {
-    for step in &mut plan.steps {
-        if let Effect::Replays(Some(count)) = step.effect
-            && topic.partition(&step.lane).is_ok_and(|partition| partition.has_compacted_ledger)
-        {
-            step.effect = Effect::Replays(Some(Measure::at_most(count.amount, count.unit)));
-            plan.notes.push(format!(
-                "{} is compacted, so a consumer with readCompacted may get only the latest message of each key",
+/// Asks for consent to a move from or to the compacted part of a partition. Pulsar's admin interface neither
+/// shows nor counts the messages of that part.
+pub(super) fn check_compaction(plan: &mut Plan, topic: &Topic) {
+    let mut hazards = Vec::new();
+    for step in plan.changes() {
+        let Ok(partition) = topic.partition(&step.lane) else { continue };
+        if !partition.is_in_compacted_part(&step.from) && !partition.is_in_compacted_part(&step.to) {
+            continue;
+        }
+        let is_forward = matches!(step.effect, Effect::Skips(_));
+        hazards.push(Hazard::new(
+            if is_forward { HazardKind::SkipsRecords } else { HazardKind::UncheckedRewind },
+            format!(
+                "the move begins or ends in the compacted part of {}, where a consumer with readCompacted gets other messages than the plan counts",
                 step.lane
-            ));
-        }
-
-        if let Effect::Skips(Some(count)) = step.effect
-            && let Some(doubt) = compaction_doubt(topic, &step.lane, &step.from)
-        {
-            step.effect = Effect::Skips(Some(Measure::at_least(count.amount, count.unit)));
-            if *target != Target::Latest {
-                let message = format!("{doubt}, and the move skips them all");
-                plan.hazards.push(Hazard::new(HazardKind::SkipsRecords, message, "let it read those first"));
-            }
-        }
+            ),
+            "check whether the consumer uses readCompacted",
+        ));
     }
+
+    if !hazards.is_empty() {
+        plan.limit_undo("a consumer with readCompacted may get other messages".to_owned());
+    }
+    plan.hazards.extend(hazards);
 }

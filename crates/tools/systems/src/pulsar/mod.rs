@@ -134,18 +134,22 @@ impl Pulsar {
     fn check_chunks(&self, plan: &Plan, topic: &Topic) -> Result<(), Problem> {
         for step in plan.changes() {
             let Some(to) = Boundary::from_position(&step.to) else { continue };
-            if !skip::is_entry(topic.ledgers(&step.lane)?, to) {
+            let ledgers = topic.ledgers(&step.lane)?;
+            if !skip::is_entry(ledgers, to) {
                 continue;
             }
             let entry = none_if_not_found(self.admin.entry(&topic.name.sibling(&step.lane), to))?;
-            if let Some(before @ 1..) = entry.and_then(|entry| entry.chunk_index()) {
-                return Err(Problem::other(format!(
-                    "the entry {to} of {} is within a chunked message, which the consumer would not get; \
-                     go to its first chunk, at least {} earlier, or past its last",
-                    step.lane,
-                    Measure::exact(before, Unit::Entries)
-                )));
-            }
+            let Some(before @ 1..) = entry.and_then(|entry| entry.chunk_index()) else { continue };
+            let advice = if before > ledgers.index(to) {
+                "its first chunk is deleted, so name a LEDGER:ENTRY past its last".to_owned()
+            } else {
+                let distance = Measure::exact(before, Unit::Entries);
+                format!("go to its first chunk, at least {distance} earlier, or past its last")
+            };
+            return Err(Problem::other(format!(
+                "the entry {to} of {} is within a chunked message, which the consumer would not get; {advice}",
+                step.lane
+            )));
         }
         Ok(())
     }
@@ -207,11 +211,9 @@ impl Adapter for Pulsar {
             _ => BTreeMap::new(),
         };
 
-        let mut plan = plan::plan(reader, target, &topic, &first_since)?;
+        let mut plan = plan::plan(reader, target, &topic, &first_since, self.context.now())?;
         self.check_limits(&mut plan, target, &topic)?;
-        if matches!(target, Target::Shift(_) | Target::Place(_)) {
-            self.check_chunks(&plan, &topic)?;
-        }
+        self.check_chunks(&plan, &topic)?;
         self.apply_subscription_limit(plan, &topic)
     }
 

@@ -9,6 +9,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use milepost_model::Timestamp;
 use milepost_positions::{
     Activity, Effect, Hazard, HazardKind, Holes, Lane, Measure, Plan, Position, Problem, Reader, SavedLane,
     Step, Target, Undo, Unit,
@@ -26,6 +27,7 @@ pub(super) fn plan(
     target: &Target,
     topic: &Topic,
     first_since: &BTreeMap<String, Boundary>,
+    now: Timestamp,
 ) -> Result<Plan, Problem> {
     let lanes = lanes_to_move(reader, target, topic)?;
     let mut plan = Plan::new(Vec::new(), Undo::Exact);
@@ -63,6 +65,7 @@ pub(super) fn plan(
         plan.steps.push(step);
     }
 
+    limit_undo_of_batches(&mut plan, topic);
     if forgotten_acknowledgements > 0 {
         plan.limit_undo(format!(
             "a reset forgets acknowledgements after the position: {}",
@@ -74,17 +77,16 @@ pub(super) fn plan(
     let goes_back = plan.changes().any(|step| matches!(step.effect, Effect::Replays(_)));
     plan.undo_needs_keeper = goes_back && !topic.retains_all();
     add_notes(&mut plan, reader, target, topic);
-    limits::check_compaction(&mut plan, target, topic);
+    limits::check_compaction(&mut plan, topic);
 
-    let has_deleted =
-        |lane: &&&str| topic.partition(lane).is_ok_and(|partition| partition.has_deleted_entries);
-    if let Some(lane) = lanes_without_older_entry.iter().find(has_deleted) {
+    if let Target::Since(time) = target
+        && let Some(lane) =
+            lanes_without_older_entry.iter().find(|lane| topic.may_have_deleted(lane, *time, now))
+    {
         plan.hazards.push(Hazard::new(
             HazardKind::UncheckedRewind,
-            format!(
-                "the oldest entries of {lane} are gone, and some of them may have been of that time or later"
-            ),
-            "go on only if the remaining entries are enough",
+            format!("Pulsar may have deleted entries of that time or later in {lane}"),
+            "if the remaining entries are enough, go on, or use earliest",
         ));
     }
     if let [first, others @ ..] = &lanes_without_older_entry[..] {
@@ -97,6 +99,18 @@ pub(super) fn plan(
     Ok(plan)
 }
 
+/// Limits the undo of a move that leaves a backlog's position. The admin interface does not show which
+/// messages of a batch are acknowledged, so any open entry may have some.
+pub(super) fn limit_undo_of_batches(plan: &mut Plan, topic: &Topic) {
+    let has_backlog = |step: &Step| {
+        let Ok(ledgers) = topic.ledgers(&step.lane) else { return false };
+        Boundary::from_position(&step.from).is_some_and(|from| ledgers.index(from) < ledgers.entry_count())
+    };
+    if plan.changes().any(has_backlog) {
+        plan.limit_undo("a partly acknowledged batch comes again in full".to_owned());
+    }
+}
+
 /// Whether a step promises entries that the subscription would not get otherwise. A new cursor does so, even
 /// if it passes older entries.
 pub(super) fn brings_entries_back(step: &Step) -> bool {
@@ -105,8 +119,6 @@ pub(super) fn brings_entries_back(step: &Step) -> bool {
 
 /// Adds to a plan what the TTL, replication and the creation of cursors mean for the move and its undo.
 pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic: &Topic) {
-    plan.undo_has_unchecked_limit = topic.policies.is_err();
-
     // The TTL can take away again the entries that a move brings back.
     if *target != Target::Latest && plan.changes().any(brings_entries_back) {
         match topic.policies.as_ref().map(|policies| policies.message_ttl_seconds) {
@@ -116,8 +128,10 @@ pub(super) fn add_notes(plan: &mut Plan, reader: &Reader, target: &Target, topic
             Ok(None) => {}
             Err(problem) => plan.hazards.push(Hazard::new(
                 HazardKind::UncheckedRewind,
-                format!("the topic's policies are unknown, and a TTL can skip old entries again: {problem}"),
-                "use a role that may read the policies, or check messageTTL yourself",
+                format!(
+                    "the topic's policies are unknown, so a TTL or a backlog quota can drop the entries again, and a quota can stop the producers: {problem}"
+                ),
+                "use a role that may read the policies, or check messageTTL and the quotas yourself",
             )),
         }
     }

@@ -67,6 +67,18 @@ impl Topic {
         self.policies.as_ref().is_ok_and(|policies| policies.retention.keeps_all())
     }
 
+    /// Whether a partition without an entry older than `time` may have lost entries of that time or later.
+    pub(super) fn may_have_deleted(&self, lane: &str, time: Timestamp, now: Timestamp) -> bool {
+        let Ok(partition) = self.partition(lane) else { return true };
+        if time >= now {
+            return false;
+        }
+        // No entry is older than its partition.
+        let age_ms = now.0.saturating_sub(time.max(partition.created).0);
+        let is_retained = self.policies.as_ref().is_ok_and(|policies| policies.retention.covers(age_ms));
+        partition.has_deleted_entries || !is_retained
+    }
+
     /// Whether the topic is known to get messages that no retention, subscription or compaction keeps.
     fn drops_its_messages(&self) -> bool {
         let has_no_retention =
@@ -87,12 +99,14 @@ pub(super) struct Partition {
     pub(super) cursors: BTreeMap<String, Cursor>,
     /// What tells this partition from an earlier partition of the same name.
     pub(super) source: Option<String>,
+    /// When the partition was created. It is not positive if the broker does not tell.
+    pub(super) created: Timestamp,
     /// Whether the partition has got a message since the broker loaded it.
     pub(super) is_written: bool,
     /// Whether the partition has Pulsar's own subscription, which keeps each message until it is compacted.
     pub(super) is_compacted: bool,
-    /// Whether a compaction has copied messages, which then outlast the ledgers.
-    pub(super) has_compacted_ledger: bool,
+    /// Where the compacted copy ends, if there is one. That copy outlasts the ledgers.
+    pub(super) compaction_horizon: Option<Boundary>,
     /// Whether Pulsar is known to have deleted entries. The evidence ends when the broker unloads the topic.
     pub(super) has_deleted_entries: bool,
     /// The size of each ledger, by its id.
@@ -136,6 +150,12 @@ impl Partition {
         subscriptions
             .retain(|name, subscription| subscription.is_durable != Some(false) && name != COMPACTION);
 
+        // Without the cursor of the compaction, the copy may reach to the end.
+        let compaction = internal.cursors.get(COMPACTION);
+        let horizon =
+            compaction.and_then(|cursor| Boundary::after(&cursor.mark_delete_position)).unwrap_or(end);
+        let has_compacted_copy = internal.compacted_ledger.is_some_and(|ledger| ledger.entries > 0);
+
         let mut cursors = BTreeMap::new();
         for (encoded_name, cursor) in internal.cursors {
             let name = percent_decode_str(&encoded_name.replace('+', " ")).decode_utf8_lossy().into_owned();
@@ -152,13 +172,14 @@ impl Partition {
         subscriptions.retain(|name, _| cursors.contains_key(name));
 
         Ok(Self {
-            has_compacted_ledger: internal.compacted_ledger.is_some_and(|ledger| ledger.entries > 0),
+            compaction_horizon: has_compacted_copy.then_some(horizon),
             has_deleted_entries: non_negative(internal.entries_added_counter) > ledgers.entry_count(),
             ledger_bytes,
             ledgers,
             subscriptions,
             cursors,
             source: positive(stats.topic_creation_time_stamp).map(|time| format!("created at {time}")),
+            created: Timestamp(stats.topic_creation_time_stamp),
             is_written: stats.msg_in_counter > 0,
             is_compacted,
             has_ages,
@@ -177,6 +198,15 @@ impl Partition {
             bytes = bytes.saturating_add(size.saturating_mul(ahead).checked_div(end - start).unwrap_or(0));
         }
         bytes
+    }
+
+    /// Whether a consumer with `readCompacted` may read from the compacted copy at this position. At the
+    /// oldest entry, it may begin with older messages, which only that copy still has.
+    pub(super) fn is_in_compacted_part(&self, position: &Position) -> bool {
+        let Some(horizon) = self.compaction_horizon else { return false };
+        let Some(boundary) = Boundary::from_position(position) else { return false };
+        let index = self.ledgers.index(boundary);
+        index == 0 || index < self.ledgers.index(horizon)
     }
 
     /// Whether any cursor has acknowledged entries after its position.

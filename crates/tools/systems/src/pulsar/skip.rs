@@ -11,7 +11,7 @@ use milepost_positions::{
 use super::admin::Admin;
 use super::ledgers::{Boundary, Ledgers};
 use super::peek::Backlog;
-use super::plan::{add_notes, come_again};
+use super::plan::{add_notes, come_again, limit_undo_of_batches};
 use super::readers::Topic;
 use super::{keepers, limits};
 
@@ -30,12 +30,6 @@ pub(super) fn plan(
         Some(wanted) => backlog_with_open_entry(backlogs, wanted)?,
         None => only_open_backlog(backlogs)?,
     };
-
-    if let Some(doubt) = limits::compaction_doubt(topic, &lane.name, &lane.position) {
-        return Err(Problem::other(format!(
-            "{doubt}, and a skip would pass them all; let the consumer acknowledge the failing message"
-        )));
-    }
 
     let at = ledgers.boundary(first_open);
     let entry = admin.entry(&topic.name.sibling(&lane.name), at)?;
@@ -71,6 +65,9 @@ pub(super) fn plan(
         ));
         plan.limit_undo("the whole batch comes again".to_owned());
     }
+    if to < ledgers.entry_count() {
+        limit_undo_of_batches(&mut plan, topic);
+    }
 
     // The undo is a reset, which forgets the later acknowledgements.
     let acknowledged_count = ledgers.count_acknowledged(acknowledged, 0, u64::MAX);
@@ -82,6 +79,7 @@ pub(super) fn plan(
     }
     keepers::add_undo_limits(&mut plan, topic);
     add_notes(&mut plan, reader, &Target::Shift(1), topic);
+    limits::check_compaction(&mut plan, topic);
 
     let progress = if scheduled.is_some() { Progress::Scheduled } else { Progress::Next };
     let records = entry.records(&lane.name, at, progress);
@@ -89,7 +87,7 @@ pub(super) fn plan(
         && records.iter().any(|record| record.key.is_some() || !record.headers.is_empty())
     {
         plan.notes.push(
-            "in the saved key and properties, Pulsar leaves out any character beyond ISO 8859-1".to_owned(),
+            "in the saved key and properties, Pulsar leaves out any character beyond ISO 8859-1, and spaces around the key".to_owned(),
         );
     }
     plan.skip = Some(Skip { offset: at.to_string(), records, method: SkipMethod::Move });

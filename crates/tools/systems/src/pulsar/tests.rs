@@ -276,7 +276,9 @@ fn each_target_counts_entries_and_what_is_acknowledged() {
     }
     assert!(server.plan(&place("9:2")).unwrap().notes[0].ends_with("after the target: 2 entries come again"));
     assert!(server.plan(&Target::Shift(-3)).unwrap().notes[0].contains("only 2 entries before"));
-    assert_eq!(server.cursor("7:1").plan(&Target::Latest).unwrap().undo, Undo::Exact);
+    assert_eq!(server.cursor("10:1").plan(&Target::Earliest).unwrap().undo, Undo::Exact);
+    let batches = Undo::Partial("a partly acknowledged batch comes again in full".to_owned());
+    assert_eq!(server.cursor("7:1").plan(&Target::Latest).unwrap().undo, batches);
     assert!(server.plan(&place("7:2")).unwrap().is_noop());
     let forward = server.plan(&Target::Since(Timestamp(5))).unwrap();
     assert_eq!(forward.steps[0].effect, Effect::Skips(entries(2)));
@@ -475,11 +477,24 @@ fn a_time_before_the_oldest_entry_has_a_note() {
 }
 
 #[test]
+fn a_time_before_the_oldest_entry_needs_consent_unless_the_retention_covers_it() {
+    let server = Server::new();
+    server.cursor("7:1").set("/o-partition-0/messageid/1", &[], json!({ "ledgerId": 7, "entryId": 0 }));
+    server.set("/o-partition-0/stats", &["topicCreationTimeStamp"], server.ago(30));
+    for (minutes, megabytes, hazard_count) in [(0, 0, 1), (20, -1, 1), (40, 5, 1), (40, -1, 0), (-1, -1, 0)] {
+        let retention = json!({ "retentionTimeInMinutes": minutes, "retentionSizeInMB": megabytes });
+        let plan = server.set("/o/retention", &[], retention).plan(&Target::Since(Timestamp(1))).unwrap();
+        assert_eq!(plan.hazards.len(), hazard_count, "{minutes} {megabytes}");
+    }
+}
+
+#[test]
 fn a_rewind_needs_consent_if_the_policies_are_unknown() {
     let server = Server::new();
     server.set("/o/messageTTL", &[], json!(403));
     let hazards = server.plan(&Target::Earliest).unwrap().hazards;
     assert!(matches!(&hazards[..], [hazard] if hazard.kind == HazardKind::UncheckedRewind), "{hazards:?}");
+    assert!(hazards[0].message.contains("a quota can stop the producers"), "{hazards:?}");
     assert!(server.plan(&Target::Latest).unwrap().hazards.is_empty());
 }
 

@@ -43,6 +43,7 @@ pub(super) fn plan(
         Chosen::Readers(mut readers) => {
             for saved in &mut readers {
                 saved.is_target = log::is_targets_name(name);
+                saved.time = Some(snapshot.header.created);
             }
             let addresses: Vec<Address> = readers.iter().map(|saved| saved.address.clone()).collect();
             let pipeline = Pipeline::with(session, addresses.clone())?;

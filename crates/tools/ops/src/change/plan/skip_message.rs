@@ -67,7 +67,9 @@ pub(super) fn plan(pipeline: &Pipeline, offset: Option<&str>, options: &Options)
 
     let messages: Vec<Message> = change.skipped().map(Message::from).collect();
     let address = &pipeline.addresses[0];
-    if is_nats(address) || change.skipped().all(suits_pulsar_client) {
+    // Outside a batch, Pulsar tells the key in an HTTP header, which silently loses its outer spaces.
+    let has_uncertain_key = matches!(&messages[..], [message] if message.key.is_some());
+    if is_nats(address) || (!has_uncertain_key && change.skipped().all(suits_pulsar_client)) {
         let republication = to_publish(address, &messages);
         passed.republication = Some(Republication { is_only_way: change.is_irreversible(), ..republication });
     }
@@ -101,7 +103,9 @@ pub(super) fn check_undo(pipeline: &Pipeline, address: &Address, skip_id: &str) 
     let mut refusal =
         format!("{address}: nothing was changed, because the skipped message {} is deleted", message.offset);
     if !is_nats(address) && (message.key.is_some() || !message.headers.is_empty()) {
-        refusal.push_str(", and the key and properties of its copy may lack characters beyond ISO 8859-1");
+        refusal.push_str(
+            ", and the key and properties of its copy may lack outer spaces and characters beyond ISO 8859-1",
+        );
     }
     let resend = snapshot.with_extension(RESEND_EXTENSION);
     let remedy = match input::read(&resend, BYTES_MAX as u64) {

@@ -79,11 +79,6 @@ impl ReaderChange {
         if self.moves.iter().any(|planned| planned.plan.undo_needs_keeper) {
             codes.insert(Code::Keeper);
         }
-        // A code is accepted for all readers, so it must not hide the doubt about another one.
-        let mut changing = self.moves.iter().filter(|planned| !planned.plan.is_noop());
-        if changing.all(|planned| planned.plan.undo_has_unchecked_limit) {
-            codes.insert(Code::UncheckedRewind);
-        }
         self.restore_flags(consent, &codes)
     }
 
