@@ -36,7 +36,7 @@ fn an_operation_explains_the_commits_of_its_own_live_move_only() {
     let possible = Certainty::Possible;
     assert_eq!(skips(&merge(vec![log.clone()], Vec::new())), [(8, 100, possible), (20, 50, possible)]);
 
-    let event = Event::from_operation("g", START, advance(0, 10, 100));
+    let event = Event::from_operation("g", START.plus_ms(4_000), advance(0, 10, 100));
     let history = merge(vec![log], vec![OwnChange { event, may_be_added: true }]);
     assert_eq!(skips(&history), [(20, 50, possible)]);
 }

@@ -57,22 +57,33 @@ impl History {
     /// Turns long stops into losses to retention. `log_start` returns the start of the log if that may have
     /// passed the earlier offset of a move during the stop.
     pub fn add_losses_in_stops(&mut self, log_start: impl Fn(&Event, &Move) -> Option<Offset>) {
-        for stop in std::mem::take(&mut self.long_stops).stops.into_values() {
-            let losses = stop.moves.iter().filter_map(|moved| loss(&stop, moved, log_start(&stop, moved)?));
-            let moves: Vec<Move> = losses.filter(|loss| !self.has_loss(&stop.group, loss)).collect();
-            if !moves.is_empty() {
-                let index = self.events.partition_point(|event| event.time <= stop.time);
-                self.events.insert(index, Event { kind: EventKind::Overtaken, moves, ..stop });
+        let mut known: BTreeMap<_, Vec<(Offset, Offset)>> = BTreeMap::new();
+        for event in self.events.iter().filter(|event| event.kind == EventKind::Overtaken) {
+            for moved in &event.moves {
+                known
+                    .entry((event.group.clone(), moved.partition.clone()))
+                    .or_default()
+                    .extend(moved.offsets());
             }
         }
-    }
 
-    /// Whether somebody has seen retention delete any of these offsets, and so knows more.
-    fn has_loss(&self, group: &str, loss: &Move) -> bool {
-        let Some((start, end)) = loss.offsets() else { return false };
-        let overtakings = self.events_of(group).filter(|event| event.kind == EventKind::Overtaken);
-        let mut known = overtakings.filter_map(|event| event.move_in(&loss.partition)?.offsets());
-        known.any(|(known_start, known_end)| known_start < end && start < known_end)
+        for stop in std::mem::take(&mut self.long_stops).stops.into_values() {
+            let losses = stop.moves.iter().filter_map(|moved| loss(&stop, moved, log_start(&stop, moved)?));
+            let mut moves = Vec::new();
+            for loss in losses {
+                let Some((start, end)) = loss.offsets() else { continue };
+                // Whoever has seen retention delete any of these offsets knows more.
+                let ranges = known.entry((stop.group.clone(), loss.partition.clone())).or_default();
+                if !ranges.iter().any(|(known_start, known_end)| *known_start < end && start < *known_end) {
+                    ranges.push((start, end));
+                    moves.push(loss);
+                }
+            }
+            if !moves.is_empty() {
+                self.events.push(Event { kind: EventKind::Overtaken, moves, ..stop });
+            }
+        }
+        self.events.sort_by_key(|event| event.time);
     }
 }
 

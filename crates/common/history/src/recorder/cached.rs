@@ -29,6 +29,7 @@ impl Recorder {
             group.save(out);
         }
         self.groups.has_left_out.save(out);
+        self.groups.long_stop_count.save(out);
         self.groups.subscriptions.save(out);
 
         let mut sources = Vec::new();
@@ -51,6 +52,7 @@ impl Recorder {
             recorder.groups.note_if_gone(index);
         }
         recorder.groups.has_left_out = Saved::load(input)?;
+        recorder.groups.long_stop_count = Saved::load(input)?;
         recorder.groups.subscriptions = Saved::load(input)?;
 
         for saved in Vec::<SavedSource>::load(input)? {

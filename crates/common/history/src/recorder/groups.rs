@@ -94,6 +94,8 @@ pub(super) struct Groups {
     last_surplus: usize,
     /// Whether this recorder or an earlier one had no memory for a position.
     pub(super) has_left_out: bool,
+    /// How many first commits after long stops were written.
+    pub(super) long_stop_count: usize,
     /// The time in which there was no memory for positions, until the recorder writes it as a gap.
     pub(super) unwritten_gap: Option<Gap>,
     pub(super) rosters: Rosters,
@@ -114,6 +116,7 @@ impl Groups {
             gone: BTreeSet::new(),
             last_surplus: 0,
             has_left_out: false,
+            long_stop_count: 0,
             unwritten_gap: None,
             rosters: Rosters::new(settings),
             subscriptions: Subscriptions::new(settings),

@@ -15,6 +15,9 @@ use crate::tier::MINUTE_MS;
 
 /// A shorter stop is a restart. Hardly any topic has a shorter retention.
 const LONG_STOP_MS_MIN: i64 = MINUTE_MS;
+/// The most first commits that a recorder writes, about 1 MB. Many jobs that stop all day must leave room for
+/// the events of the other groups.
+const WRITTEN_MAX: usize = 20_000;
 
 /// What the log has shown of the stops of one group.
 #[derive(Debug, Default)]
@@ -74,6 +77,9 @@ impl Applier<'_> {
         if !is_advance || self.run.committer != Committer::Member || self.source.is_uncertain {
             return;
         }
+        if self.groups.long_stop_count >= WRITTEN_MAX {
+            return;
+        }
         let group = self.groups.at(group_index);
         let Some(stops) = &mut group.stops else { return };
         let Some(LongStop { began, ended, record }) = stops.last_long else { return };
@@ -84,6 +90,7 @@ impl Applier<'_> {
         if stops.quota.is_half_free(ended) {
             // The quota does not grow with the offsets, because all events of a log share little memory.
             self.outbox.push_event(&event, &mut stops.quota, 0);
+            self.groups.long_stop_count += 1;
         }
     }
 }

@@ -259,10 +259,10 @@ impl<'a> Fold<'a> {
 
         let delivery = self.delivery_of_return(step, resumed, change);
         // After a recreation, as after a deletion, `auto.offset.reset` decides where the group begins. Kafka
-        // Streams recreates its repartition topics at each reset, and always reads them from the start.
+        // Streams recreates its internal topics at each reset, and always reads them from the start.
         let is_recreated = change == Change::FirstInNewLog
             && step.from.is_some()
-            && !is_repartition_topic(&step.event.group, &step.moved.partition.topic);
+            && !is_recreated_by_streams(&step.event.group, &step.moved.partition.topic);
         let change = if is_recreated { Change::Return } else { change };
         let claim = claim(step.return_facts(change, delivery, resumed.is_ours));
         step.return_claim = Some(claim);
@@ -342,4 +342,11 @@ impl<'a> Fold<'a> {
             self.own_offset = None;
         }
     }
+}
+
+/// Whether a topic has the name of one that Kafka Streams repartitions through, also for a foreign-key join.
+fn is_recreated_by_streams(group: &str, topic: &str) -> bool {
+    let Some(name) = topic.strip_prefix(group).filter(|name| name.starts_with('-')) else { return false };
+    let is_for_join = name.ends_with("-topic") && name.to_ascii_lowercase().contains("-subscription-");
+    is_for_join || is_repartition_topic(group, topic)
 }

@@ -43,6 +43,10 @@ pub use track::{Answer, Coverage, Present, Track, Unknown};
 /// For how long a skip that nobody has undone is reported.
 pub const SKIP_LASTS_MS: i64 = 7 * DAY_MS;
 
+/// A live move begins its operation once the members have given up their partitions, which takes a few of
+/// their heartbeats.
+const PAUSE_SETTLES_MS: i64 = 15_000;
+
 /// The timelines of one group, by partition.
 pub type Timelines<'a> = BTreeMap<TopicPartition, Timeline<'a>>;
 
@@ -141,7 +145,10 @@ fn build<'a>(
 
     let own_changes: Vec<_> = all
         .iter()
-        .filter_map(|(event, _)| Some(event.operation?.min(event.time)..=event.time.plus_ms(PARTS_WITHIN_MS)))
+        .filter_map(|(event, _)| {
+            let paused = event.operation?.min(event.time).plus_ms(-PAUSE_SETTLES_MS);
+            Some(paused..=event.time.plus_ms(PARTS_WITHIN_MS))
+        })
         .collect();
 
     let mut timelines = Timelines::new();

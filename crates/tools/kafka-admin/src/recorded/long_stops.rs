@@ -20,15 +20,29 @@ pub fn add_losses(cluster: &mut Cluster, history: &mut History) -> Result<(), Cl
         return Ok(());
     }
     let retentions_ms = retentions_ms(cluster, starts.keys().map(|partition| &*partition.topic).collect())?;
-    let first_times = first_times(cluster, starts.keys().cloned().collect())?;
+    let has_outlasted = |stop: &Event, moved: &Move| {
+        let retention_ms = retentions_ms.get(&*moved.partition.topic);
+        stop.previous.zip(retention_ms).is_some_and(|(began, ms)| began.plus_ms(*ms) < stop.time)
+    };
+
+    // A search by time may read remote storage, so only the few suspects get one.
+    let mut suspects = BTreeSet::new();
+    for stop in history.long_stops() {
+        let moves = stop.moves.iter().filter(|moved| starts.contains_key(&moved.partition));
+        suspects
+            .extend(moves.filter(|moved| has_outlasted(stop, moved)).map(|moved| moved.partition.clone()));
+    }
+    if suspects.is_empty() {
+        return Ok(());
+    }
+    let first_times = first_times(cluster, suspects.into_iter().collect())?;
 
     history.add_losses_in_stops(|stop: &Event, moved: &Move| {
         let start = *starts.get(&moved.partition)?;
         let (old_offset, _) = moved.offsets()?;
-        let has_outlasted = stop.previous?.plus_ms(*retentions_ms.get(&*moved.partition.topic)?) < stop.time;
         // Otherwise the group may have read all records, and retention has deleted them afterwards.
         let had_first_record = *first_times.get(&moved.partition)? < stop.time;
-        (old_offset < start && has_outlasted && had_first_record).then_some(start)
+        (old_offset < start && has_outlasted(stop, moved) && had_first_record).then_some(start)
     });
     Ok(())
 }
