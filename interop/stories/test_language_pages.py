@@ -57,5 +57,6 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
     if language == "go":
         # The page also runs its test without a sweep, where a consumer that bills nothing must fail too.
         (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace("== 17", ">= 0"))
-        failed = subprocess.run(["bin/milepost", "test", "--", "go", "test"], cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
+        command = ["bin/milepost", "test", "--", "go", "test"]
+        failed = subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
         assert failed.returncode != 0 and "FAIL no_reports" in failed.stdout, failed.stdout

@@ -151,8 +151,8 @@ impl Options {
     }
 
     /// Lets the batches of a [`crate::SqlConsumer`] fail if the database lacks the table of
-    /// [`crate::sql::CREATE_LAST_RECORDS`], or if the program does not write it. By default, the consumer then
-    /// warns, and notices a truncation only by the leader epoch of the copy in its group.
+    /// [`crate::sql::CREATE_LAST_RECORDS`], or if the program does not write it. By default, the consumer
+    /// then warns, and notices a truncation only by the leader epoch of the copy in its group.
     pub fn check_last_record(self) -> Self {
         Self { requires_last_records: true, ..self }
     }

@@ -115,8 +115,8 @@ impl Shared {
         state.dispatch.stop(outcome);
         state.ended = true;
 
-        // A woken worker may end the process, so the log comes first. But a logger can panic, as `eprintln!` does
-        // at a closed pipe, and that must not leave the workers asleep.
+        // A woken worker may end the process, so the log comes first. But a logger can panic, as `eprintln!`
+        // does at a closed pipe, and that must not leave the workers asleep.
         let totals = &mut state.dispatch.totals;
         let logged = catch_unwind(AssertUnwindSafe(|| totals.log_last_summaries(Instant::now())));
         self.wake(state, usize::MAX);

@@ -149,7 +149,8 @@ impl Run {
     }
 
     /// Lets a run of `refused-produce` pass without judging it, if the refused write may have been the
-    /// test's. A test that fails after the consumer has finished has checked the results, so its failure counts.
+    /// test's. A test that fails after the consumer has finished has checked the results, so its failure
+    /// counts.
     pub(super) fn excuse_refusal_of_test(&mut self, facts: Facts, has_test_failed: bool) {
         let why = if facts.has_refused_input {
             "a group reads the topic of the refused write"

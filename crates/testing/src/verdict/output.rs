@@ -46,7 +46,8 @@ pub(super) struct Writes {
     writers: BTreeMap<TopicId, Writer>,
     /// The connections that have written the test's records while no group had work.
     pub(super) test_connections: BTreeSet<u64>,
-    /// Whether a group was at work during the first write to a topic, or a write to one that it does not read.
+    /// Whether a group was at work during the first write to a topic, or a write to one that it does not
+    /// read.
     has_write_during_work: bool,
 }
 

@@ -105,8 +105,8 @@ impl Stage {
 
     /// Why the reports cannot clear the consumer: less has arrived than without a fault.
     ///
-    /// The consumer may have reported its records before it knew the result of their writes. This applies if the
-    /// inputs differ, or if the test allows missing output.
+    /// The consumer may have reported its records before it knew the result of their writes. This applies if
+    /// the inputs differ, or if the test allows missing output.
     pub(super) fn missing_output(&self, facts: Facts) -> Option<String> {
         if !self.plays(Scenario::RefusedProduce) {
             return None;
