@@ -432,8 +432,8 @@ def test_a_writer_of_several_results_fails_if_one_is_missing(command: Sweep) -> 
     assert "FAIL missing_output: after a refused write, the consumer's output has 119 records, but 120" in ran.stdout
 
 
-def test_a_test_that_misses_a_result_fails_the_sweep(command: Sweep) -> None:
-    count = "milepost consume invoices --from earliest --until-end | wc -l"
+def test_a_test_that_misses_a_result_fails_the_sweep(command: Sweep, pytestconfig: pytest.Config) -> None:
+    count = f"{pytestconfig.getoption('--cli')} consume invoices --from earliest --until-end | wc -l"
     script = f'{shlex.join([*BILLING, "writer-reporting-two-at-once"])}; [ "$({count})" -eq 120 ]'
     ran = command(*REFUSED_PRODUCE, "--allow=missing_output", "--", "sh", "-ec", script)
     assert ran.returncode == 5 and "MILEPOST_SCENARIO=refused-produce" in ran.stdout and "even without a fault" not in ran.stdout
