@@ -57,6 +57,9 @@ def test_the_page_leads_to_a_test_that_finds_a_lost_record(language, packages, p
     if language == "go":
         # The page also runs its test without a sweep, where a consumer that bills nothing must fail too.
         (tmp_path / consumer).write_text((tmp_path / consumer).read_text().replace("== 17", ">= 0"))
+        # Without reports the verdict is never finished, so the test waits for its whole time.
+        test = tmp_path / "billing_test.go"
+        test.write_text(test.read_text().replace("180_000", "30_000"))
         command = ["bin/milepost", "test", "--", "go", "test"]
         failed = subprocess.run(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True)
         assert failed.returncode != 0 and "FAIL no_reports" in failed.stdout, failed.stdout
