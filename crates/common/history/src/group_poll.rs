@@ -9,14 +9,13 @@ use std::sync::Arc;
 use milepost_model::{Offset, Timestamp};
 
 use crate::event::{Event, EventKind, Move};
-use crate::memory::is_kept;
 use crate::position::{LogEnds, Members, Position, TopicPartition};
 use crate::reader::{Account, GroupEntries, Rank, choose, in_order};
 use crate::recorder::{NoContext, Poll, PolledGroup, Recorder, Settings};
 use crate::roster::member_key;
 use crate::spans::Spans;
 use crate::subscription::{Subscription, Topics};
-use crate::tier::DAY_MS;
+use crate::tier::{DAY_MS, is_kept};
 
 /// The most events and subscriptions that are kept of one group.
 const EVENTS_MAX: usize = 64;

@@ -10,7 +10,7 @@ use crate::event::{Event, EventKind};
 use crate::group_poll::{GroupPoll, PollSeries};
 use crate::reader::{Account, Covers, Evidence, GroupEntries, PARTS_WITHIN_MS, Rank, choose, in_order};
 use crate::spans::Spans;
-use crate::tier::Tier;
+use crate::tier::is_kept;
 
 /// The most moves of events that are kept of one group, about 5 MB.
 const MOVES_MAX: usize = 100_000;
@@ -150,10 +150,6 @@ impl Memory {
         self.polled.retain(|_, series| is_kept(series.last.time, now));
         self.logged.retain(|_, logged| logged.newest().is_some_and(|time| is_kept(time, now)));
     }
-}
-
-pub(crate) fn is_kept(time: Timestamp, now: Timestamp) -> bool {
-    now < time.plus_ms(Tier::Events.default_retention_ms())
 }
 
 impl Logged {

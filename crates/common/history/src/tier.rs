@@ -1,5 +1,7 @@
 //! The three logs of a history.
 
+use milepost_model::Timestamp;
+
 pub(crate) const MINUTE_MS: i64 = 60_000;
 pub(crate) const HOUR_MS: i64 = 60 * MINUTE_MS;
 pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
@@ -108,4 +110,9 @@ impl Rate {
             Self::Fine => HOUR_MS,
         }
     }
+}
+
+/// Whether a recorder would still keep an event of this time.
+pub(crate) fn is_kept(time: Timestamp, now: Timestamp) -> bool {
+    now < time.plus_ms(Tier::Events.default_retention_ms())
 }

@@ -1,7 +1,7 @@
 //! Plays every sequence of up to four actions on one partition, and compares the history's claims with the
 //! records that the consumers have read. A recorder follows the log, or polls after any choice of the
-//! actions. Without a recorder, commands poll and read the log after any choice of them, and compaction follows
-//! each action.
+//! actions. Without a recorder, commands poll and read the log after any choice of them, and compaction
+//! follows each action.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -340,8 +340,8 @@ impl Sequence {
         }
     }
 
-    /// Returns what is wrong with the findings of a history, or else whether it must have none. `polled` has a
-    /// bit for each action that it has seen.
+    /// Returns what is wrong with the findings of a history, or else whether it must have none. `polled` has
+    /// a bit for each action that it has seen.
     fn judge_findings(&self, history: &History, view: View, polled: u32) -> Result<bool, String> {
         let is_seen = |index: usize| polled & (1 << index) != 0 || index + 1 == self.actions.len();
         let world = self.last();

@@ -1,8 +1,8 @@
-//! The stored form of a [`Memory`]: a row of chunks. A note about a group begins each section, and the group's
-//! events and subscriptions follow it.
+//! The stored form of a [`Memory`]: a row of chunks. A note about a group begins each section, and the
+//! group's events and subscriptions follow it.
 //!
-//! The note of polls has the hashes of the members' ids, and the body of an event. Each move of that event has
-//! a position before it, and after it the start of the log if that has passed the position. The note of
+//! The note of polls has the hashes of the members' ids, and the body of an event. Each move of that event
+//! has a position before it, and after it the start of the log if that has passed the position. The note of
 //! readings of `__consumer_offsets` has the spans that they cover.
 
 use std::cmp::Reverse;

@@ -12,9 +12,9 @@ use hashbrown::HashTable;
 use milepost_model::{KeyedHash, Offset, PartitionIndex, Timestamp};
 
 use super::Settings;
-use super::long_stops::Stops;
 use super::quotas::Quotas;
 use super::rosters::Rosters;
+use super::stop_times::Stops;
 use super::subscriptions::Subscriptions;
 use crate::event::{Gap, GapReason};
 use crate::format::CHUNK_BYTES_MAX;

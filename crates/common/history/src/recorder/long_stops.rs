@@ -3,14 +3,14 @@
 //! Such a recorder does not know where the logs began, so it cannot see that retention has passed a stopped
 //! group. The first commit afterwards looks like progress. Its reader can still ask the cluster.
 
-use milepost_model::{Offset, Timestamp};
+use milepost_model::Offset;
 
 use super::applier::Applier;
 use super::groups::Group;
-use super::quotas::Quota;
 use super::run::{At, Committer};
+use super::stop_times::LongStop;
 use crate::event::{Event, EventKind, Move};
-use crate::position::{Members, RecordId};
+use crate::position::Members;
 use crate::tier::MINUTE_MS;
 
 /// A shorter stop is a restart. Hardly any topic has a shorter retention.
@@ -18,28 +18,6 @@ const LONG_STOP_MS_MIN: i64 = MINUTE_MS;
 /// The most first commits that a recorder writes, about 1 MB. Many jobs that stop all day must leave room for
 /// the events of the other groups.
 const WRITTEN_MAX: usize = 20_000;
-
-/// What the log has shown of the stops of one group.
-#[derive(Debug, Default)]
-pub(super) struct Stops {
-    /// When the group last became empty.
-    emptied: Timestamp,
-    last_long: Option<LongStop>,
-    /// A job that stops all day must leave room for its rewinds.
-    quota: Quota,
-}
-
-crate::save_fields!(Stops { emptied, last_long, quota });
-
-#[derive(Clone, Copy, Debug)]
-struct LongStop {
-    began: Timestamp,
-    ended: Timestamp,
-    /// The record with which a member has returned.
-    record: RecordId,
-}
-
-crate::save_fields!(LongStop { began, ended, record });
 
 impl Group {
     /// Notes that the record `at` may have changed whether the group has members.

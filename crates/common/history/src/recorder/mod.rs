@@ -38,6 +38,7 @@ mod rosters;
 mod run;
 mod sampling;
 mod source;
+mod stop_times;
 mod stops;
 mod subscribers;
 mod subscriptions;
@@ -155,8 +156,8 @@ pub trait Context {
         None
     }
 
-    /// What caused the record with which an event of this group begins. `partition` is the first partition of the
-    /// event.
+    /// What caused the record with which an event of this group begins. `partition` is the first partition of
+    /// the event.
     fn cause(&mut self, _group: &str, _partition: &TopicPartition, _record: RecordId) -> Option<Cause> {
         None
     }

@@ -154,7 +154,8 @@ impl<'a> Fold<'a> {
 
         let follows_ours = step.from.is_some() && step.from == self.own_offset;
         let facts = Facts { delivery, ..step.facts(change, follows_ours) };
-        // Commands poll too rarely to see a consumer start after an undo, whose finding would so always return.
+        // Commands poll too rarely to see a consumer start after an undo, whose finding would so always
+        // return.
         let is_start = change == Change::Advance && facts.presence == Presence::Partly && !step.is_ours();
         if follows_ours && is_start && step.event.is_between_commands {
             return self.read_to(to);

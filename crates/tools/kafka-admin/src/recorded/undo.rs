@@ -183,8 +183,8 @@ pub fn repeats<'a>(timelines: impl IntoIterator<Item = &'a Timeline<'a>>, event:
     count(&repeated)
 }
 
-/// Says what the undo of a removal repeats if only a command's poll has seen the offsets before it. That may be weeks
-/// ago, so no count is known.
+/// Says what the undo of a removal repeats if only a command's poll has seen the offsets before it. That may
+/// be weeks ago, so no count is known.
 #[must_use]
 pub fn repeats_since_poll(event: &Event) -> Option<String> {
     let polled = event.previous.filter(|_| event.is_between_commands && event.kind.is_removal())?;

@@ -1,9 +1,9 @@
 //! The one folder in which this machine keeps what it has seen of a Kafka cluster: its [`Memory`], and the
 //! baselines of its groups. Only its owner can read it.
 //!
-//! The folder goes by the cluster's id, so every login and every list of brokers leads to it. Restored backups
-//! and copied images share an id. So a profile with its own history folder gets a folder of its own, and so
-//! does a `__consumer_offsets` with another topic id than the first one seen.
+//! The folder goes by the cluster's id, so every login and every list of brokers leads to it. Restored
+//! backups and copied images share an id. So a profile with its own history folder gets a folder of its own,
+//! and so does a `__consumer_offsets` with another topic id than the first one seen.
 //!
 //! The groups are spread over a few files. So a command about one group reads only a part, and a check of all
 //! groups writes only a few files.
