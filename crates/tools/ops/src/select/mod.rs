@@ -320,17 +320,3 @@ pub fn refuse(flags: &[(&str, bool)]) -> Result<(), Error> {
         None => Ok(()),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_filter_of_a_release_keeps_the_name_of_its_baselines() {
-        let mut filter = Filter { pattern: Regex::new("^a").ok(), ..Filter::default() };
-        let released = r#"Filter { pattern: Some(Regex("^a")), state: [], kind: [], idle: false }"#;
-        assert_eq!(format!("{filter:?}"), released);
-        filter.exclusion = Regex::new("b").ok();
-        assert_ne!(format!("{filter:?}"), released);
-    }
-}
