@@ -612,7 +612,9 @@ def no_message_of_a_compacted_topic_is_skipped_unasked(cli: Cli, server: Pulsar,
     assert client.call("read_compacted", rig.topic, "table", 10) == numbers
 
     address = server.address(f"{rig.topic}/table")
-    for command in (["skip", address, "--offset", rig.places[9]], ["reset", address, "latest", "--accept=keeper"], ["reset", rig.address, "-1"]):
+    for command in (
+        ["skip", address, "--offset", rig.places[9]], ["reset", address, "latest", "--accept=keeper"], ["reset", rig.address, "-1"],
+    ):
         ran = cli.run("group", *command, "--yes")
         assert ran.code == 1 and "readCompacted" in ran.err, ran
     assert client.call("read_compacted", rig.topic, "table", 10) == numbers

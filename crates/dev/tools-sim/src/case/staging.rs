@@ -149,7 +149,7 @@ impl Case {
 
     pub(crate) async fn recreate_topic(&mut self) {
         self.judge_alerts();
-        self.trouble(&[], "the topic is deleted, and created again");
+        self.trouble(&[Harm::LostOffsets], "the topic is deleted, and created again");
         let name = self.topic().name().to_owned();
         self.traces.cancel();
         self.admin.delete_topic(&name);

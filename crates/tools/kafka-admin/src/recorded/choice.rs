@@ -30,11 +30,20 @@ pub fn choose<'a>(
         return Ok(*step);
     }
 
-    let selected = timelines.iter().filter(|(partition, _)| is_selected(topics, partition));
-    let changes = selected.filter_map(|(_, timeline)| last_change(timeline, &is_undo));
-    if let Some(last) =
+    let last_in = |topics: &[TopicFilter]| {
+        let selected = timelines.iter().filter(|(partition, _)| is_selected(topics, partition));
+        let changes = selected.filter_map(|(_, timeline)| last_change(timeline, &is_undo));
         changes.max_by_key(|step| (!step.is_idle_expiry(), step.event.time, step.event.record))
+    };
+    // Another partition may show that the group's last change was no reading in the selected ones either.
+    if !topics.is_empty()
+        && let Some(last) = last_in(&[])
+        && let Some(step) = unchecked_steps(timelines, topics).first()
+        && std::ptr::eq(step.event, last.event)
     {
+        return Ok(*step);
+    }
+    if let Some(last) = last_in(topics) {
         return Ok(last);
     }
 
