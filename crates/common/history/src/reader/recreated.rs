@@ -7,7 +7,7 @@ use milepost_model::{Offset, TopicId};
 
 use super::History;
 use crate::event::{Event, EventKind};
-use crate::position::Position;
+use crate::position::{Members, Position};
 
 impl Event {
     /// The topics in which the group has returned to a new log after this removal, with their new ids.
@@ -32,6 +32,11 @@ impl History {
     pub fn add_recreated_partitions(&mut self) {
         // Our server sees where the consumers begin after it has deleted a topic.
         for event in self.events.iter_mut().filter(|event| event.kind != EventKind::TopicDeletion) {
+            // A mirror's commit does not show that the consumers are back.
+            let mut returns = event.moves.iter().filter_map(|moved| moved.resumed.as_ref());
+            if !returns.any(|resumed| resumed.members == Members::Active) {
+                continue;
+            }
             let topics = event.recreated_topics().into_iter();
             let new_ids: BTreeMap<String, TopicId> = topics.map(|(name, id)| (name.to_owned(), id)).collect();
             for moved in event.moves.iter_mut().filter(|moved| moved.resumed.is_none()) {
