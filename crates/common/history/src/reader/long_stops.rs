@@ -72,7 +72,7 @@ impl History {
             let mut moves = Vec::new();
             for loss in losses {
                 let Some((start, end)) = loss.offsets() else { continue };
-                // Whoever has seen retention delete any of these offsets knows more.
+                // A recorded loss of any of these offsets is more exact than this one.
                 let ranges = known.entry((stop.group.clone(), loss.partition.clone())).or_default();
                 if !ranges.iter().any(|(known_start, known_end)| *known_start < end && start < *known_end) {
                     ranges.push((start, end));

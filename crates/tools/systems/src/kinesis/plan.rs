@@ -188,7 +188,7 @@ impl<'a> Planner<'a> {
                 step.effect = Effect::Skips(None);
             }
 
-            // Unlike a checkpoint, `LATEST` is no place that the application has reached before.
+            // The application has reached a checkpoint before, but never `LATEST`.
             if matches!(step.to, Position::Policy(Start::Latest, _)) {
                 plan.hazards.push(Hazard::new(
                     HazardKind::SkipsRecords,
