@@ -69,6 +69,30 @@ fn many_small_compactions_share_one_checkpoint() {
 }
 
 #[test]
+fn after_a_slow_checkpoint_only_a_requested_compaction_gets_the_next_one_at_once() {
+    for (is_requested, expected) in [(false, [1, 2]), (true, [2, 2])] {
+        let (mut set, watch) = open_watched(&MemoryDisk::new(), cleaning::settings());
+        let id = create(&mut set, 1, PartitionConfig { segment_bytes: 1_000, ..cleaning::config() });
+        for value in 0..21 {
+            put(&mut set, id, 1, "key", Some(&value.to_string()));
+        }
+        set.request_checkpoint();
+        set.poll(now(1));
+        assert!(set.is_checkpointing());
+        settle(&mut set, now(101));
+
+        if is_requested {
+            set.request_cleaning(id, now(101));
+        }
+        let counts = [500, 501].map(|ms| {
+            clean(&mut set, ms);
+            watch.checkpoints.load(Relaxed).min(2)
+        });
+        assert_eq!(counts, expected);
+    }
+}
+
+#[test]
 fn producers_wait_and_are_then_refused_while_checkpoints_fail_but_commits_and_deletions_go_on() {
     let disk = MemoryDisk::new();
     let settings =

@@ -40,6 +40,8 @@ pub(super) struct Checkpointing {
     pub(super) all_documents_bytes: u64,
     /// When the last checkpoint ended, or the logs were opened.
     pub(super) ended_at: Instant,
+    /// When the last checkpoint began, or the logs were opened.
+    pub(super) began_at: Instant,
     /// A checkpoint is requested, however few bytes it covers: after a recovery, or for a clean stop.
     wanted: bool,
     /// Segments of the cleaner wait for a checkpoint, even if no round is uncovered. They replace this many
@@ -62,7 +64,7 @@ struct Running {
 
 impl Checkpointing {
     pub(super) fn new(covered: RoundNumber, journal_bytes: u64, document_bytes: u64, now: Instant) -> Self {
-        Self { covered, journal_bytes, document_bytes, ended_at: now, ..Self::default() }
+        Self { covered, journal_bytes, document_bytes, began_at: now, ended_at: now, ..Self::default() }
     }
 
     /// Whether a checkpoint is being prepared or written.
@@ -189,6 +191,7 @@ impl LogSet {
         if (self.has_uncovered_changes() && due)
             || self.next_checkpoint_at().is_some_and(|at| at <= now.monotonic)
         {
+            self.upkeep.checkpointing.began_at = now.monotonic;
             self.begin_checkpoint();
         }
     }

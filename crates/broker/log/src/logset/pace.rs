@@ -24,11 +24,15 @@ const USUAL_LIMIT_BYTES: u64 = 256 << 20;
 /// How long the records of users wait for a checkpoint before new ones are refused. Deletions and markers
 /// wait behind them.
 const WAIT_MAX_MS: u64 = 5_000;
-/// A document up to this size costs less than the syncs of its checkpoint, so compaction never waits for
-/// company.
+/// A document up to this size costs less than the syncs of its checkpoint, so its size delays no
+/// compaction.
 const CHEAP_DOCUMENT_BYTES: u64 = 64 << 10;
 /// How fast checkpoints write documents at most for compactions that are much smaller than a document.
 const DOCUMENT_BYTES_PER_MS: u64 = 128;
+/// After a checkpoint, compactions wait this many times as long as it took, up to the second number. Each
+/// checkpoint syncs the files of all busy logs, and wide commits would otherwise cause one after the other.
+const PAUSE_FACTOR: u64 = 4;
+const PAUSE_MAX_MS: u64 = 1_000;
 
 /// What happens to the records of users.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -79,15 +83,23 @@ impl LogSet {
         self.settings.checkpoint_rounds.saturating_mul(factor)
     }
 
-    /// When a checkpoint begins for the segments that the cleaner wrote, if any wait. It does at once when
-    /// the clients and the cleaner together have moved as many bytes as the document has.
+    /// When a checkpoint begins for the segments that the cleaner wrote, if any wait. A large document
+    /// delays it, until the clients and the cleaner together have moved as many bytes as the document has.
     pub(super) fn replacements_due_at(&self) -> Option<Instant> {
         let checkpointing = &self.upkeep.checkpointing;
         let moved_bytes = checkpointing.replaced_bytes?.saturating_add(checkpointing.journal_bytes);
-        let is_worth_it = moved_bytes >= checkpointing.document_bytes.min(self.interval_bytes());
-        let delay_ms =
-            checkpointing.document_bytes.saturating_sub(CHEAP_DOCUMENT_BYTES) / DOCUMENT_BYTES_PER_MS;
-        if is_worth_it || delay_ms == 0 || self.rounds.space == Space::Full {
+        let is_requested = moved_bytes == u64::MAX;
+        if is_requested || self.rounds.space == Space::Full {
+            return Some(Instant::default());
+        }
+
+        let took_ms = checkpointing.ended_at.ms_since(checkpointing.began_at);
+        let mut delay_ms = (PAUSE_FACTOR * took_ms).min(PAUSE_MAX_MS);
+        if moved_bytes < checkpointing.document_bytes.min(self.interval_bytes()) {
+            let dear_bytes = checkpointing.document_bytes.saturating_sub(CHEAP_DOCUMENT_BYTES);
+            delay_ms = delay_ms.max(dear_bytes / DOCUMENT_BYTES_PER_MS);
+        }
+        if delay_ms == 0 {
             return Some(Instant::default());
         }
         Some(checkpointing.ended_at.plus_ms(delay_ms))
