@@ -50,8 +50,8 @@ pub struct BrokerSettings {
     pub num_partitions: i32,
     /// Partitions of `__consumer_offsets`.
     pub offsets_partitions: i32,
-    /// How batches of `__consumer_offsets` are compressed.
-    pub offsets_codec: Codec,
+    /// How batches of `__consumer_offsets` are compressed; `None` unless somebody has set that.
+    pub offsets_codec: Option<Codec>,
     /// About how many bytes of a coordinator's log are loaded at once.
     pub offsets_load_buffer_bytes: usize,
     /// Whether the protocol of consumer groups (KIP-848) is served.
@@ -177,6 +177,7 @@ impl BrokerSettings {
         let size = |name: &str| usize::try_from(number(name)).expect("the kind bounds it from below");
         let ms = |name: &str| u64::try_from(number(name)).expect("the kind bounds it from below");
         let memory = MemoryLimits::read(&values);
+        let has_codec = values.get(broker_setting("offsets.topic.compression.codec")).1 > Source::Default;
         Ok(Self {
             listeners: listeners.all,
             authorizer: authorizer(text)?,
@@ -190,7 +191,7 @@ impl BrokerSettings {
             node_id: int("node.id"),
             num_partitions: int("num.partitions"),
             offsets_partitions: int("offsets.topic.num.partitions"),
-            offsets_codec: codec(number("offsets.topic.compression.codec")),
+            offsets_codec: has_codec.then(|| codec(number("offsets.topic.compression.codec"))),
             offsets_load_buffer_bytes: size("offsets.load.buffer.size"),
             serves_consumer_groups: serves_consumer_groups(&text("group.coordinator.rebalance.protocols"))?,
             transactions_partitions: int("transaction.state.log.num.partitions"),

@@ -44,6 +44,8 @@ pub struct Settings {
     /// `offsets.topic.compression.codec`: how batches are compressed, as far as the budget of a step allows
     /// ([`crate::Coordinators::begin_step`]).
     pub codec: Codec,
+    /// Whether batches with many records get LZ4 if `codec` is none. That changes no limit.
+    pub compresses_large_batches: bool,
     /// The number of requests to one shard that may be open at once, including those that wait for other
     /// members.
     pub max_open_tickets: usize,
@@ -60,6 +62,7 @@ impl Default for Settings {
         Self {
             commit_timeout_ms: 5_000,
             codec: Codec::None,
+            compresses_large_batches: false,
             max_open_tickets: Self::DEFAULT_MAX_OPEN_TICKETS,
         }
     }

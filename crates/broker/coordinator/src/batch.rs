@@ -93,9 +93,9 @@ impl OpenBatch {
     }
 
     /// Removes the finished batch. An empty one follows it.
-    pub(crate) fn take(&mut self, compressor: &mut Compressor) -> Vec<u8> {
+    pub(crate) fn take(&mut self, compressor: &mut Compressor, max_batch_bytes: usize) -> Vec<u8> {
         let Self { mut builder, base } = std::mem::replace(self, Self::new(self.next()));
-        compressor.apply_if_short(&mut builder);
+        compressor.apply_if_short(&mut builder, max_batch_bytes);
         builder.build(base)
     }
 }

@@ -82,7 +82,7 @@ impl<S: Shard> Coordinators<S> {
             loading: LoadQueue::default(),
             dirty: Vec::new(),
             is_dirty: vec![false; count],
-            out: Output::new(settings.codec),
+            out: Output::new(settings),
             load_time: Latencies::default(),
             sizes_bytes: vec![0; count],
             size_bytes: 0,

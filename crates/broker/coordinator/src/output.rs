@@ -1,13 +1,12 @@
 //! The output of a topic's shards, until the driver takes it.
 
-use milepost_batch::Codec;
 use milepost_model::{Shard, Ticket};
 
-use crate::Answer;
 use crate::buffers::Buffers;
 use crate::compressor::Compressor;
 use crate::limit::Oversized;
 use crate::runtime::State;
+use crate::{Answer, Settings};
 
 pub(crate) struct Output<S: Shard> {
     /// In the order in which they were given.
@@ -34,7 +33,7 @@ impl<S> Discarded<S> {
 }
 
 impl<S: Shard> Output<S> {
-    pub(crate) fn new(codec: Codec) -> Self {
+    pub(crate) fn new(settings: Settings) -> Self {
         Self {
             answers: Vec::new(),
             effects: Vec::new(),
@@ -42,7 +41,7 @@ impl<S: Shard> Output<S> {
             discarded: Vec::new(),
             oversized: Vec::new(),
             buffers: Buffers::default(),
-            compressor: Compressor::new(codec),
+            compressor: Compressor::new(settings),
         }
     }
 }

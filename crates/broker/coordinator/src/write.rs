@@ -104,8 +104,9 @@ impl<S: Shard> ShardRuntime<S> {
         };
         let mut builder = separate_batch(producer, now.wall, buffers.encoded())
             .map_err(|full| Unwritten::Broken(full.to_string()))?;
+        let max_batch_bytes = BatchLimit::for_partition(logs, self.id).bytes;
         match size {
-            Size::Plain(_) => compressor.apply_if_short(&mut builder),
+            Size::Plain(_) => compressor.apply_if_short(&mut builder, max_batch_bytes),
             // A codec can also enlarge records.
             Size::Tight => {}
             // Only compression shows whether these records are refused, and the shard's next decision depends
@@ -114,7 +115,7 @@ impl<S: Shard> ShardRuntime<S> {
         }
         let base = active.batch.base();
         let batch = builder.build(base);
-        if matches!(size, Size::Large) && batch.len() > BatchLimit::for_partition(logs, self.id).bytes {
+        if matches!(size, Size::Large) && batch.len() > max_batch_bytes {
             return Err(refuse_oversized(out, logs, self.id, &records, batch.len()));
         }
         buffers.release();
@@ -213,7 +214,7 @@ impl<S: Shard> Active<S> {
         }
         self.check_base(logs, id)?;
         let base = self.batch.base();
-        let batch = self.batch.take(compressor);
+        let batch = self.batch.take(compressor, BatchLimit::for_partition(logs, id).bytes);
         let appended = logs
             .append_replayed(id, &batch, now)
             .map_err(|error| Unwritten::Broken(format!("cannot append the batch at {base}: {error}")))?;

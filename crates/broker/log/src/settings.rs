@@ -58,6 +58,10 @@ pub const DEFAULT_MAX_CLEANED_KEYS: usize = 2 << 20;
 /// this keeps the log below 16 MiB or twice the size of its live records, whichever is larger.
 pub const DEFAULT_EARLY_CLEANING_BYTES: u64 = 8 << 20;
 
+/// A record of an internal log counts as at least this many bytes, which a committed offset has without
+/// compression. A start must replay each record, however little space it takes.
+pub const INTERNAL_RECORD_BYTES_MIN: u64 = 40;
+
 /// The number of bytes that the cleaner processes for each byte that compacted logs grow, so that they cannot
 /// outgrow it.
 pub const CLEANING_PACE: usize = 4;

@@ -8,7 +8,7 @@ use milepost_model::{Offset, SteadyTime};
 
 use crate::partition::PartitionLog;
 use crate::segment::{Segment, SegmentId};
-use crate::settings::CLEANING_PACE;
+use crate::settings::{CLEANING_PACE, INTERNAL_RECORD_BYTES_MIN};
 
 /// The segments for a pass over a log.
 #[derive(Clone, Debug)]
@@ -88,7 +88,14 @@ pub(crate) fn is_early_due(partition: &PartitionLog, early_cleaning_bytes: u64) 
     /// as well.
     const DIRTY_PERCENT: u64 = 40;
     let total_bytes = partition.size_bytes();
-    total_bytes >= early_cleaning_bytes && dirty_bytes(partition) >= total_bytes * DIRTY_PERCENT / 100
+    let load_bytes = total_bytes.max(dirty_records(partition).saturating_mul(INTERNAL_RECORD_BYTES_MIN));
+    load_bytes >= early_cleaning_bytes && dirty_bytes(partition) >= total_bytes * DIRTY_PERCENT / 100
+}
+
+fn dirty_records(partition: &PartitionLog) -> u64 {
+    let first_dirty = partition.segments().iter().find(|segment| segment.id().generation == 0);
+    let Some(first_dirty) = first_dirty else { return 0 };
+    u64::try_from(partition.high_watermark().0 - first_dirty.base_offset().0).unwrap_or(0)
 }
 
 /// Whether most of the dirty bytes are in sealed segments. Then the last segment need not be sealed for a

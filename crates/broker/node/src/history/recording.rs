@@ -12,7 +12,7 @@ use bytes::Bytes;
 use milepost_batch::BatchView;
 use milepost_history::{Damage, LogEnds, Recorder, Tier};
 use milepost_history_logs::Unread;
-use milepost_log::{FirstBatch, IsolationLevel, LogSet, ReadError};
+use milepost_log::{FirstBatch, INTERNAL_RECORD_BYTES_MIN, IsolationLevel, LogSet, ReadError};
 use milepost_metadata::MetadataImage;
 use milepost_model::{Budget, Instant, Now, Offset, TopicPartition};
 
@@ -77,6 +77,7 @@ struct ReadOutcome {
     next: Offset,
     /// The cost of the read, counted in records.
     records: usize,
+    /// The size of the records, as it counts for a load of their log.
     bytes: usize,
 }
 
@@ -339,8 +340,9 @@ fn read_batches(
     }
     let next = recorder.next_offset(source);
     context.causes.forget_before(source, next);
+    let load_bytes = bytes.len().max(records * INTERNAL_RECORD_BYTES_MIN as usize);
     // A few large records take longer than their number says, so their bytes set a minimum for the cost.
-    Ok(ReadOutcome { next, records: records.max(bytes.len() / RECORD_BYTES), bytes: bytes.len() })
+    Ok(ReadOutcome { next, records: records.max(bytes.len() / RECORD_BYTES), bytes: load_bytes })
 }
 
 /// Continues to note the starts and ends of the logs in which groups have offsets. `next` is the topic that

@@ -56,11 +56,14 @@ impl Shards {
         offsets: &Topic,
         topics: ClusterTopics,
         settings: &BrokerSettings,
+        is_in_cluster: bool,
         hash_key: u128,
     ) -> Self {
         let runtime = RuntimeSettings {
             commit_timeout_ms: settings.offsets_commit_timeout_ms,
-            codec: settings.offsets_codec,
+            codec: settings.offsets_codec.unwrap_or_default(),
+            // The store of a cluster is slower than the processor, and gets each byte several times.
+            compresses_large_batches: is_in_cluster && settings.offsets_codec.is_none(),
             ..RuntimeSettings::default()
         };
         let settings = settings.groups.clone();

@@ -23,6 +23,7 @@ use milepost_wire::{ApiKey, ErrorCode};
 
 use crate::node::harness::{Broker, batch};
 use crate::node::members::{AT_ONCE, join_alone};
+use crate::node::membership::me;
 use crate::node::transaction_requests::{end, init, produce, with_transactions};
 
 const MINUTE_MS: u64 = 60_000;
@@ -302,6 +303,38 @@ fn offsets_are_compressed_if_told_to_and_loaded_again() {
         let compressed = size(&[&format!("offsets.topic.compression.codec={codec}")]);
         assert!(compressed * 2 < plain, "codec {codec}: {compressed} bytes, {plain} without");
     }
+}
+
+#[test]
+fn a_cluster_compresses_only_wide_commits_unless_a_codec_is_set() {
+    let sizes = |mut broker: Broker| {
+        broker.create_topic("t", 100);
+        [1, 100].map(|partitions| {
+            let before = broker.offsets_bytes();
+            assert_eq!(commit(&mut broker, &request("g", 0..partitions)), ErrorCode::None);
+            broker.offsets_bytes() - before
+        })
+    };
+    let plain = sizes(Broker::start(&[]));
+    assert_eq!(sizes(Broker::founding(me(), &["offsets.topic.compression.codec=0"])), plain);
+    let [narrow, wide] = sizes(Broker::founding(me(), &[]));
+    assert_eq!(narrow, plain[0]);
+    assert!(wide * 3 < plain[1], "{wide} bytes, {plain:?} without compression");
+}
+
+#[test]
+fn compressed_commits_are_compacted_by_their_number() {
+    let mut broker = Broker::founding(me(), &[]);
+    broker.create_topic("t", 1_000);
+    // These records take 4 MB, less than the size at which the log is compacted.
+    for _ in 0..300 {
+        assert_eq!(commit(&mut broker, &request("g", 0..1_000)), ErrorCode::None);
+        broker.pass_ms(1_000);
+    }
+    let bytes = broker.offsets_bytes();
+    assert_eq!(commit(&mut broker, &request("g", 0..1_000)), ErrorCode::None);
+    let commit_bytes = broker.offsets_bytes() - bytes;
+    assert!(bytes < 200 * commit_bytes, "{bytes} bytes after commits of {commit_bytes}");
 }
 
 #[test]

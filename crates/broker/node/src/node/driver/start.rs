@@ -133,8 +133,9 @@ fn lead(node: &mut Node, opened: OpenedLogs, now: Now) -> Result<(), StartError>
     metadata.store_time(&mut logs, now);
     let settings = node.settings.present();
     let offsets = offsets_topic(&metadata, settings, node.random.as_mut())?;
-    let mut shards =
-        Shards::new(&mut logs, &offsets, cluster_topics, settings, random::hash_key(node.random.as_mut()));
+    let is_in_cluster = node.placement.me().is_some();
+    let groups_key = random::hash_key(node.random.as_mut());
+    let mut shards = Shards::new(&mut logs, &offsets, cluster_topics, settings, is_in_cluster, groups_key);
     // Once the shards are loaded, they remove offsets of deleted topics that a crash left behind.
     let deleted = metadata.take_deleted_before().into();
     shards.groups_mut().on_topics_deleted(&mut logs, now, &deleted, &mut Budget::default());
