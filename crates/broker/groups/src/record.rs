@@ -140,6 +140,7 @@ impl CommittedOffset {
 
     /// The metadata of the commit; empty if there is none.
     #[must_use]
+    #[inline]
     pub fn metadata(&self) -> &str {
         self.detail.as_ref().map_or("", |detail| &detail.metadata)
     }

@@ -281,6 +281,7 @@ impl<'a> Field<'a> for &'a str {
         Self::read_nullable(reader, shape)?.ok_or(DecodeError::UnexpectedNull)
     }
 
+    #[inline]
     fn write(&self, out: &mut Vec<u8>, shape: Shape) -> Result<(), EncodeError> {
         let length = i16::try_from(self.len()).map_err(|_| EncodeError::StringTooLong)?;
         if shape.flexible {
@@ -288,7 +289,10 @@ impl<'a> Field<'a> for &'a str {
         } else {
             out.extend_from_slice(&length.to_be_bytes());
         }
-        out.extend_from_slice(self.as_bytes());
+        // The metadata of nearly every committed offset is empty, and a copy of nothing still costs a call.
+        if !self.is_empty() {
+            out.extend_from_slice(self.as_bytes());
+        }
         Ok(())
     }
 

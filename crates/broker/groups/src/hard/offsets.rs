@@ -236,6 +236,7 @@ impl TopicOffsets {
     }
 
     /// The committed offset of a partition.
+    #[inline(always)]
     pub(crate) fn get(&self, partition: PartitionIndex) -> Option<CommittedOffset> {
         Some(self.committed(&self.entries[self.find(partition).ok()?]))
     }
@@ -269,6 +270,7 @@ impl TopicOffsets {
         self.entries.iter().map(|entry| (entry.partition, entry.position))
     }
 
+    #[inline(always)]
     fn committed(&self, entry: &OffsetEntry) -> CommittedOffset {
         CommittedOffset::new(entry.offset, entry.commit_timestamp)
             .with_leader_epoch((entry.leader_epoch != -1).then_some(LeaderEpoch(entry.leader_epoch)))

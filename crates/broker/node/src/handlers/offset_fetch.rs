@@ -212,8 +212,10 @@ fn note_missing(node: &mut Node, key: &RequestKey, asked: &Asked, results: &Grou
         let topics = group.topics.iter().flatten().filter(|topic| topic.known.is_ok());
         let named = topics
             .flat_map(|topic| topic.partitions.iter().map(|index| (&*topic.name, PartitionIndex(*index))));
-        let missing =
-            named.zip(offsets).filter_map(|(named, offset)| matches!(offset, Ok(None)).then_some(named));
+        // Usually no offset is missing, and then no name needs a look.
+        let end = offsets.iter().rposition(|offset| matches!(offset, Ok(None))).map_or(0, |last| last + 1);
+        let results = offsets[..end].iter().zip(named);
+        let missing = results.filter_map(|(offset, named)| matches!(offset, Ok(None)).then_some(named));
         node.note_missing_offsets(key, &group.group_id, missing);
     }
 }
@@ -372,10 +374,9 @@ fn found(node: &Node, key: &RequestKey, group: &AskedGroup, result: GroupResult)
 fn start_protected(node: &Node, key: &RequestKey, group: &AskedGroup, topics: &mut [FoundTopic]) {
     let (Some(holds), Ok(permit)) = (node.holds(), node.access(key).group(&group.group_id)) else { return };
     for topic in topics {
+        let Some(log_start) = holds.starts(&permit, &topic.name) else { continue };
         for (index, result) in &mut topic.partitions {
-            let (Ok(committed), Some(start)) = (result, holds.start(&permit, &topic.name, *index)) else {
-                continue;
-            };
+            let (Ok(committed), Some(start)) = (result, log_start(*index)) else { continue };
             let is_deleted =
                 |committed: &CommittedOffset| (Offset::ZERO..start).contains(&committed.offset());
             if committed.as_ref().is_none_or(is_deleted) {

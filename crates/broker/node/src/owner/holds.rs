@@ -37,11 +37,18 @@ pub(crate) struct HoldsView<'a> {
 }
 
 impl<'a> HoldsView<'a> {
-    /// Where a group without a usable offset begins in a partition, if it is protected there.
-    pub(crate) fn start(self, group: &GroupPermit<'_>, topic: &str, index: i32) -> Option<Offset> {
+    /// Where a group without a usable offset begins in each partition of a topic, if it is protected there.
+    pub(crate) fn starts(
+        self,
+        group: &GroupPermit<'_>,
+        topic: &str,
+    ) -> Option<impl Fn(i32) -> Option<Offset> + use<'a>> {
         self.shards.groups().metadata().hold_of(group.id())?.topics.get(topic)?;
-        let partition = topics::partition(self.metadata.image().topic(topic)?, index)?;
-        Some(self.logs.log(partition).map_or(Offset::ZERO, PartitionLog::log_start_offset))
+        let topic = self.metadata.image().topic(topic)?;
+        Some(move |index| {
+            let partition = topics::partition(topic, index)?;
+            Some(self.logs.log(partition).map_or(Offset::ZERO, PartitionLog::log_start_offset))
+        })
     }
 
     /// Checks a new or larger hold. It reserves nothing, because most holds are empty most of the time.
