@@ -414,7 +414,7 @@ const LATER: &[Setting] = &[
         "offsets.topic.compression.codec",
         Kind::Int { min: 0, max: 4 },
         "0",
-        "Compression of new batches in __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. Large batches, and some on a busy server, stay uncompressed unless they exceed max.message.bytes. Unless you set it, a cluster compresses batches from 2 KiB on with lz4.",
+        "Compression of new batches in __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. With a codec, very large batches, and some on a busy server, stay uncompressed unless they exceed max.message.bytes. Unless you set it, a cluster uses lz4 for batches from 2 KiB to half of max.message.bytes, which raises no limit.",
     ),
     setting(
         "offsets.topic.num.partitions",

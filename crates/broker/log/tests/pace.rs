@@ -69,24 +69,31 @@ fn many_small_compactions_share_one_checkpoint() {
 }
 
 #[test]
-fn after_a_slow_checkpoint_only_a_requested_compaction_gets_the_next_one_at_once() {
-    for (is_requested, expected) in [(false, [1, 2]), (true, [2, 2])] {
-        let (mut set, watch) = open_watched(&MemoryDisk::new(), cleaning::settings());
+fn after_a_slow_checkpoint_only_a_requested_or_large_compaction_gets_the_next_one_at_once() {
+    let cases = [(false, 1 << 20, [0, 1]), (true, 1 << 20, [1, 1]), (false, 400, [1, 1])];
+    for (is_requested, checkpoint_journal_bytes, expected) in cases {
+        let settings = LogSettings { checkpoint_journal_bytes, ..cleaning::settings() };
+        let (mut set, watch) = open_watched(&MemoryDisk::new(), settings);
         let id = create(&mut set, 1, PartitionConfig { segment_bytes: 1_000, ..cleaning::config() });
         for value in 0..21 {
             put(&mut set, id, 1, "key", Some(&value.to_string()));
         }
         set.request_checkpoint();
+        settle(&mut set, now(1));
+        // This record leaves a round that no checkpoint covers.
+        put(&mut set, id, 1, "key", Some("last"));
+        set.request_checkpoint();
         set.poll(now(1));
         assert!(set.is_checkpointing());
         settle(&mut set, now(101));
+        watch.checkpoints.store(0, Relaxed);
 
         if is_requested {
             set.request_cleaning(id, now(101));
         }
         let counts = [500, 501].map(|ms| {
             clean(&mut set, ms);
-            watch.checkpoints.load(Relaxed).min(2)
+            watch.checkpoints.load(Relaxed).min(1)
         });
         assert_eq!(counts, expected);
     }

@@ -87,9 +87,12 @@ pub(crate) fn is_early_due(partition: &PartitionLog, early_cleaning_bytes: u64) 
     /// The dirty part of a large log must be at least this percentage, because a full pass rewrites the rest
     /// as well.
     const DIRTY_PERCENT: u64 = 40;
-    let total_bytes = partition.size_bytes();
-    let load_bytes = total_bytes.max(dirty_records(partition).saturating_mul(INTERNAL_RECORD_BYTES_MIN));
-    load_bytes >= early_cleaning_bytes && dirty_bytes(partition) >= total_bytes * DIRTY_PERCENT / 100
+    let stored_dirty_bytes = dirty_bytes(partition);
+    let clean_bytes = partition.size_bytes() - stored_dirty_bytes;
+    let dirty_bytes =
+        stored_dirty_bytes.max(dirty_records(partition).saturating_mul(INTERNAL_RECORD_BYTES_MIN));
+    let total_bytes = clean_bytes.saturating_add(dirty_bytes);
+    total_bytes >= early_cleaning_bytes && dirty_bytes >= total_bytes.saturating_mul(DIRTY_PERCENT) / 100
 }
 
 fn dirty_records(partition: &PartitionLog) -> u64 {

@@ -28,7 +28,7 @@ const CATCH_UP_STEPS: usize = 32;
 const OWED_BYTES_MAX: usize = 64 << 20;
 /// New segments exist beside the old ones until a checkpoint names them. No further pass begins while they
 /// are this many times as large as the journal between two checkpoints.
-const WRITTEN_CHECKPOINTS_MAX: u64 = 2;
+pub(super) const WRITTEN_CHECKPOINTS_MAX: u64 = 2;
 
 /// The state of the cleaner.
 #[derive(Default)]

@@ -8,6 +8,7 @@ use milepost_engine::Space;
 use milepost_model::{Instant, Now};
 
 use super::LogSet;
+use super::cleaning::WRITTEN_CHECKPOINTS_MAX;
 
 /// The journal between two checkpoints has at least this many times the size of the document.
 const DOCUMENTS_PER_INTERVAL: u64 = 2;
@@ -87,14 +88,17 @@ impl LogSet {
     /// delays it, until the clients and the cleaner together have moved as many bytes as the document has.
     pub(super) fn replacements_due_at(&self) -> Option<Instant> {
         let checkpointing = &self.upkeep.checkpointing;
-        let moved_bytes = checkpointing.replaced_bytes?.saturating_add(checkpointing.journal_bytes);
-        let is_requested = moved_bytes == u64::MAX;
-        if is_requested || self.rounds.space == Space::Full {
+        let replaced_bytes = checkpointing.replaced_bytes?;
+        // The new segments take space beside the old ones meanwhile.
+        let is_large = replaced_bytes / WRITTEN_CHECKPOINTS_MAX >= self.interval_bytes();
+        let is_requested = replaced_bytes == u64::MAX;
+        if is_large || is_requested || self.rounds.space == Space::Full {
             return Some(Instant::default());
         }
 
         let took_ms = checkpointing.ended_at.ms_since(checkpointing.began_at);
         let mut delay_ms = (PAUSE_FACTOR * took_ms).min(PAUSE_MAX_MS);
+        let moved_bytes = replaced_bytes.saturating_add(checkpointing.journal_bytes);
         if moved_bytes < checkpointing.document_bytes.min(self.interval_bytes()) {
             let dear_bytes = checkpointing.document_bytes.saturating_sub(CHEAP_DOCUMENT_BYTES);
             delay_ms = delay_ms.max(dear_bytes / DOCUMENT_BYTES_PER_MS);
