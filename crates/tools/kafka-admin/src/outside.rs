@@ -13,6 +13,8 @@ use milepost_model::Timestamp;
 const COMMITS_MIN: u32 = 4;
 /// A longer pause ends a series.
 const PAUSE_MS_MAX: i64 = 600_000;
+/// A tool sends the requests of one wide commit within this time of each other.
+const REQUEST_PAUSE_MS_MAX: i64 = 2_000;
 /// A consumer has stopped after this many of its longest pauses, but not before [`SILENCE_MS_MIN`].
 const PAUSES_MISSED: i64 = 3;
 const SILENCE_MS_MIN: i64 = 60_000;
@@ -58,28 +60,38 @@ impl OutsideCommit {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Series {
     commits: u32,
+    /// The times of the first and the last request of the last commit.
+    began: Timestamp,
     last: Timestamp,
     longest_pause_ms: i64,
 }
 
-milepost_history::save_fields!(Series { commits, last, longest_pause_ms });
+milepost_history::save_fields!(Series { commits, began, last, longest_pause_ms });
 
 impl Series {
-    /// Adds the commit of a partition.
+    /// Adds the commit of a partition. `before` is the time of its previous commit, or `time` if it has none.
     #[inline]
-    pub(crate) fn add(&mut self, time: Timestamp) {
+    pub(crate) fn add(&mut self, time: Timestamp, before: Timestamp) {
         let pause_ms = time.0.saturating_sub(self.last.0);
         if self.commits == 0 || pause_ms > PAUSE_MS_MAX {
-            *self = Self { commits: 1, last: time, longest_pause_ms: 0 };
+            *self = Self { commits: 1, began: time, last: time, longest_pause_ms: 0 };
             return;
         }
 
         // The commits of one request have the same time, and count once.
-        if pause_ms > 0 {
-            self.commits = self.commits.saturating_add(1);
-            self.last = time;
-            self.longest_pause_ms = self.longest_pause_ms.max(pause_ms);
+        if time <= self.began {
+            return;
         }
+        self.last = self.last.max(time);
+
+        // A change of thousands of partitions takes several requests, none of which repeats a partition.
+        let repeats_partition = (self.began..time).contains(&before);
+        if !repeats_partition && pause_ms <= REQUEST_PAUSE_MS_MAX {
+            return;
+        }
+        self.commits = self.commits.saturating_add(1);
+        self.longest_pause_ms = self.longest_pause_ms.max(time.0.saturating_sub(self.began.0));
+        self.began = time;
     }
 
     /// Whether the series has more than one commit, the last of them at `since` or later.
@@ -107,8 +119,9 @@ mod tests {
 
     fn goes_on(seconds: &[i64], now: i64) -> bool {
         let mut series = Series::default();
-        for second in seconds {
-            series.add(Timestamp(second * 1000));
+        let mut before = None;
+        for time in seconds.iter().map(|second| Timestamp(second * 1000)) {
+            series.add(time, before.replace(time).unwrap_or(time));
         }
         series.going_on(Timestamp(now * 1000)).is_some()
     }
@@ -117,6 +130,23 @@ mod tests {
     fn a_series_goes_on_until_several_commits_are_missing() {
         assert!(goes_on(&[0, 5, 10, 15], 70) && !goes_on(&[0, 5, 10, 15], 80));
         assert!(goes_on(&[0, 60, 120, 180], 350) && !goes_on(&[0, 60, 120, 180], 370));
+    }
+
+    #[test]
+    fn requests_in_quick_succession_are_one_commit_until_a_partition_repeats() {
+        let commits = |partitions: usize, requests: i64, pause_ms: i64| {
+            let mut series = Series::default();
+            let mut times = vec![None; partitions];
+            for (request, partition) in (1..=requests).zip((0..partitions).cycle()) {
+                let time = Timestamp(request * pause_ms);
+                series.add(time, times[partition].replace(time).unwrap_or(time));
+            }
+            series.commits
+        };
+        assert_eq!(commits(50, 50, 80), 1, "a wide reset of a distant cluster");
+        assert_eq!(commits(5, 10, 3), 2, "a wide reset and its undo");
+        assert_eq!(commits(3, 12, 10), 4, "a consumer that commits each record");
+        assert_eq!(commits(50, 4, 5_000), 4, "the same with few records");
     }
 
     #[test]

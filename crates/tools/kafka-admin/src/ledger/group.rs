@@ -110,7 +110,7 @@ impl GroupLedger {
         // expiry time, as a tool does.
         let is_renewal = commit.expires.is_some() && commit.offset == before.offset;
         if commit.offset >= before.offset && !is_renewal {
-            self.series.add(commit.time);
+            self.series.add(commit.time, before.time);
         }
         if commit.offset > before.offset {
             self.rounds.without_progress = 0;

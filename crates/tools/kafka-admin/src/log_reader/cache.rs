@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 use twox_hash::XxHash64;
 
 /// Raise this after a change of any saved field. Files of other releases are ignored anyway.
-const FORMAT: u32 = 5;
+const FORMAT: u32 = 6;
 const FILE_BYTES_MAX: u64 = 32 << 20;
 /// The size of the folder, for all clusters. The oldest files go first.
 const FOLDER_BYTES_MAX: u64 = 256 << 20;
