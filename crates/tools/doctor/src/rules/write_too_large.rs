@@ -34,9 +34,10 @@ fn check(facts: &Facts) -> Vec<Hit> {
             continue;
         }
 
-        let action = if write.is_rebalance { "rebalance" } else { "commit" };
+        // Smaller commits of the group may have succeeded since.
+        let problem = if write.is_rebalance { "the group cannot rebalance" } else { "a commit was refused" };
         let message = format!(
-            "the group cannot {action}: its write has {} bytes, and the limit is {}",
+            "{problem}: its write has {} bytes, and the limit is {}",
             write.size_bytes, write.limit_bytes
         );
         let setting = format!("{}={}", write.setting, write.suggested_bytes);
@@ -82,7 +83,7 @@ mod tests {
             with(true, "PreparingRebalance", 0),
             ["the group cannot rebalance: its write has 1300000 bytes, and the limit is 1048588"]
         );
-        assert!(with(false, "Stable", RECENT_MS - 1)[0].starts_with("the group cannot commit"));
+        assert!(with(false, "Stable", RECENT_MS - 1)[0].starts_with("a commit was refused"));
         assert!(with(false, "Stable", RECENT_MS).is_empty());
         assert!(with(true, "Stable", 0).is_empty());
     }
