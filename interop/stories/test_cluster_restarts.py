@@ -2,6 +2,7 @@
 
 import pathlib
 import re
+import secrets
 import urllib.request
 
 import pytest
@@ -23,7 +24,8 @@ def test_a_hand_over_after_a_compaction_leaves_no_gap_in_the_history(cluster):
     with owner.connect() as connection:
         wire.find_coordinator(connection, "g")
         for _ in range(170):
-            offsets = {("t", partition): (0, "m" * 500) for partition in range(100)}
+            # The cluster cannot compress this metadata, so the log grows to the size at which it is compacted.
+            offsets = {("t", partition): (0, secrets.token_urlsafe(375)) for partition in range(100)}
             assert set(wire.commit(connection, "g", offsets).values()) == {wire.NO_ERROR}
 
     def is_compacted():
