@@ -179,13 +179,18 @@ impl ConsumerGroup {
 
     /// The topics that any member subscribes to.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<&Arc<str>> {
+        self.subscribed_names().collect()
+    }
+
+    /// The same in no order, and with repetitions.
+    pub(super) fn subscribed_names(&self) -> impl Iterator<Item = &Arc<str>> {
         let resolved = self.subscribed_regexes().filter_map(|regex| self.regexes.get(regex));
-        self.index.topics.keys().chain(resolved.flat_map(|resolved| &resolved.topics)).collect()
+        self.index.topics.keys().chain(resolved.flat_map(|resolved| &resolved.topics))
     }
 
     /// The hash of the topics that any member subscribes to.
     pub(crate) fn hash_of_topics(&self, topics: &ClusterTopics) -> i64 {
-        topics.hash_of(self.subscribed_topics())
+        topics.hash_of(self.subscribed_names())
     }
 
     /// The assignor that most members prefer. If no member has a preference it is the first in the settings,

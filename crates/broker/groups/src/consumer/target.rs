@@ -28,12 +28,8 @@ pub(crate) fn update_target(decision: &Decision<'_>, draft: &mut Draft<'_>) {
     if !is_target_due(decision, draft.group_id(), draft) {
         return;
     }
-    let counts: PartitionCounts = draft
-        .subscribed_topics()
-        .into_iter()
-        .filter_map(|name| decision.topics.topic(name))
-        .map(|topic| (topic.id, topic.partition_count))
-        .collect();
+    let topics = decision.topics.find_all(draft.subscribed_names());
+    let counts: PartitionCounts = topics.into_iter().map(|topic| (topic.id, topic.partition_count)).collect();
     let Err(more_bytes) = assign(decision, draft, &counts) else { return };
     if let Some(counts) = counts_in_use(decision, draft, &counts)
         && assign(decision, draft, &counts).is_ok()

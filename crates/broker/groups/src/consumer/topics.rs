@@ -2,6 +2,7 @@
 //! shards share one value. The broker passes each change to them by
 //! [`Shard::on_metadata_changed`](milepost_model::Shard::on_metadata_changed).
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -15,6 +16,8 @@ use crate::shared_map::SharedMap;
 
 /// The version of the hash. It is the first byte of its input.
 const HASH_VERSION: u8 = 0;
+/// To search for one name takes as long as to walk past this many topics.
+const TOPICS_PER_SEARCH: usize = 8;
 
 /// Every topic of the cluster, and the settings of single groups. A copy is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -211,16 +214,39 @@ impl ClusterTopics {
         self.topics.keys_from(Arc::clone(first))
     }
 
+    /// The topics with these names, each once and in the order of their names.
+    pub(crate) fn find_all<'a>(&self, names: impl IntoIterator<Item = &'a Arc<str>>) -> Vec<&ClusterTopic> {
+        let mut names: Vec<&Arc<str>> = names.into_iter().collect();
+        names.sort();
+        names.dedup();
+        if names.len() * TOPICS_PER_SEARCH < self.len() {
+            return names.into_iter().filter_map(|name| self.topic(name)).collect();
+        }
+
+        let mut found = Vec::with_capacity(names.len());
+        let mut topics = self.topics.iter().peekable();
+        for name in names {
+            while let Some(&(known, topic)) = topics.peek() {
+                match known.cmp(name) {
+                    Ordering::Less => {}
+                    Ordering::Equal => found.push(topic),
+                    Ordering::Greater => break,
+                }
+                topics.next();
+            }
+        }
+        found
+    }
+
     /// The ids of those topics that exist.
     pub(crate) fn ids<'a>(&self, names: impl IntoIterator<Item = &'a Arc<str>>) -> BTreeSet<TopicId> {
-        names.into_iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).collect()
+        self.find_all(names).into_iter().map(|topic| topic.id).collect()
     }
 
     /// The hash that a group stores of its topics (KIP-1101). It changes if a topic is created or deleted, or
     /// gets more partitions. Names without a topic are ignored. Without any topic the hash is 0.
     pub(crate) fn hash_of<'a>(&self, names: impl IntoIterator<Item = &'a Arc<str>>) -> i64 {
-        let sorted: BTreeSet<&Arc<str>> = names.into_iter().collect();
-        let hashes = sorted.into_iter().filter_map(|name| self.topic(name)).map(|topic| topic.hash);
+        let hashes = self.find_all(names).into_iter().map(|topic| topic.hash);
         let bytes: Vec<u8> = hashes.flat_map(u64::to_le_bytes).collect();
         if bytes.is_empty() { 0 } else { XxHash3_64::oneshot(&bytes).cast_signed() }
     }
@@ -239,4 +265,22 @@ fn topic_hash(name: &str, id: TopicId, partition_count: i32) -> u64 {
     bytes.extend(partition_count.to_le_bytes());
     bytes.extend((0..partition_count).flat_map(i32::to_le_bytes));
     XxHash3_64::oneshot(&bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_and_many_names_find_each_existing_topic_once_and_in_order() {
+        let name = |number: u8| Arc::<str>::from(format!("t{number:03}"));
+        let even = (0..200).step_by(2).map(|number| (name(number), TopicId([number; 16]), 1));
+        let topics = ClusterTopics::new(1, even);
+        for asked in [vec![7, 4, 250, 4, 0], (1..=255).rev().chain([4]).collect()] {
+            let names: Vec<_> = asked.iter().copied().map(name).collect();
+            let found: Vec<u8> = topics.find_all(&names).iter().map(|topic| topic.id.0[0]).collect();
+            let expected: Vec<u8> = (0..200).step_by(2).filter(|number| asked.contains(number)).collect();
+            assert_eq!(found, expected);
+        }
+    }
 }

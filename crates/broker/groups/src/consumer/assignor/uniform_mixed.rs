@@ -76,12 +76,9 @@ impl<'a> Loads<'a> {
     }
 
     /// The least loaded member of each subscription that contains a topic.
-    fn takers(&self, topic: &Topic<'_>) -> ByLoad {
+    fn takers(&self, topic: &Topic<'_>) -> impl Iterator<Item = (usize, usize)> {
         let subscriptions = visited(topic.subscriptions.iter());
-        subscriptions
-            .filter_map(|subscription| self.by_subscription[*subscription].first())
-            .copied()
-            .collect()
+        subscriptions.filter_map(|subscription| self.by_subscription[*subscription].first()).copied()
     }
 
     /// Changes the load of a subscriber of a topic, and keeps the `takers` of that topic current.
@@ -127,11 +124,15 @@ fn in_order(topics: BTreeMap<TopicId, Topic<'_>>) -> Vec<Topic<'_>> {
 
 /// Gives each free partition of a topic to the subscriber with the fewest partitions.
 fn fill(topic: &mut Topic<'_>, counts: &PartitionCounts, loads: &mut Loads<'_>) {
-    let mut takers = loads.takers(topic);
-    for partition in visited(partitions_of(counts, topic.id)) {
-        if topic.owners.contains_key(&partition) {
-            continue;
-        }
+    let partitions = visited(partitions_of(counts, topic.id));
+    let free: Vec<PartitionIndex> =
+        partitions.filter(|partition| !topic.owners.contains_key(partition)).collect();
+    if free.is_empty() {
+        return;
+    }
+
+    let mut takers: ByLoad = loads.takers(topic).collect();
+    for partition in free {
         let Some(&(least, taker)) = takers.first() else { return };
         topic.owners.insert(partition, taker);
         loads.set(taker, least + 1, &mut takers);
@@ -141,8 +142,7 @@ fn fill(topic: &mut Topic<'_>, counts: &PartitionCounts, loads: &mut Loads<'_>) 
 /// Moves partitions of a topic from the owner with the most to the subscriber with the fewest, while that
 /// makes them more equal. Returns how many moved.
 fn even_out(topic: &mut Topic<'_>, loads: &mut Loads<'_>) -> usize {
-    let mut takers = loads.takers(topic);
-    let Some(&(least_load, _)) = takers.first() else { return 0 };
+    let Some((least_load, _)) = loads.takers(topic).min() else { return 0 };
     // The least load never falls, so an owner that is near it has nothing to give.
     let mut spare: BTreeMap<usize, Vec<PartitionIndex>> = BTreeMap::new();
     for (&partition, &owner) in visited(topic.owners.iter()) {
@@ -150,7 +150,11 @@ fn even_out(topic: &mut Topic<'_>, loads: &mut Loads<'_>) -> usize {
             spare.entry(owner).or_default().push(partition);
         }
     }
+    if spare.is_empty() {
+        return 0;
+    }
 
+    let mut takers: ByLoad = loads.takers(topic).collect();
     let mut givers: ByLoad = spare.keys().map(|&owner| (loads.by_member[owner], owner)).collect();
     let mut moved = 0;
     while let Some((most, giver)) = givers.pop_last()
