@@ -74,8 +74,8 @@ fn after_a_slow_checkpoint_only_a_requested_or_large_compaction_gets_the_next_on
     for (is_requested, checkpoint_journal_bytes, expected) in cases {
         let settings = LogSettings { checkpoint_journal_bytes, ..cleaning::settings() };
         let (mut set, watch) = open_watched(&MemoryDisk::new(), settings);
-        let id = create(&mut set, 1, PartitionConfig { segment_bytes: 1_000, ..cleaning::config() });
-        for value in 0..21 {
+        let id = create(&mut set, 1, PartitionConfig { segment_bytes: 10_000, ..cleaning::config() });
+        for value in 0..150 {
             put(&mut set, id, 1, "key", Some(&value.to_string()));
         }
         set.request_checkpoint();
