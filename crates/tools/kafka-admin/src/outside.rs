@@ -15,6 +15,9 @@ const COMMITS_MIN: u32 = 4;
 const PAUSE_MS_MAX: i64 = 600_000;
 /// A tool sends the requests of one wide commit within this time of each other.
 const REQUEST_PAUSE_MS_MAX: i64 = 2_000;
+/// Only a request with this many offsets can be a part of a wider commit. A consumer may commit its
+/// partitions one at a time.
+const WIDE_OFFSETS_MIN: u32 = 100;
 /// A consumer has stopped after this many of its longest pauses, but not before [`SILENCE_MS_MIN`].
 const PAUSES_MISSED: i64 = 3;
 const SILENCE_MS_MIN: i64 = 60_000;
@@ -63,10 +66,12 @@ pub(crate) struct Series {
     /// The times of the first and the last request of the last commit.
     began: Timestamp,
     last: Timestamp,
+    /// The offsets of the last request.
+    last_offsets: u32,
     longest_pause_ms: i64,
 }
 
-milepost_history::save_fields!(Series { commits, began, last, longest_pause_ms });
+milepost_history::save_fields!(Series { commits, began, last, last_offsets, longest_pause_ms });
 
 impl Series {
     /// Adds the commit of a partition. `before` is the time of its previous commit, or `time` if it has none.
@@ -74,19 +79,22 @@ impl Series {
     pub(crate) fn add(&mut self, time: Timestamp, before: Timestamp) {
         let pause_ms = time.0.saturating_sub(self.last.0);
         if self.commits == 0 || pause_ms > PAUSE_MS_MAX {
-            *self = Self { commits: 1, began: time, last: time, longest_pause_ms: 0 };
+            *self = Self { commits: 1, began: time, last: time, last_offsets: 1, longest_pause_ms: 0 };
             return;
         }
 
         // The commits of one request have the same time, and count once.
-        if time <= self.began {
+        if pause_ms <= 0 {
+            self.last_offsets = self.last_offsets.saturating_add(1);
             return;
         }
-        self.last = self.last.max(time);
+        let follows_wide_request = self.last_offsets >= WIDE_OFFSETS_MIN && pause_ms <= REQUEST_PAUSE_MS_MAX;
+        self.last = time;
+        self.last_offsets = 1;
 
         // A change of thousands of partitions takes several requests, none of which repeats a partition.
         let repeats_partition = (self.began..time).contains(&before);
-        if !repeats_partition && pause_ms <= REQUEST_PAUSE_MS_MAX {
+        if follows_wide_request && !repeats_partition {
             return;
         }
         self.commits = self.commits.saturating_add(1);
@@ -133,20 +141,23 @@ mod tests {
     }
 
     #[test]
-    fn requests_in_quick_succession_are_one_commit_until_a_partition_repeats() {
-        let commits = |partitions: usize, requests: i64, pause_ms: i64| {
+    fn wide_requests_in_quick_succession_are_one_commit_until_a_partition_repeats() {
+        let commits = |offsets: u32, parts: usize, requests: i64, pause_ms: i64| {
             let mut series = Series::default();
-            let mut times = vec![None; partitions];
-            for (request, partition) in (1..=requests).zip((0..partitions).cycle()) {
+            let mut times = vec![None; parts];
+            for (request, part) in (1..=requests).zip((0..parts).cycle()) {
                 let time = Timestamp(request * pause_ms);
-                series.add(time, times[partition].replace(time).unwrap_or(time));
+                let before = times[part].replace(time).unwrap_or(time);
+                for _ in 0..offsets {
+                    series.add(time, before);
+                }
             }
             series.commits
         };
-        assert_eq!(commits(50, 50, 80), 1, "a wide reset of a distant cluster");
-        assert_eq!(commits(5, 10, 3), 2, "a wide reset and its undo");
-        assert_eq!(commits(3, 12, 10), 4, "a consumer that commits each record");
-        assert_eq!(commits(50, 4, 5_000), 4, "the same with few records");
+        assert_eq!(commits(1_000, 50, 50, 80), 1, "a wide reset of a distant cluster");
+        assert_eq!(commits(1_000, 5, 10, 3), 2, "a wide reset and its undo");
+        assert_eq!(commits(1, 500, 4, 50), 4, "a consumer that commits one partition at a time");
+        assert_eq!(commits(1_000, 50, 4, 5_000), 4, "several wide consumers");
     }
 
     #[test]
