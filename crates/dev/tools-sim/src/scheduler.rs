@@ -148,4 +148,8 @@ impl TimeSource for VirtualClock {
         self.scheduler.sleep_until(self.scheduler.time.now_ms() + self.confirmation_ms);
         self.scheduler.spawn(work)
     }
+
+    fn is_simulated(&self) -> bool {
+        true
+    }
 }

@@ -5,7 +5,7 @@ use std::thread;
 
 use crate::address::Address;
 use crate::cluster::{Cluster, is_idle};
-use crate::connection::Connection;
+use crate::connection::{Connection, Pool};
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::options::Options;
@@ -31,13 +31,14 @@ impl<W, T> Task<'_, W, T> {
     /// Opens a connection if there is none, calls `ask`, and stores the outcome in the task.
     fn run(
         &mut self,
+        pool: &Pool,
         options: &Options,
         ask: &impl Fn(&mut Connection, &W, Deadline, &mut T) -> Result<(), ClientError>,
     ) {
         let Some(deadline) = self.until else { return };
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => match Connection::open(self.address, options, deadline) {
+            None => match pool.connect(self.address, options, deadline) {
                 Ok(connection) => connection,
                 Err(error) => {
                     self.outcome = Err(error);
@@ -46,7 +47,9 @@ impl<W, T> Task<'_, W, T> {
             },
         };
         self.outcome = ask(&mut connection, self.work, deadline, &mut self.found);
-        self.connection = Some(connection);
+        if is_idle(&connection) {
+            self.connection = Some(connection);
+        }
     }
 }
 
@@ -80,9 +83,10 @@ impl Cluster {
         let mut tasks: Vec<Task<'_, W, T>> = Vec::with_capacity(brokers.len());
         for (address, work) in brokers {
             let connection = self.connections.remove(address).filter(is_idle);
+            let connection = connection.or_else(|| self.pool.existing(address, &self.options));
             let until = match &connection {
                 Some(_) => Ok(deadline),
-                None => self.silent_brokers.ask(address, deadline, self.options.clock.instant()),
+                None => self.known().silent_brokers.ask(address, deadline, self.options.clock.instant()),
             };
             let (until, outcome) = match until {
                 Ok(until) => (Some(until), Ok(())),
@@ -91,8 +95,9 @@ impl Cluster {
             tasks.push(Task { address, work, connection, until, found: T::default(), outcome });
         }
 
-        let options = &self.options;
-        run_at_once(&mut tasks, |task| task.run(options, &ask));
+        let Self { pool, options, .. } = &*self;
+        run_at_once(&mut tasks, |task| task.run(pool, options, &ask));
+        pool.close_unusable();
 
         let mut answers = Vec::with_capacity(tasks.len());
         for task in tasks {
@@ -104,10 +109,10 @@ impl Cluster {
             }
             // Another cluster may answer the next connection to this address.
             if task.outcome.as_ref().is_err_and(ClientError::is_connection) {
-                self.metadata_cache.clear();
+                self.known().metadata_cache.clear();
             }
             if task.until.is_some() {
-                self.silent_brokers.note(task.address, &task.outcome, self.options.clock.instant());
+                self.known().silent_brokers.note(task.address, &task.outcome, self.options.clock.instant());
             }
             answers.push((task.found, task.outcome));
         }

@@ -128,10 +128,9 @@ impl BulkFetcher {
             self.round_bytes = (self.round_bytes + growth).min(ROUND_BYTES_MAX);
         }
 
-        // A broker ignores a throttled connection, which would delay the caller's other requests.
         for (address, until) in self.throttled().iter() {
             if is_throttled && *until > begun + took + SLOW_ROUND {
-                cluster.connections.remove(address);
+                cluster.disconnect(address);
             }
         }
         Ok(portions)

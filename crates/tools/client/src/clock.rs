@@ -28,6 +28,11 @@ pub trait TimeSource: Send + Sync {
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) -> JoinHandle<()> {
         std::thread::spawn(work)
     }
+
+    /// Whether a simulation decides which thread runs.
+    fn is_simulated(&self) -> bool {
+        false
+    }
 }
 
 struct RealTime;
@@ -99,6 +104,10 @@ impl Clock {
     /// Starts a thread that pauses on this clock.
     pub(crate) fn spawn(&self, work: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
         self.0.spawn(Box::new(work))
+    }
+
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.0.is_simulated()
     }
 
     /// Sleeps for this long. Returns false if the stop comes first.

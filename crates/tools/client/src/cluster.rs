@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use milepost_wire::{ApiKey, ErrorCode};
@@ -10,7 +11,7 @@ use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::batch_cache::BatchCache;
 use crate::clock::Clock;
-use crate::connection::Connection;
+use crate::connection::{Connection, Pool};
 use crate::coordinators;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
@@ -39,10 +40,23 @@ pub enum Target<'a> {
 pub struct Cluster {
     bootstrap: Vec<Address>,
     pub(crate) options: Options,
-    /// At most one connection for each broker.
+    /// The sockets, which the branches share.
+    pub(crate) pool: Arc<Pool>,
+    /// The connections of this instance on those sockets.
     pub(crate) connections: BTreeMap<Address, Connection>,
+    known: Arc<Mutex<Known>>,
+    batch_cache: BatchCache,
+    /// Whether callers get cached metadata too.
+    pub(crate) reuses_metadata: Cell<bool>,
+    /// When all operations of the present work must have ended.
+    pub(crate) end_of_work: Option<Deadline>,
+}
+
+/// What an instance and its branches have learned about the cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
     /// The brokers in the last metadata.
-    brokers: Vec<Address>,
+    pub(crate) brokers: Vec<Address>,
     controller: Option<Address>,
     /// The coordinators of groups in earlier requests.
     coordinators: BTreeMap<String, Address>,
@@ -50,13 +64,8 @@ pub struct Cluster {
     pub(crate) earlier_lists: EarlierLists,
     /// Remembers which brokers did not answer.
     pub(crate) silent_brokers: SilentBrokers,
-    batch_cache: BatchCache,
     /// Requests to leaders always use this cache, because a broker refuses a partition that it has lost.
     pub(crate) metadata_cache: MetadataCache,
-    /// Whether callers get cached answers too.
-    pub(crate) reuses_metadata: Cell<bool>,
-    /// When all operations of the present work must have ended.
-    pub(crate) end_of_work: Option<Deadline>,
 }
 
 /// The maximum number of remembered coordinators. Above it, all are forgotten and requested again.
@@ -71,14 +80,10 @@ impl Cluster {
         let mut cluster = Self {
             bootstrap,
             options,
+            pool: Arc::default(),
             connections: BTreeMap::new(),
-            brokers: Vec::new(),
-            controller: None,
-            coordinators: BTreeMap::new(),
-            earlier_lists: EarlierLists::default(),
-            silent_brokers: SilentBrokers::default(),
+            known: Arc::default(),
             batch_cache: BatchCache::default(),
-            metadata_cache: MetadataCache::default(),
             reuses_metadata: Cell::new(false),
             end_of_work: None,
         };
@@ -93,9 +98,10 @@ impl Cluster {
     /// # Errors
     /// If a broker refuses the login, or none answers in time.
     pub fn reconnect(&mut self, options: Options) -> Result<(), ClientError> {
-        let last_used = self.connections.iter().find(|(_, connection)| is_idle(connection));
-        let first = last_used.map(|(address, _)| address).or(self.bootstrap.first()).cloned();
+        let first = self.connected_broker().or_else(|| self.bootstrap.first().cloned());
         self.connections.clear();
+        self.pool = Arc::default();
+        self.known().metadata_cache.clear();
         self.stop_reusing_metadata();
         self.options = options;
 
@@ -116,6 +122,27 @@ impl Cluster {
     /// If no bootstrap address answers.
     pub fn another(&self, stop: Stop) -> Result<Self, ClientError> {
         Self::connect(self.bootstrap.clone(), Options { stop, ..self.options.clone() })
+    }
+
+    /// Creates an instance for another thread that uses the same sockets. A request that waits at a broker,
+    /// as a JoinGroup does, would delay the others, and needs [`Cluster::another`].
+    #[must_use]
+    pub fn share(&self, stop: Stop) -> Self {
+        Self {
+            bootstrap: self.bootstrap.clone(),
+            options: Options { stop, ..self.options.clone() },
+            pool: Arc::clone(&self.pool),
+            connections: BTreeMap::new(),
+            known: Arc::clone(&self.known),
+            batch_cache: self.batch_cache.clone(),
+            reuses_metadata: self.reuses_metadata.clone(),
+            end_of_work: self.end_of_work,
+        }
+    }
+
+    /// Nobody holds this lock during a request.
+    pub(crate) fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Disables the stop, and sets the time that each operation may take from now on. This is for work that
@@ -145,7 +172,8 @@ impl Cluster {
     /// Whether the connected brokers are servers of a milepost cluster, which share a store.
     #[must_use]
     pub fn has_store(&self) -> bool {
-        self.connections.values().any(|connection| connection.has(ApiKey::DescribeServers))
+        let is_server = |connection: &Connection| connection.has(ApiKey::DescribeServers);
+        self.connections.values().any(is_server) || !self.pool.open_brokers(is_server).is_empty()
     }
 
     /// The batches that callers keep with this instance. They outlast [`Cluster::reconnect`].
@@ -216,17 +244,16 @@ impl Cluster {
     }
 
     /// Begins a plan or a check, whose steps may share the metadata and the broker's settings for a few
-    /// seconds. A missing topic is always requested again, and so is everything after a temporary error.
+    /// seconds. After a temporary error, everything is requested again.
     ///
     /// This lasts until [`Cluster::stop_reusing_metadata`], [`Cluster::pause`] or [`Cluster::reconnect`].
     pub fn reuse_metadata(&mut self) {
-        self.metadata_cache.clear();
+        self.known().metadata_cache.clear();
         self.reuses_metadata.set(true);
     }
 
     /// Makes each later call of [`Cluster::metadata`] ask the cluster, as it does by default.
     pub fn stop_reusing_metadata(&mut self) {
-        self.metadata_cache.clear();
         self.reuses_metadata.set(false);
     }
 
@@ -241,13 +268,18 @@ impl Cluster {
         }
     }
 
-    /// Like [`Cluster::metadata`], but always reuses an answer of the last seconds.
+    /// Like [`Cluster::metadata`], but always reuses an answer of the last seconds. Outside a plan or a
+    /// check, it asks again for a missing topic.
     ///
     /// # Errors
     /// If the cluster does not answer.
     pub fn recent_metadata(&mut self, topics: &[&str]) -> Result<Metadata, ClientError> {
-        if let Some(cached) = self.metadata_cache.get(topics, self.clock().instant()) {
-            return Ok(cached.with_only(topics));
+        let cached = self.known().metadata_cache.get(topics, self.clock().instant());
+        if let Some(cached) = cached
+            && (self.reuses_metadata.get()
+                || cached.topics.iter().all(|topic| topic.error == ErrorCode::None))
+        {
+            return Ok(cached);
         }
         self.fresh_metadata(Some(topics))
     }
@@ -263,12 +295,13 @@ impl Cluster {
         })?;
 
         let now = self.clock().instant();
-        self.metadata_cache.insert(metadata.clone(), now);
+        let mut known = self.known();
+        known.metadata_cache.insert(&metadata, now);
         if !may_list_absent_servers {
-            self.metadata_cache.insert(metadata.with_only(&[]), now);
+            known.metadata_cache.insert(&metadata.without_topics(), now);
         }
-        self.brokers = metadata.brokers.iter().map(|broker| broker.address.clone()).collect();
-        self.controller.clone_from(&metadata.controller);
+        known.brokers = metadata.brokers.iter().map(|broker| broker.address.clone()).collect();
+        known.controller.clone_from(&metadata.controller);
         Ok(metadata)
     }
 
@@ -327,47 +360,58 @@ impl Cluster {
         groups: &[&str],
         deadline: Deadline,
     ) -> Result<BTreeMap<String, Result<Address, ClientError>>, ClientError> {
-        let unknown: Vec<&str> =
-            groups.iter().copied().filter(|group| !self.coordinators.contains_key(*group)).collect();
         let mut found = BTreeMap::new();
-        if !unknown.is_empty() {
-            found = self.with(Target::Any, deadline, |connection| {
-                coordinators::find(connection, &unknown, deadline)
-            })?;
+        let mut unknown = Vec::new();
+        for &group in groups {
+            match self.known().coordinators.get(group) {
+                Some(address) => _ = found.insert(group.to_owned(), Ok(address.clone())),
+                None => unknown.push(group),
+            }
+        }
+        if unknown.is_empty() {
+            return Ok(found);
         }
 
-        for (group, address) in &found {
-            if let Ok(address) = address {
-                self.remember_coordinator(group, address);
+        let answers = self
+            .with(Target::Any, deadline, |connection| coordinators::find(connection, &unknown, deadline))?;
+        for (group, address) in answers {
+            if let Ok(address) = &address {
+                self.remember_coordinator(&group, address);
             }
-        }
-        for group in groups {
-            if let Some(address) = self.coordinators.get(*group) {
-                found.insert((*group).to_owned(), Ok(address.clone()));
-            }
+            found.insert(group, address);
         }
         Ok(found)
     }
 
     /// Remembers the coordinator of a group that was found in another response.
     pub(crate) fn remember_coordinator(&mut self, group: &str, address: &Address) {
-        if self.coordinators.len() >= COORDINATORS_MAX {
-            self.coordinators.clear();
+        let coordinators = &mut self.known().coordinators;
+        if coordinators.len() >= COORDINATORS_MAX {
+            coordinators.clear();
         }
-        self.coordinators.insert(group.to_owned(), address.clone());
+        coordinators.insert(group.to_owned(), address.clone());
     }
 
     /// Forgets the selected broker and the metadata, so that the cluster is asked for them again.
     pub fn forget(&mut self, target: Target<'_>) {
         match target {
-            Target::Controller => self.controller = None,
+            Target::Controller => self.known().controller = None,
             Target::Coordinator(group) => {
-                self.coordinators.remove(group);
+                self.known().coordinators.remove(group);
             }
             Target::Any | Target::Broker(_) => {}
         }
-        self.metadata_cache.clear();
+        self.known().metadata_cache.clear();
         self.connections.retain(|_, connection| is_idle(connection));
+        self.pool.close_unusable();
+    }
+
+    /// Closes the socket to a broker that has throttled it, and would delay all other requests on it.
+    pub(crate) fn disconnect(&mut self, address: &Address) {
+        if let Some(connection) = self.connections.remove(address) {
+            connection.retire();
+        }
+        self.pool.close_unusable();
     }
 
     /// Returns the open connection to a broker, even if it has an unanswered request. The caller can then
@@ -385,18 +429,28 @@ impl Cluster {
     ) -> Result<&mut Connection, ClientError> {
         if !self.connections.get(address).is_some_and(is_idle) {
             self.connections.remove(address);
-            let connection = Connection::open(address, &self.options, deadline)?;
+            let connection = self.pool.connect(address, &self.options, deadline)?;
             self.connections.insert(address.clone(), connection);
         }
         Ok(self.connections.get_mut(address).expect("it is there or was put there"))
     }
 
+    /// Returns a broker with a usable socket. One that has answered this instance comes first.
+    fn connected_broker(&self) -> Option<Address> {
+        if let Some((address, _)) = self.connections.iter().find(|(_, connection)| is_idle(connection)) {
+            return Some(address.clone());
+        }
+        // The other connections of this instance have failed, or wait for an answer.
+        self.pool.open_brokers(|_| true).into_iter().find(|address| !self.connections.contains_key(address))
+    }
+
     /// Returns a connected broker, or the first one that can be connected.
     fn any_broker(&mut self, deadline: Deadline) -> Result<Address, ClientError> {
-        if let Some((address, _)) = self.connections.iter().find(|(_, connection)| is_idle(connection)) {
-            return Ok(address.clone());
+        if let Some(address) = self.connected_broker() {
+            return Ok(address);
         }
-        let others = self.brokers.iter().filter(|address| !self.bootstrap.contains(address));
+        let brokers = self.known().brokers.clone();
+        let others = brokers.iter().filter(|address| !self.bootstrap.contains(address));
         let addresses: Vec<Address> = self.bootstrap.iter().chain(others).cloned().collect();
         let mut last_error = None;
         for (index, address) in addresses.iter().enumerate() {
@@ -417,13 +471,15 @@ impl Cluster {
     }
 
     fn controller(&mut self, deadline: Deadline) -> Result<Address, ClientError> {
-        if self.controller.is_none() {
-            let found = metadata::ask(self.connection(Target::Any, deadline)?, Some(&[]), deadline)?;
-            self.controller = found.controller;
+        let mut controller = self.known().controller.clone();
+        if controller.is_none() {
+            controller =
+                metadata::ask(self.connection(Target::Any, deadline)?, Some(&[]), deadline)?.controller;
+            self.known().controller.clone_from(&controller);
         }
         // A cluster without a controller in its metadata forwards such requests itself.
-        match &self.controller {
-            Some(address) => Ok(address.clone()),
+        match controller {
+            Some(address) => Ok(address),
             None => self.any_broker(deadline),
         }
     }

@@ -56,7 +56,7 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
     + Sync,
 ) -> Result<PerPartition<T>, ClientError> {
     let deadline = cluster.deadline();
-    let retry_deadline = cluster.silent_brokers.until(deadline, cluster.clock().instant());
+    let retry_deadline = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
     let brief_deadline = retry_deadline.or_after(BRIEF_WAIT);
     let mut backoff = Backoff::default();
     let mut settled: PerPartition<T> = BTreeMap::new();
@@ -70,8 +70,8 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
 
         let mut topics: Vec<&str> = pending.iter().map(|(partition, _)| &*partition.topic).collect();
         topics.dedup();
-        let cached = cluster.metadata_cache.get(&topics, cluster.clock().instant());
-        let (routes, is_cached) = match cached.map(|metadata| Routes::new(metadata, &pending)) {
+        let cached = cluster.known().metadata_cache.get(&topics, cluster.clock().instant());
+        let (routes, is_cached) = match cached.map(|metadata| Routes::new(&metadata, &pending)) {
             Some(routes) if routes.without_leader.is_empty() => (routes, true),
             _ => (Routes::new(&cluster.fresh_metadata(Some(&topics))?, &pending), false),
         };
@@ -81,10 +81,10 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
             match outcome {
                 // The partition stays pending, so the next round asks its present leader.
                 Err(error) if is_cached && may_be_from_former_leader(&error) => {
-                    cluster.metadata_cache.clear();
+                    cluster.known().metadata_cache.clear();
                 }
                 Err(error) if error.is_transient() => {
-                    cluster.metadata_cache.clear();
+                    cluster.known().metadata_cache.clear();
                     failed.insert(partition, error);
                 }
                 outcome => {
@@ -104,7 +104,7 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
             Err(_) => {
                 // A broker that hangs uses up the whole deadline, even without retries.
                 if !is_brief || deadline.left().is_none() {
-                    cluster.silent_brokers.give_up(cluster.clock().instant());
+                    cluster.known().silent_brokers.give_up(cluster.clock().instant());
                 }
                 settled.extend(failed.into_iter().map(|(partition, error)| (partition, Err(error))));
             }

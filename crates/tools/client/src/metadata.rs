@@ -1,7 +1,6 @@
 //! The metadata of a cluster: its brokers, its topics, and the leaders of partitions.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 
 use milepost_model::{LeaderEpoch, PartitionIndex, TopicId};
 use milepost_wire::messages::metadata::{
@@ -87,14 +86,13 @@ impl PartitionMetadata {
 }
 
 impl Metadata {
-    /// Returns a copy with only these topics.
-    pub(crate) fn with_only(&self, names: &[&str]) -> Self {
-        let names: BTreeSet<&str> = names.iter().copied().collect();
+    /// Returns a copy that is only about the brokers.
+    pub(crate) fn without_topics(&self) -> Self {
         Self {
             cluster_id: self.cluster_id.clone(),
             brokers: self.brokers.clone(),
             controller: self.controller.clone(),
-            topics: names.into_iter().filter_map(|name| self.topic(name)).cloned().collect(),
+            topics: Vec::new(),
         }
     }
 

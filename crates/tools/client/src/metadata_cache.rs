@@ -1,21 +1,24 @@
 //! The latest answers about a cluster's brokers and topics, which spare a command many round trips.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use milepost_wire::ErrorCode;
 
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, TopicMetadata};
 
 /// For how long an answer is used. By default, Kafka takes longer to replace a leader that has fallen silent.
 const AGE_MAX: Duration = Duration::from_secs(5);
-/// The most answers to Metadata that are kept.
-const ANSWERS_MAX: usize = 8;
 
+/// Each entry has the time of its answer. Only the topics of the last [`AGE_MAX`] are kept.
 #[derive(Debug, Default)]
 pub(crate) struct MetadataCache {
-    /// The answers with their times, the newest first. No topic is in two of them.
-    answers: VecDeque<(Instant, Metadata)>,
+    cluster_id: Option<String>,
+    /// The last answer that was only about the brokers.
+    brokers: Option<(Instant, Metadata)>,
+    /// The brokers in the last answer about topics, in which a milepost cluster also lists its absent servers.
+    brokers_of_topics: Metadata,
+    topics: BTreeMap<String, (Instant, TopicMetadata)>,
     broker_settings: Option<(Instant, BTreeMap<String, String>)>,
 }
 
@@ -24,20 +27,43 @@ impl MetadataCache {
         *self = Self::default();
     }
 
-    /// Adds an answer, and drops the earlier ones that it may contradict.
-    pub(crate) fn insert(&mut self, metadata: Metadata, now: Instant) {
-        if self.answers.front().is_some_and(|(_, last)| last.cluster_id != metadata.cluster_id) {
-            self.clear();
+    /// Adds an answer, which replaces what earlier ones have said about its topics.
+    pub(crate) fn insert(&mut self, metadata: &Metadata, now: Instant) {
+        if self.cluster_id != metadata.cluster_id {
+            *self = Self { cluster_id: metadata.cluster_id.clone(), ..Self::default() };
         }
-        self.answers.retain(|(time, earlier)| is_recent(*time, now) && !overlap(earlier, &metadata));
-        self.answers.push_front((now, metadata));
-        self.answers.truncate(ANSWERS_MAX);
+        if metadata.topics.is_empty() {
+            self.brokers = Some((now, metadata.clone()));
+            return;
+        }
+
+        self.brokers_of_topics = metadata.without_topics();
+        self.topics.retain(|_, (time, _)| is_recent(*time, now));
+        for topic in &metadata.topics {
+            if topic.error.is_retriable() && topic.error != ErrorCode::UnknownTopicOrPartition {
+                self.topics.remove(&topic.name);
+            } else {
+                self.topics.insert(topic.name.clone(), (now, topic.clone()));
+            }
+        }
     }
 
-    /// Returns a recent answer in which all these topics exist. It may have further topics.
-    pub(crate) fn get(&self, topics: &[&str], now: Instant) -> Option<&Metadata> {
-        let (time, metadata) = self.answers.iter().find(|(_, metadata)| covers(metadata, topics))?;
-        is_recent(*time, now).then_some(metadata)
+    /// Returns the metadata of these topics, if there is a recent answer about each. It may say that a topic
+    /// is missing or forbidden.
+    pub(crate) fn get(&self, names: &[&str], now: Instant) -> Option<Metadata> {
+        if names.is_empty() {
+            let (time, brokers) = self.brokers.as_ref()?;
+            return is_recent(*time, now).then(|| brokers.clone());
+        }
+        let mut metadata = self.brokers_of_topics.clone();
+        for name in BTreeSet::from_iter(names) {
+            let (time, topic) = self.topics.get(*name)?;
+            if !is_recent(*time, now) {
+                return None;
+            }
+            metadata.topics.push(topic.clone());
+        }
+        Some(metadata)
     }
 
     pub(crate) fn set_broker_settings(&mut self, settings: BTreeMap<String, String>, now: Instant) {
@@ -54,26 +80,9 @@ fn is_recent(time: Instant, now: Instant) -> bool {
     now.saturating_duration_since(time) < AGE_MAX
 }
 
-fn covers(metadata: &Metadata, topics: &[&str]) -> bool {
-    // In an answer about topics, a milepost cluster also lists its absent servers.
-    if topics.is_empty() {
-        return metadata.topics.is_empty();
-    }
-    topics.iter().all(|name| metadata.topic(name).is_some_and(|topic| topic.error == ErrorCode::None))
-}
-
-/// Whether two answers share a topic, or are both only about the brokers.
-fn overlap(earlier: &Metadata, later: &Metadata) -> bool {
-    if later.topics.is_empty() {
-        return earlier.topics.is_empty();
-    }
-    later.topics.iter().any(|topic| earlier.topic(&topic.name).is_some())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::TopicMetadata;
 
     fn answer(cluster_id: &str, names: &[&str], error: ErrorCode) -> Metadata {
         let topic = |name: &&str| TopicMetadata {
@@ -94,10 +103,12 @@ mod tests {
     fn an_answer_serves_its_own_topics_until_it_is_old() {
         let now = Instant::now();
         let mut cache = MetadataCache::default();
-        cache.insert(answer("one", &["a", "b"], ErrorCode::None), now);
+        cache.insert(&answer("one", &["a", "b"], ErrorCode::None), now);
         assert!(cache.get(&["b"], now).is_some());
         assert!(cache.get(&["b", "c"], now).is_none());
         assert!(cache.get(&[], now).is_none());
+        cache.insert(&answer("one", &["c"], ErrorCode::None), now);
+        assert_eq!(cache.get(&["c", "b"], now).unwrap().topics.len(), 2);
         assert!(cache.get(&["b"], now + AGE_MAX).is_none());
     }
 
@@ -108,9 +119,9 @@ mod tests {
             [answer("one", &["a"], ErrorCode::UnknownTopicOrPartition), answer("two", &[], ErrorCode::None)]
         {
             let mut cache = MetadataCache::default();
-            cache.insert(answer("one", &["a", "b"], ErrorCode::None), now);
-            cache.insert(later, now);
-            assert!(cache.get(&["a"], now).is_none());
+            cache.insert(&answer("one", &["a", "b"], ErrorCode::None), now);
+            cache.insert(&later, now);
+            assert!(cache.get(&["a"], now).is_none_or(|cached| cached.existing_topic("a").is_err()));
         }
     }
 }

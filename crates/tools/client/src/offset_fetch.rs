@@ -52,6 +52,18 @@ pub(crate) fn ask(
     deadline: Deadline,
     found: &mut PerGroup<Offsets>,
 ) -> Result<(), ClientError> {
+    let count = send(connection, groups, wanted, pending, deadline)?;
+    receive(connection, count, groups, wanted, deadline, found)
+}
+
+/// Sends the requests of [`ask`], and returns their number.
+pub(crate) fn send(
+    connection: &mut Connection,
+    groups: &[&str],
+    wanted: Wanted<'_>,
+    pending: Pending,
+    deadline: Deadline,
+) -> Result<usize, ClientError> {
     let version = connection.version(ApiKey::OffsetFetch)?;
     if version < ALL_TOPICS_FROM && matches!(wanted, Wanted::All) {
         let what = format!("{} cannot list all offsets of a group", connection.address());
@@ -65,27 +77,38 @@ pub(crate) fn ask(
             require_stable,
             ..OffsetFetchRequest::default()
         });
-        connection.pipeline(requests, version, deadline, |answer| {
-            read_groups(&answer.decode()?, wanted, found);
-            Ok(())
-        })
-    } else {
-        let mut asked = groups.iter();
-        let requests = groups.iter().map(|group| OffsetFetchRequest {
-            group_id: group,
-            topics: names.as_deref().map(topics_of_one_group),
-            require_stable,
-            ..OffsetFetchRequest::default()
-        });
-        connection.pipeline(requests, version, deadline, |answer| {
-            let answer = answer.decode()?;
-            // The answers have the order of the requests.
-            if let Some(group) = asked.next() {
-                found.insert((*group).to_owned(), read_single_group(&answer, group, wanted));
-            }
-            Ok(())
-        })
+        return connection.send_each(requests, deadline);
     }
+    let requests = groups.iter().map(|group| OffsetFetchRequest {
+        group_id: group,
+        topics: names.as_deref().map(topics_of_one_group),
+        require_stable,
+        ..OffsetFetchRequest::default()
+    });
+    connection.send_each(requests, deadline)
+}
+
+/// Receives the answers to [`send`].
+pub(crate) fn receive(
+    connection: &mut Connection,
+    count: usize,
+    groups: &[&str],
+    wanted: Wanted<'_>,
+    deadline: Deadline,
+    found: &mut PerGroup<Offsets>,
+) -> Result<(), ClientError> {
+    let has_groups = connection.version(ApiKey::OffsetFetch)? >= GROUPS_FROM;
+    // The answers have the order of the requests.
+    let mut asked = groups.iter();
+    connection.receive_each(count, deadline, |answer| {
+        let answer = answer.decode()?;
+        if has_groups {
+            read_groups(&answer, wanted, found);
+        } else if let Some(group) = asked.next() {
+            found.insert((*group).to_owned(), read_single_group(&answer, group, wanted));
+        }
+        Ok(())
+    })
 }
 
 /// The partitions by topic; `None` means all.

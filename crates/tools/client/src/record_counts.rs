@@ -10,8 +10,9 @@ use milepost_wire::ErrorCode;
 use crate::cluster::Cluster;
 use crate::error::ClientError;
 use crate::isolation::Isolation;
+use crate::lookups::{self, ANSWER_BYTES, Portion};
 use crate::reader::Fetched;
-use crate::stamps::{self, ANSWER_BYTES, PARTITION_BYTES};
+use crate::stamps::PARTITION_BYTES;
 use crate::topic_partition::TopicPartition;
 
 /// A range that is not yet counted to its end.
@@ -57,8 +58,8 @@ pub fn in_ranges(
         let starts =
             open.iter().map(|(partition, counters)| (partition.clone(), counters[0].unread.start)).collect();
         let read = |fetched: &Fetched| progress(fetched, &open[fetched.partition()]).map(Some);
-        let mut answers =
-            stamps::read_with_limit(cluster, &starts, Isolation::ReadCommitted, partition_bytes, &read)?;
+        let portion = Portion { isolation: Isolation::ReadCommitted, bytes: partition_bytes };
+        let mut answers = lookups::read_at(cluster, &starts, portion, &read)?;
 
         for (partition, counters) in &mut open {
             match answers.remove(partition) {

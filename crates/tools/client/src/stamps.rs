@@ -3,32 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
-use std::time::Duration;
 
-use milepost_model::{Offset, PartitionIndex, Timestamp};
-use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use milepost_wire::{ApiKey, ErrorCode};
+use milepost_model::{Offset, Timestamp};
+use milepost_wire::ErrorCode;
 
-use crate::backoff;
 use crate::cluster::Cluster;
-use crate::connection::Connection;
-use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::isolation::Isolation;
-use crate::leaders::{Asked, PerPartition, each_partition};
+use crate::leaders::PerPartition;
+use crate::lookups::{Offsets, Portion, read_at, read_at_each};
 use crate::reader::Fetched;
-use crate::reader::answer::{self, PartitionResult};
-use crate::topic_partition::{TopicPartition, by_topic};
+use crate::topic_partition::TopicPartition;
 
-/// The number of partitions in one Fetch.
-const PARTITIONS_PER_REQUEST: usize = 50;
-/// The usual limit on the records of one partition. The first batch of a response is always complete.
+/// The usual limit on the records of one partition.
 pub(crate) const PARTITION_BYTES: i32 = 64 << 10;
-/// The maximum size of one response, with the same exception.
-pub(crate) const ANSWER_BYTES: i32 = 4 << 20;
-/// How long a broker may wait for records in each attempt. Tiered storage needs time. The attempts are few,
-/// because compaction can leave a log without any batch before its end.
-const WAITS_MS: [i32; 4] = [0, 250, 1000, 4000];
+/// The limit where one batch is enough. By default, Java's producer writes at most 16 KiB in one.
+const BATCH_BYTES: i32 = 17 << 10;
 /// The most markers and aborted records that a search goes back over.
 const BACK_MAX: i64 = 1 << 16;
 
@@ -49,7 +39,12 @@ pub fn first_at(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<PerPartition<Option<Stamp>>, ClientError> {
-    read_at(cluster, asked, Isolation::ReadUncommitted, &first_record)
+    read_at(
+        cluster,
+        asked,
+        Portion { isolation: Isolation::ReadUncommitted, bytes: BATCH_BYTES },
+        &first_record,
+    )
 }
 
 /// Like [`first_at`], without the records of aborted and open transactions, which a copy of the log may lack.
@@ -60,7 +55,12 @@ pub fn first_committed_at(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<PerPartition<Option<Stamp>>, ClientError> {
-    read_at(cluster, asked, Isolation::ReadCommitted, &first_record)
+    read_at(
+        cluster,
+        asked,
+        Portion { isolation: Isolation::ReadCommitted, bytes: BATCH_BYTES },
+        &first_record,
+    )
 }
 
 /// A record near the end of each range that every copy of the log has: it is neither aborted nor in an open
@@ -80,11 +80,12 @@ pub fn last_in(
     let mut pending: Vec<_> = ranges.iter().filter(|(_, range)| !range.is_empty()).collect();
 
     // A range may end with markers and aborted records, so each round begins twice as far before the end.
+    let portion = Portion { isolation: Isolation::ReadCommitted, bytes: PARTITION_BYTES };
     let mut distance = 1;
     while !pending.is_empty() && distance <= BACK_MAX {
         let from = |range: &Range<Offset>| Offset(range.end.0.saturating_sub(distance)).max(range.start);
         let asked = pending.iter().map(|(partition, range)| ((*partition).clone(), from(range))).collect();
-        for (partition, answer) in read_at(cluster, &asked, Isolation::ReadCommitted, &read_last)? {
+        for (partition, answer) in read_at(cluster, &asked, portion, &read_last)? {
             found.insert(partition, answer.map(Option::flatten));
         }
 
@@ -108,60 +109,156 @@ pub enum Next {
     Unknown(Option<ClientError>),
 }
 
-/// Like [`first_at`], for any number of offsets in each partition. One Fetch answers all offsets that its
-/// batches cover.
+/// What the logs have at some offsets.
+pub type Nexts = BTreeMap<(TopicPartition, Offset), Next>;
+
+/// Like [`first_at`], for any number of offsets in each partition. It does not look beyond the batches that
+/// one Fetch returns.
 ///
 /// # Errors
 /// If the cluster does not answer.
 pub fn next_at_each(
     cluster: &mut Cluster,
-    mut open: BTreeMap<TopicPartition, BTreeSet<Offset>>,
+    offsets: BTreeMap<TopicPartition, BTreeSet<Offset>>,
     isolation: Isolation,
-) -> Result<BTreeMap<(TopicPartition, Offset), Next>, ClientError> {
-    let mut found = BTreeMap::new();
+) -> Result<Nexts, ClientError> {
+    look_up_each(cluster, offsets, Portion { isolation, bytes: PARTITION_BYTES }, AtMarkers::Stop)
+}
+
+/// Like [`first_at`], for any number of offsets in each partition. An offset has no entry if no record
+/// follows it, or if its log cannot be read.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn first_at_each(
+    cluster: &mut Cluster,
+    offsets: BTreeMap<TopicPartition, BTreeSet<Offset>>,
+) -> Result<BTreeMap<(TopicPartition, Offset), Stamp>, ClientError> {
+    let portion = Portion { isolation: Isolation::ReadUncommitted, bytes: BATCH_BYTES };
+    let mut stamps = BTreeMap::new();
+    for (place, next) in look_up_each(cluster, offsets, portion, AtMarkers::GoOn)? {
+        if let Next::Record(stamp) = next {
+            stamps.insert(place, stamp);
+        }
+    }
+    Ok(stamps)
+}
+
+/// What a lookup does after a Fetch that has no record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum AtMarkers {
+    Stop,
+    GoOn,
+}
+
+/// What one Fetch has answered.
+struct Covered {
+    nexts: Vec<(Offset, Next)>,
+    /// The number of offsets in its batches.
+    span: i64,
+}
+
+/// The first round fetches the lowest offset of each partition, which shows how many offsets one Fetch
+/// covers. Each later round fetches all open offsets that are so far apart.
+fn look_up_each(
+    cluster: &mut Cluster,
+    mut open: Offsets,
+    portion: Portion,
+    at_markers: AtMarkers,
+) -> Result<Nexts, ClientError> {
+    let mut found = Nexts::new();
+    let mut spans: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     loop {
-        // Each round fetches every partition at its lowest offset that has no answer yet.
-        let round: BTreeMap<TopicPartition, Offset> = open
-            .iter()
-            .filter_map(|(partition, offsets)| Some((partition.clone(), *offsets.first()?)))
-            .collect();
-        if round.is_empty() {
+        open.retain(|_, offsets| !offsets.is_empty());
+        if open.is_empty() {
             return Ok(found);
         }
-        let read = |fetched: &Fetched| next_at_covered_offsets(fetched, &open[fetched.partition()]).map(Some);
-        let mut answers = read_at(cluster, &round, isolation, &read)?;
-        for (partition, offsets) in &mut open {
-            let nexts = match answers.remove(partition) {
-                Some(Ok(Some(nexts))) => nexts,
-                // Such an error concerns the whole partition, so it is the answer for all its offsets.
-                Some(Err(error)) if error.code() != Some(ErrorCode::OffsetOutOfRange) => {
-                    vec![Next::Unknown(Some(error)); offsets.len()]
+        let mut round = Offsets::new();
+        for (partition, offsets) in &open {
+            round.insert(
+                partition.clone(),
+                spaced(offsets, spans.get(partition).copied().unwrap_or(i64::MAX)),
+            );
+        }
+        let read = |from, fetched: &Fetched| covered(fetched, &open[fetched.partition()], from, at_markers);
+        let answers = read_at_each(cluster, &round, portion, &read)?;
+
+        for (partition, answer) in answers {
+            let offsets = open.get_mut(&partition).expect("the round has only open partitions");
+            // Without a Fetch that shows the span, each offset needs its own.
+            let span = spans.entry(partition.clone()).or_insert(1);
+            let mut nexts = Vec::new();
+            match answer {
+                Ok(by_offset) => {
+                    for (offset, result) in by_offset {
+                        match result {
+                            Ok(Some(covered)) => {
+                                *span = covered.span.max(*span);
+                                nexts.extend(covered.nexts);
+                            }
+                            Ok(None) => nexts.push((offset, Next::Unknown(None))),
+                            Err(error) => nexts.push((offset, unknown(error))),
+                        }
+                    }
                 }
-                // The log has nothing at this offset. The next round tries the following offset.
-                _ => vec![Next::Unknown(None)],
-            };
-            for next in nexts {
-                let Some(offset) = offsets.pop_first() else { break };
-                found.insert((partition.clone(), offset), next);
+                Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
+                    nexts.extend(round[&partition].iter().map(|offset| (*offset, Next::Unknown(None))));
+                }
+                // Such an error concerns the whole partition, so it is the answer for all its offsets.
+                Err(error) => nexts.extend(offsets.iter().map(|offset| (*offset, unknown(error.clone())))),
+            }
+            for (offset, next) in nexts {
+                if offsets.remove(&offset) {
+                    found.insert((partition.clone(), offset), next);
+                }
             }
         }
     }
 }
 
-/// What these batches have at the first of these offsets, and at as many further ones as they cover.
-fn next_at_covered_offsets(fetched: &Fetched, offsets: &BTreeSet<Offset>) -> Result<Vec<Next>, ClientError> {
-    let mut open = offsets.iter().peekable();
+fn unknown(error: ClientError) -> Next {
+    if error.code() == Some(ErrorCode::OffsetOutOfRange) {
+        Next::Unknown(None)
+    } else {
+        Next::Unknown(Some(error))
+    }
+}
+
+/// Returns the lowest offset, and each that is at least `distance` above the last returned one.
+fn spaced(offsets: &BTreeSet<Offset>, distance: i64) -> BTreeSet<Offset> {
+    let mut chosen: BTreeSet<Offset> = BTreeSet::new();
+    for &offset in offsets {
+        if chosen.last().is_none_or(|last| offset.0.saturating_sub(last.0) >= distance) {
+            chosen.insert(offset);
+        }
+    }
+    chosen
+}
+
+/// What these batches have at the offset `from`, and at as many further ones as they cover.
+fn covered(
+    fetched: &Fetched,
+    offsets: &BTreeSet<Offset>,
+    from: Offset,
+    at_markers: AtMarkers,
+) -> Result<Option<Covered>, ClientError> {
+    let mut open = offsets.range(from..).copied().peekable();
     let mut nexts = Vec::new();
     let _ = fetched.each::<ClientError>(|record| {
-        while open.next_if(|offset| **offset <= record.offset).is_some() {
-            nexts.push(Next::Record(Stamp { offset: record.offset, timestamp: record.timestamp }));
+        while let Some(offset) = open.next_if(|offset| *offset <= record.offset) {
+            nexts.push((offset, Next::Record(Stamp { offset: record.offset, timestamp: record.timestamp })));
         }
         Ok(if open.peek().is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
     })?;
-    if nexts.is_empty() {
-        nexts.push(Next::NoneBefore(fetched.next_offset()));
+    if nexts.is_empty() && at_markers == AtMarkers::GoOn {
+        return Ok(None);
     }
-    Ok(nexts)
+    if nexts.is_empty() {
+        nexts.push((from, Next::NoneBefore(fetched.next_offset())));
+    }
+
+    let first = fetched.batches().next().map_or(from, |batch| batch.base_offset());
+    Ok(Some(Covered { nexts, span: fetched.next_offset().0.saturating_sub(first.0) }))
 }
 
 /// The stored size of some consecutive batches.
@@ -183,179 +280,14 @@ pub fn sizes_at(
     cluster: &mut Cluster,
     asked: &BTreeMap<TopicPartition, Offset>,
 ) -> Result<PerPartition<Option<SizeSample>>, ClientError> {
-    read_at(cluster, asked, Isolation::ReadUncommitted, &|fetched| {
+    let portion = Portion { isolation: Isolation::ReadUncommitted, bytes: PARTITION_BYTES };
+    read_at(cluster, asked, portion, &|fetched| {
         let Some(first_batch) = fetched.batches().next() else { return Ok(None) };
         let first = first_batch.base_offset().min(asked[fetched.partition()]);
         let offsets = fetched.next_offset().0.saturating_sub(first.0);
         let bytes = fetched.batches().map(|batch| batch.size_bytes()).sum();
         Ok(Some(SizeSample { bytes, offsets, first_batch_bytes: first_batch.size_bytes() }))
     })
-}
-
-/// Finds something in fetched batches; `None` if it must be looked for after them.
-type Read<'a, T> = &'a (dyn Fn(&Fetched) -> Result<Option<T>, ClientError> + Sync);
-
-/// Fetches each partition from its offset on, until `read` finds something. The result is `None` if the log
-/// ends before that.
-fn read_at<T: Send>(
-    cluster: &mut Cluster,
-    asked: &BTreeMap<TopicPartition, Offset>,
-    isolation: Isolation,
-    read: Read<'_, T>,
-) -> Result<PerPartition<Option<T>>, ClientError> {
-    read_with_limit(cluster, asked, isolation, PARTITION_BYTES, read)
-}
-
-/// Like [`read_at`], with another limit on the records of one partition in each Fetch.
-pub(crate) fn read_with_limit<T: Send>(
-    cluster: &mut Cluster,
-    asked: &BTreeMap<TopicPartition, Offset>,
-    isolation: Isolation,
-    partition_max_bytes: i32,
-    read: Read<'_, T>,
-) -> Result<PerPartition<Option<T>>, ClientError> {
-    each_partition(cluster, asked, |connection, partitions, deadline, found| {
-        for part in partitions.chunks(PARTITIONS_PER_REQUEST) {
-            read_part(connection, part, isolation, partition_max_bytes, deadline, read, found)?;
-        }
-        Ok(())
-    })
-}
-
-/// Repeats the Fetch until every partition has a result, or the attempts are used up. Only the first
-/// partition of a Fetch always gets a whole batch, and a partition that got none moves up as others are
-/// finished. Only the end of a log proves that there is no record: an empty answer does not.
-fn read_part<T>(
-    connection: &mut Connection,
-    part: &[Asked<'_, Offset>],
-    isolation: Isolation,
-    partition_max_bytes: i32,
-    deadline: Deadline,
-    read: Read<'_, T>,
-    found: &mut PerPartition<Option<T>>,
-) -> Result<(), ClientError> {
-    let mut open: BTreeMap<TopicPartition, Offset> =
-        part.iter().map(|(partition, from)| ((*partition).clone(), **from)).collect();
-    let mut attempt = 0;
-    while !open.is_empty() && attempt < WAITS_MS.len() {
-        let before = open.clone();
-        let wait_ms = WAITS_MS[attempt].min(deadline.left_ms() / 2);
-        let Reply { results, ends, throttle } =
-            fetch(connection, &open, isolation, partition_max_bytes, wait_ms, deadline)?;
-        for result in results {
-            let (PartitionResult::Refused { partition, .. } | PartitionResult::Records { partition, .. }) =
-                &result;
-            let Some((partition, from)) = open.remove_entry(partition) else { continue };
-            match search(result, from, read) {
-                Ok(ControlFlow::Continue(next)) => {
-                    open.insert(partition, next);
-                }
-                Ok(ControlFlow::Break(value)) => {
-                    found.insert(partition, Ok(Some(value)));
-                }
-                Err(error) => {
-                    found.insert(partition, Err(error));
-                }
-            }
-        }
-
-        let at_end =
-            open.extract_if(.., |partition, from| ends.get(partition).is_some_and(|end| *end <= *from));
-        found.extend(at_end.map(|(partition, _)| (partition, Ok(None))));
-
-        let has_progressed = open != before;
-        if has_progressed {
-            attempt = 0;
-        } else if throttle.is_zero() {
-            attempt += 1;
-        } else if deadline.left().is_some_and(|left| left > throttle) {
-            // A quota explains the empty answer, so this attempt does not count.
-            backoff::sleep(throttle, connection.stop())?;
-        } else {
-            break;
-        }
-    }
-    for (partition, from) in open {
-        let lacks =
-            format!("the records of {partition} at offset {from}; a quota or slow storage can cause this");
-        found.insert(partition, Err(ClientError::incomplete("Fetch", lacks)));
-    }
-    Ok(())
-}
-
-/// What the answer for a partition has, or the offset at which the search goes on.
-fn search<T>(
-    result: PartitionResult,
-    from: Offset,
-    read: Read<'_, T>,
-) -> Result<ControlFlow<T, Offset>, ClientError> {
-    match result {
-        PartitionResult::Refused { partition, code } => {
-            Err(ClientError::refused(partition.to_string(), code, None))
-        }
-        PartitionResult::Records { partition, bytes, aborted } => {
-            let Some(fetched) = Fetched::new(partition, from, bytes)? else {
-                return Ok(ControlFlow::Continue(from));
-            };
-            let fetched = fetched.without(&aborted);
-            match read(&fetched)? {
-                Some(value) => Ok(ControlFlow::Break(value)),
-                None => Ok(ControlFlow::Continue(fetched.next_offset())),
-            }
-        }
-    }
-}
-
-/// A Fetch response.
-struct Reply {
-    results: Vec<PartitionResult>,
-    /// Where each log ends for this reader.
-    ends: BTreeMap<TopicPartition, Offset>,
-    /// The pause that a quota demands.
-    throttle: Duration,
-}
-
-fn fetch(
-    connection: &mut Connection,
-    open: &BTreeMap<TopicPartition, Offset>,
-    isolation: Isolation,
-    partition_max_bytes: i32,
-    max_wait_ms: i32,
-    deadline: Deadline,
-) -> Result<Reply, ClientError> {
-    let version = connection.version(ApiKey::Fetch)?;
-    let partition = |(index, offset): (PartitionIndex, &Offset)| FetchPartition {
-        partition: index.0,
-        fetch_offset: offset.0,
-        partition_max_bytes,
-        ..FetchPartition::default()
-    };
-    let topics = by_topic(open.iter()).into_iter().map(|(topic, offsets)| FetchTopic {
-        topic,
-        partitions: offsets.into_iter().map(partition).collect(),
-        ..FetchTopic::default()
-    });
-    let request = FetchRequest {
-        max_wait_ms,
-        // A broker waits for records only if the request demands some bytes.
-        min_bytes: i32::from(max_wait_ms > 0),
-        max_bytes: ANSWER_BYTES,
-        isolation_level: isolation.on_the_wire(),
-        topics: topics.collect(),
-        ..FetchRequest::default()
-    };
-    let response: FetchResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let mut ends = BTreeMap::new();
-    for topic in &response.responses {
-        for result in &topic.partitions {
-            let end = answer::readable_end(result, isolation);
-            if end >= Offset::ZERO {
-                ends.insert(TopicPartition::new(topic.topic, PartitionIndex(result.partition_index)), end);
-            }
-        }
-    }
-    let throttle = Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0));
-    Ok(Reply { results: answer::partition_results(&response)?, ends, throttle })
 }
 
 fn last_record(fetched: &Fetched, end: Offset) -> Result<Option<Stamp>, ClientError> {

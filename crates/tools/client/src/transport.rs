@@ -2,10 +2,12 @@
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
+use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustls::pki_types::ServerName;
-use rustls::{AlertDescription, ClientConnection, Error as TlsError, StreamOwned};
+use rustls::{AlertDescription, ClientConnection, Error as TlsError};
 
 use crate::address::Address;
 use crate::deadline::Deadline;
@@ -16,28 +18,45 @@ use crate::security::Tls;
 use crate::stop::Stop;
 use crate::verifier::in_words;
 
-/// How long one read or write may block. In between, the stop and the deadline are checked.
-const SLICE: Duration = Duration::from_millis(100);
+/// How long one wait may block. In between, the stop and the deadline are checked.
+pub(crate) const SLICE: Duration = Duration::from_millis(100);
 
-/// The shortest timeout of a read. Operating systems treat 0 as "no timeout".
-const SHORTEST: Duration = Duration::from_millis(1);
-
-/// An open transport to a broker.
+/// An open transport to a broker. Its reads and writes do not block.
 #[derive(Debug)]
-pub(crate) struct Transport {
-    kind: Kind,
-    /// The current timeout of a read.
-    slice: Duration,
-}
-
-#[derive(Debug)]
-enum Kind {
+pub(crate) enum Transport {
     /// TCP without encryption.
-    Plain(TcpStream),
+    Plain(Arc<TcpStream>),
     /// TLS over TCP. Boxed because it is large, and most connections have no TLS.
-    Tls(Box<StreamOwned<ClientConnection, TcpStream>>),
+    Tls(Box<ClientConnection>, Arc<TcpStream>),
     /// A connection of a [`Network`](crate::Network).
     Other(Box<dyn Stream>),
+}
+
+/// What a thread waits for.
+#[derive(Clone, Copy)]
+pub(crate) enum Interest {
+    Read,
+    Write,
+    ReadOrWrite,
+}
+
+/// Waits for the socket of a transport while other threads use that transport.
+#[derive(Debug)]
+pub(crate) struct Readiness(Option<Arc<TcpStream>>);
+
+impl Readiness {
+    /// Blocks for at most `slice`. The stream of a [`Network`](crate::Network) waits by itself.
+    pub(crate) fn wait(&self, interest: Interest, slice: Duration) {
+        let Some(socket) = &self.0 else { return };
+        let flags = match interest {
+            Interest::Read => PollFlags::IN,
+            Interest::Write => PollFlags::OUT,
+            Interest::ReadOrWrite => PollFlags::IN | PollFlags::OUT,
+        };
+        let timeout = Timespec::try_from(slice).expect("a slice is short");
+        // A signal ends the wait early, and the next read or write reports any fault of the socket.
+        let _woken = poll(&mut [PollFd::new(socket, flags)], Some(&timeout));
+    }
 }
 
 impl Transport {
@@ -51,7 +70,7 @@ impl Transport {
         let failed =
             |source: io::Error| ClientError::Connect { address: address.clone(), source: source.into() };
         if let Some(network) = &options.network {
-            return Ok(Self { kind: Kind::Other(network.connect(address).map_err(failed)?), slice: SLICE });
+            return Ok(Self::Other(network.connect(address).map_err(failed)?));
         }
         let socket_addresses = (address.host.as_str(), address.port).to_socket_addrs().map_err(failed)?;
         let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name has no address");
@@ -62,12 +81,16 @@ impl Transport {
             };
             match TcpStream::connect_timeout(&socket_address, left) {
                 Ok(stream) => {
-                    let stream = with_slice_timeouts(stream).map_err(failed)?;
-                    let kind = match &options.security.tls {
-                        None => Kind::Plain(stream),
-                        Some(tls) => tls_handshake(stream, tls, address, deadline, &options.stop)?,
+                    let mut stream = with_slice_timeouts(stream).map_err(failed)?;
+                    let session = match &options.security.tls {
+                        Some(tls) => Some(tls_handshake(&mut stream, tls, address, deadline, &options.stop)?),
+                        None => None,
                     };
-                    return Ok(Self { kind, slice: SLICE });
+                    stream.set_nonblocking(true).map_err(failed)?;
+                    return Ok(match session {
+                        Some(session) => Self::Tls(Box::new(session), Arc::new(stream)),
+                        None => Self::Plain(Arc::new(stream)),
+                    });
                 }
                 Err(error) => last_error = error,
             }
@@ -75,19 +98,46 @@ impl Transport {
         Err(failed(last_error))
     }
 
-    /// Lets reads block for at most `wait`, and never longer than a slice.
-    pub(crate) fn read_for(&mut self, wait: Duration) -> io::Result<()> {
-        let slice = wait.clamp(SHORTEST, SLICE);
-        if slice != self.slice {
-            let stream = match &self.kind {
-                Kind::Plain(stream) => stream,
-                Kind::Tls(stream) => &stream.sock,
-                Kind::Other(_) => return Ok(()),
-            };
-            unless_reset(stream.set_read_timeout(Some(slice)))?;
-            self.slice = slice;
+    pub(crate) fn readiness(&self) -> Readiness {
+        match self {
+            Self::Plain(socket) | Self::Tls(_, socket) => Readiness(Some(Arc::clone(socket))),
+            Self::Other(_) => Readiness(None),
         }
-        Ok(())
+    }
+
+    /// Whether TLS holds bytes that the socket has not taken yet.
+    pub(crate) fn has_output(&self) -> bool {
+        matches!(self, Self::Tls(session, _) if session.wants_write())
+    }
+
+    /// Reads decrypted bytes. Returns 0 if the broker has closed the connection.
+    pub(crate) fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Self::Plain(socket) => socket.as_ref().read(into),
+            Self::Tls(session, socket) => {
+                while session.wants_read() && session.read_tls(&mut socket.as_ref())? > 0 {
+                    session
+                        .process_new_packets()
+                        .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+                }
+                session.reader().read(into)
+            }
+            Self::Other(stream) => stream.read(into),
+        }
+    }
+
+    /// Takes some of these bytes, and returns their number. That may be 0 while TLS sends earlier ones.
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = match self {
+            Self::Plain(socket) => socket.as_ref().write(bytes)?,
+            Self::Tls(session, socket) if session.wants_write() => {
+                session.write_tls(&mut socket.as_ref())?;
+                return Ok(0);
+            }
+            Self::Tls(session, _) => session.writer().write(bytes)?,
+            Self::Other(stream) => stream.write(bytes)?,
+        };
+        if count == 0 { Err(ErrorKind::WriteZero.into()) } else { Ok(count) }
     }
 }
 
@@ -110,19 +160,19 @@ fn unless_reset(option_set: io::Result<()>) -> io::Result<()> {
 /// Performs the handshake at once, not with the first request, so that the error names an untrusted
 /// certificate as the reason.
 fn tls_handshake(
-    mut stream: TcpStream,
+    stream: &mut TcpStream,
     tls: &Tls,
     address: &Address,
     deadline: Deadline,
     stop: &Stop,
-) -> Result<Kind, ClientError> {
+) -> Result<ClientConnection, ClientError> {
     let failed = |source: io::Error| ClientError::Connect { address: address.clone(), source: source.into() };
     let name = ServerName::try_from(address.host.clone())
         .map_err(|_| failed(io::Error::new(ErrorKind::InvalidInput, "not a valid host name for TLS")))?;
     let mut connection =
         ClientConnection::new(tls.config(), name).map_err(|error| ClientError::Tls(error.to_string()))?;
     while connection.is_handshaking() {
-        match connection.complete_io(&mut stream) {
+        match connection.complete_io(stream) {
             Ok(_) => {}
             Err(error) if is_slice_over(&error) => {
                 if stop.is_set() {
@@ -145,7 +195,7 @@ fn tls_handshake(
             }
         }
     }
-    Ok(Kind::Tls(Box::new(StreamOwned::new(connection, stream))))
+    Ok(connection)
 }
 
 /// The error if the broker has closed the connection because of this client's certificate. With TLS 1.3 this
@@ -184,32 +234,4 @@ fn is_closed_by_peer(error: &io::Error) -> bool {
 /// Whether a read or write only reached the end of its time slice.
 pub(crate) fn is_slice_over(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted)
-}
-
-impl Read for Transport {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        match &mut self.kind {
-            Kind::Plain(stream) => stream.read(into),
-            Kind::Tls(stream) => stream.read(into),
-            Kind::Other(stream) => stream.read(into),
-        }
-    }
-}
-
-impl Write for Transport {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match &mut self.kind {
-            Kind::Plain(stream) => stream.write(bytes),
-            Kind::Tls(stream) => stream.write(bytes),
-            Kind::Other(stream) => stream.write(bytes),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        match &mut self.kind {
-            Kind::Plain(stream) => stream.flush(),
-            Kind::Tls(stream) => stream.flush(),
-            Kind::Other(stream) => stream.flush(),
-        }
-    }
 }

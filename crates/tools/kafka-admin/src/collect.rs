@@ -1,22 +1,29 @@
 //! Collects facts from a cluster: first committed offsets, then the ends of logs, so that the order never
 //! causes a negative lag.
 //!
-//! This needs only permissions to describe, and changes nothing. Callers with many groups pass them in parts
-//! of [`GROUPS_AT_ONCE`].
+//! This needs only permissions to describe, and changes nothing. A command states its [`Needs`] for all its
+//! groups, and [`gather`] asks in three *waves*, each one round trip to all brokers: the groups, the
+//! partitions of their topics, and the logs. Callers that may have very many groups use [`in_parts`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::thread;
 
-use milepost_client::groups::{self, Commits, GroupDescription, GroupKind, Pending, PerGroup, ShareOffsets};
-use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
+use milepost_client::groups::{
+    self, Commits, GroupDescription, GroupKind, GroupState, Pending, PerGroup, ShareOffsets,
+};
+use milepost_client::offsets::{self, Found, Moment};
+use milepost_client::{Branch, ClientError, Cluster, Metadata, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 
-use crate::facts::{GroupFacts, Logs, PartitionFacts, Position};
+use crate::facts::{GroupFacts, LogFacts, Logs, PartitionFacts, Position};
 use crate::reason::Reason;
 use crate::record_times::RecordTimes;
 
 /// How many groups are collected together: enough to fill batched requests, and few enough to keep the memory
 /// for them small.
 pub const GROUPS_AT_ONCE: usize = 500;
+/// How many parts of that size are being collected at a time.
+const PARTS_AT_ONCE: usize = 4;
 
 /// The facts to collect about a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,13 +35,121 @@ pub enum Detail {
     Times(Timestamp),
 }
 
+/// What a command needs from a cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Needs<'a> {
+    /// The groups, with the logs of all topics that they read.
+    pub groups: &'a [&'a str],
+    /// Further topics whose logs are needed.
+    pub topics: BTreeSet<String>,
+    /// A time to look up in the logs of `topics`, or in all logs if there are no such topics.
+    pub time: Option<Timestamp>,
+}
+
+/// The answer to some [`Needs`].
+#[derive(Debug, Default)]
+pub struct Gathered {
+    /// The groups, in the order of their names in the needs.
+    pub groups: Vec<GroupFacts>,
+    /// The metadata of all their topics, and of the further ones.
+    pub metadata: Metadata,
+    /// The logs of those topics. They were asked for after the offsets of the groups.
+    pub logs: Logs,
+    /// The first record at the needed time or later; `None` if there is none.
+    pub at_time: BTreeMap<TopicPartition, Result<Option<Found>, Reason>>,
+}
+
+impl Gathered {
+    /// Returns the logs of these partitions. One that its topic lacks gets the reason.
+    pub fn logs_of<'a>(&self, partitions: impl IntoIterator<Item = &'a TopicPartition>) -> Logs {
+        partitions.into_iter().map(|partition| (partition.clone(), self.log(partition))).collect()
+    }
+
+    /// Returns the log of a partition, or why it has none.
+    ///
+    /// # Errors
+    /// If the partition does not exist, or cannot be read.
+    pub fn log(&self, partition: &TopicPartition) -> Result<LogFacts, Reason> {
+        if let Some(log) = self.logs.get(partition) {
+            return log.clone();
+        }
+        let error = self.metadata.leader(&partition.topic, partition.partition).err();
+        Err(error
+            .map_or_else(|| Reason::other(format!("{partition}: its log was not looked up")), Reason::from))
+    }
+}
+
+/// Asks for all that a command needs. An error of one group or partition does not affect the others.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn gather(cluster: &mut Cluster, needs: &Needs<'_>) -> Result<Gathered, ClientError> {
+    let (mut groups, metadata) = groups_without_logs(cluster, needs.groups, &needs.topics)?;
+    let further: BTreeSet<TopicPartition> =
+        needs.topics.iter().flat_map(|topic| metadata.partitions_of(topic).unwrap_or_default()).collect();
+    let mut partitions = partitions_of_groups(&groups);
+    partitions.extend(further.iter().cloned());
+    let timed = if needs.topics.is_empty() { &partitions } else { &further };
+
+    let (logs, at_time) = thread::scope(|scope| {
+        let search = needs.time.map(|time| {
+            cluster.spawn(scope, move |cluster| {
+                offsets::look_up_all(cluster, timed.iter().cloned(), Moment::Time(time))
+            })
+        });
+        let logs = logs(cluster, partitions.iter().cloned())?;
+        Ok::<_, ClientError>((logs, search.map(Branch::join).transpose()?.unwrap_or_default()))
+    })?;
+    set_logs(cluster, &mut groups, &logs)?;
+
+    let at_time =
+        at_time.into_iter().map(|(partition, found)| (partition, found.map_err(Reason::from))).collect();
+    Ok(Gathered { groups, metadata, logs, at_time })
+}
+
+/// Some groups, and when their offsets were read at the latest.
+#[derive(Debug)]
+pub struct Part {
+    /// The groups.
+    pub groups: Vec<GroupFacts>,
+    /// When the last answer about them arrived.
+    pub collected: Timestamp,
+}
+
+/// Collects any number of groups with [`Detail::Members`], and passes them on in order, in parts of
+/// [`GROUPS_AT_ONCE`]. The next parts are collected meanwhile.
+///
+/// # Errors
+/// The first error of `take`, or that the cluster does not answer.
+pub fn in_parts<E>(
+    cluster: &mut Cluster,
+    names: &[&str],
+    convert_error: impl Fn(ClientError) -> E,
+    mut take: impl FnMut(&mut Cluster, Part) -> Result<(), E>,
+) -> Result<(), E> {
+    let collect_part = |cluster: &mut Cluster, names: &[&str]| {
+        let groups = groups(cluster, names, Detail::Members)?;
+        Ok(Part { groups, collected: cluster.clock().now() })
+    };
+    thread::scope(|scope| {
+        let mut unasked = names.chunks(GROUPS_AT_ONCE);
+        let mut branches = VecDeque::new();
+        loop {
+            for part in unasked.by_ref().take(PARTS_AT_ONCE - branches.len()) {
+                branches.push_back(cluster.spawn(scope, move |cluster| collect_part(cluster, part)));
+            }
+            let Some(branch) = branches.pop_front() else { return Ok(()) };
+            take(cluster, branch.join().map_err(&convert_error)?)?;
+        }
+    })
+}
+
 /// Collects facts about groups, in the order of `names`. An error of one group does not affect the others.
 ///
 /// # Errors
 /// If the cluster does not answer.
 pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<Vec<GroupFacts>, ClientError> {
-    let mut gathered = groups_without_logs(cluster, names)?;
-    add_logs(cluster, &mut gathered)?;
+    let mut gathered = gather(cluster, &Needs { groups: names, ..Needs::default() })?.groups;
 
     if let Detail::Times(now) = detail {
         // The caller has asked for the times, so the number of lookups has no limit.
@@ -53,35 +168,49 @@ pub fn groups_in_topics(
     names: &[&str],
     topics: &[String],
 ) -> Result<Vec<GroupFacts>, ClientError> {
-    let mut gathered = groups_without_logs(cluster, names)?;
+    let (mut gathered, _) = groups_without_logs(cluster, names, &BTreeSet::new())?;
     for group in &mut gathered {
         group.partitions.retain(|facts| topics.iter().any(|topic| **topic == *facts.partition.topic));
     }
-    add_logs(cluster, &mut gathered)?;
+    let logs = logs(cluster, partitions_of_groups(&gathered))?;
+    set_logs(cluster, &mut gathered, &logs)?;
     Ok(gathered)
 }
 
-fn groups_without_logs(cluster: &mut Cluster, names: &[&str]) -> Result<Vec<GroupFacts>, ClientError> {
-    let mut described = groups::describe(cluster, names)?;
-    // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
-    let mut committed = groups::committed(cluster, names, Pending::Passed)?;
+/// Returns the groups with all partitions of their topics, and the metadata of those and the `further` topics.
+fn groups_without_logs(
+    cluster: &mut Cluster,
+    names: &[&str],
+    further: &BTreeSet<String>,
+) -> Result<(Vec<GroupFacts>, Metadata), ClientError> {
+    let mut states = groups::states(cluster, names)?;
     let mut gathered: Vec<GroupFacts> = Vec::with_capacity(names.len());
     for name in names {
-        let lacking =
-            || ClientError::Incomplete { what: "DescribeGroups".to_owned(), lacks: (*name).to_owned() };
-        let description = described.remove(*name).unwrap_or_else(|| Err(lacking())).map_err(Reason::from);
-        let commits = committed.remove(*name).unwrap_or_else(|| Err(lacking())).map_err(Reason::from);
-        gathered.push(without_logs((*name).to_owned(), Some(description), commits));
+        let GroupState { description, commits } = states.remove(*name).unwrap_or_else(|| {
+            let error =
+                ClientError::Incomplete { what: "DescribeGroups".to_owned(), lacks: (*name).to_owned() };
+            GroupState { description: Err(error.clone()), commits: Err(error) }
+        });
+        let description = description.map_err(Reason::from);
+        gathered.push(without_logs((*name).to_owned(), Some(description), commits.map_err(Reason::from)));
     }
     add_share_offsets(cluster, &mut gathered)?;
-    add_uncommitted_partitions(cluster, &mut gathered)?;
-    Ok(gathered)
+
+    let mut topics: BTreeSet<&str> = gathered.iter().flat_map(GroupFacts::topics).collect();
+    topics.extend(further.iter().map(String::as_str));
+    if topics.is_empty() {
+        return Ok((gathered, Metadata::default()));
+    }
+    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+    add_uncommitted_partitions(&mut gathered, &metadata);
+    Ok((gathered, metadata))
 }
 
-fn add_logs(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
-    let partitions: BTreeSet<TopicPartition> =
-        gathered.iter().flat_map(|group| &group.partitions).map(|facts| facts.partition.clone()).collect();
-    let logs = logs(cluster, partitions)?;
+fn partitions_of_groups(groups: &[GroupFacts]) -> BTreeSet<TopicPartition> {
+    groups.iter().flat_map(|group| &group.partitions).map(|facts| facts.partition.clone()).collect()
+}
+
+fn set_logs(cluster: &mut Cluster, gathered: &mut [GroupFacts], logs: &Logs) -> Result<(), ClientError> {
     for group in &mut *gathered {
         for facts in &mut group.partitions {
             if let Some(log) = logs.get(&facts.partition) {
@@ -207,17 +336,14 @@ fn set_start_offsets(group: &mut GroupFacts, starts: ShareOffsets) {
 
 /// Adds the partitions of the groups' topics that have no committed offset. Otherwise records that wait there
 /// would be overlooked.
-fn add_uncommitted_partitions(cluster: &mut Cluster, gathered: &mut [GroupFacts]) -> Result<(), ClientError> {
-    let topics: BTreeSet<String> = gathered.iter().flat_map(GroupFacts::topics).map(str::to_owned).collect();
-    if topics.is_empty() {
-        return Ok(());
+fn add_uncommitted_partitions(gathered: &mut [GroupFacts], metadata: &Metadata) {
+    let mut by_topic = BTreeMap::new();
+    for topic in &metadata.topics {
+        by_topic.insert(topic.name.clone(), metadata.partitions_of(&topic.name).map_err(Reason::from));
     }
-
-    let partitions = partitions_of(cluster, &topics)?;
     for group in gathered {
-        add_missing_partitions(group, &partitions);
+        add_missing_partitions(group, &by_topic);
     }
-    Ok(())
 }
 
 /// Adds to a group the partitions of its topics that it lacks, and keeps its partitions sorted.

@@ -1,42 +1,34 @@
 //! One connection: requests are sent one after the other, and the answers arrive in the same order.
 //!
-//! One thread reads and writes. This cannot deadlock, because no further request is written while more than
-//! [`UNANSWERED_BYTES_MAX`] bytes of earlier ones are unanswered, and that much fits into the buffers of a
-//! socket however slowly the broker reads. After an error the connection cannot be used again;
-//! [`Cluster`](crate::Cluster) opens a new one.
+//! Several connections may share one socket, each in its own thread. After an error, later operations get a
+//! new socket from the [`Pool`].
 
+mod link;
 mod outage;
+mod pool;
 mod sasl;
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind, Read, Write};
+use std::sync::Arc;
 use std::time::Instant;
 
 use milepost_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use milepost_wire::{ApiKey, ErrorCode, Request, Response, decode_response, encode_request};
 
+pub(crate) use pool::Pool;
+
+use self::link::{Link, Patience};
 use crate::address::Address;
 use crate::backoff::Backoff;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::options::Options;
 use crate::stop::Stop;
-use crate::transport::{Transport, client_certificate_refusal, is_slice_over};
-use crate::verifier::in_words;
+use crate::transport::Transport;
 use crate::versions::Versions;
 
-/// The maximum size of an answer. Kafka's own clients accept up to 50 MiB of records, and always a whole
-/// first batch.
-const FRAME_BYTES_MAX: usize = 256 << 20;
-/// The maximum number of unanswered requests.
-const UNANSWERED_MAX: usize = 64;
-/// The size of unanswered requests above which the next one waits.
-const UNANSWERED_BYTES_MAX: usize = 16 << 10;
-/// The step by which the buffer grows, because an announced length alone must not allocate memory.
-const READ_STEP_BYTES: usize = 256 << 10;
 /// A buffer that grew beyond this size for an answer is freed after it.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
-const LENGTH_BYTES: usize = 4;
 
 /// An unanswered request.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +36,6 @@ struct Unanswered {
     correlation_id: i32,
     api: ApiKey,
     version: i16,
-    bytes: usize,
 }
 
 /// The bytes of an answer.
@@ -71,19 +62,14 @@ impl<'a> Answer<'a> {
 /// A connection to one broker.
 #[derive(Debug)]
 pub struct Connection {
-    address: Address,
-    transport: Transport,
-    versions: Versions,
+    link: Arc<Link>,
+    versions: Arc<Versions>,
     client_id: String,
     stop: Stop,
-    next_correlation_id: i32,
     /// The unanswered requests, oldest first.
     unanswered: VecDeque<Unanswered>,
-    output: Vec<u8>,
-    /// The received bytes. The first `handed_out` of them were returned already.
-    input: Vec<u8>,
-    handed_out: usize,
-    usable: bool,
+    /// The last answer.
+    frame: Vec<u8>,
     /// When the login must be renewed, which a new connection does.
     login_ends: Option<Instant>,
 }
@@ -111,17 +97,12 @@ impl Connection {
     fn connect(address: &Address, options: &Options, deadline: Deadline) -> Result<Self, ClientError> {
         let transport = Transport::connect(address, options, deadline)?;
         Ok(Self {
-            address: address.clone(),
-            transport,
-            versions: Versions::default(),
+            link: Arc::new(Link::new(address, transport)),
+            versions: Arc::default(),
             client_id: options.client_id.clone(),
             stop: options.stop.clone(),
-            next_correlation_id: 0,
             unanswered: VecDeque::new(),
-            output: Vec::new(),
-            input: Vec::new(),
-            handed_out: 0,
-            usable: true,
+            frame: Vec::new(),
             login_ends: None,
         })
     }
@@ -130,13 +111,13 @@ impl Connection {
         let mut connection = Self::connect(address, options, deadline)?;
         // Every broker answers version 0.
         connection.send(&ApiVersionsRequest::default(), 0, deadline)?;
-        outage::await_first_answer(&mut connection, options, deadline)?;
-        let answer: ApiVersionsResponse<'_> = connection.hand_out()?.decode()?;
+        let request = outage::await_first_answer(&mut connection, options, deadline)?;
+        let answer: ApiVersionsResponse<'_> = connection.answer_to(request).decode()?;
         if answer.error_code != ErrorCode::None {
             return Err(ClientError::refused(format!("{address}"), answer.error_code, None));
         }
         let versions = Versions::from_response(&answer.api_keys);
-        connection.versions = versions;
+        connection.versions = Arc::new(versions);
 
         if let Some(login) = &options.security.login {
             let lifetime = sasl::authenticate(&mut connection, login, deadline)?;
@@ -147,6 +128,24 @@ impl Connection {
         Ok(connection)
     }
 
+    /// Returns another connection on the same socket, whose waits end at `stop`.
+    fn share(&self, stop: &Stop) -> Self {
+        Self {
+            link: Arc::clone(&self.link),
+            versions: Arc::clone(&self.versions),
+            client_id: self.client_id.clone(),
+            stop: stop.clone(),
+            unanswered: VecDeque::new(),
+            frame: Vec::new(),
+            login_ends: self.login_ends,
+        }
+    }
+
+    /// Makes later operations open a new socket, as they must while the broker ignores this one.
+    pub(crate) fn retire(&self) {
+        self.link.retire();
+    }
+
     /// The flag that ends its waits.
     pub(crate) fn stop(&self) -> &Stop {
         &self.stop
@@ -155,7 +154,7 @@ impl Connection {
     /// The address of the broker.
     #[must_use]
     pub fn address(&self) -> &Address {
-        &self.address
+        &self.link.address
     }
 
     /// The highest version of an API that both sides support.
@@ -163,12 +162,12 @@ impl Connection {
     /// # Errors
     /// [`ClientError::NoVersion`] if there is none.
     pub fn version(&self, api: ApiKey) -> Result<i16, ClientError> {
-        self.versions.common(api, &self.address)
+        self.versions.common(api, self.address())
     }
 
     /// As [`Connection::version`], for a request with a field that later versions lack.
     pub(crate) fn version_up_to(&self, api: ApiKey, version_max: i16) -> Result<i16, ClientError> {
-        self.versions.common_up_to(api, version_max, &self.address)
+        self.versions.common_up_to(api, version_max, self.address())
     }
 
     /// Whether the broker supports any version of an API.
@@ -181,7 +180,7 @@ impl Connection {
     /// login does not end soon.
     #[must_use]
     pub fn is_usable(&self) -> bool {
-        self.usable && self.login_ends.is_none_or(|ends| Instant::now() < ends)
+        !self.link.is_retired() && self.login_ends.is_none_or(|ends| Instant::now() < ends)
     }
 
     /// The number of unanswered requests.
@@ -228,15 +227,41 @@ impl Connection {
         mut read: impl FnMut(Answer<'_>) -> Result<(), ClientError>,
     ) -> Result<(), ClientError> {
         for request in requests {
-            while !self.can_send_more() {
+            self.send(&request, version, next_deadline())?;
+            // Answers that have arrived during a wait for room must not pile up.
+            while self.unanswered.front().is_some_and(|oldest| self.link.has_arrived(oldest.correlation_id)) {
                 self.receive_for(&mut read, next_deadline())?;
             }
-            self.send(&request, version, next_deadline())?;
         }
         while !self.unanswered.is_empty() {
             self.receive_for(&mut read, next_deadline())?;
         }
         Ok(())
+    }
+
+    /// Sends requests without waiting for their answers, so that requests of another kind can follow in the
+    /// same round trip. Returns their number for [`Connection::receive_each`].
+    pub(crate) fn send_each<'r, Q: Request<'r>>(
+        &mut self,
+        requests: impl IntoIterator<Item = Q>,
+        deadline: Deadline,
+    ) -> Result<usize, ClientError> {
+        let mut count = 0;
+        for request in requests {
+            self.send(&request, self.version(Q::API)?, deadline)?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Passes the next `count` answers to `read`.
+    pub(crate) fn receive_each(
+        &mut self,
+        count: usize,
+        deadline: Deadline,
+        mut read: impl FnMut(Answer<'_>) -> Result<(), ClientError>,
+    ) -> Result<(), ClientError> {
+        (0..count).try_for_each(|_| self.receive_for(&mut read, deadline))
     }
 
     /// Receives the next answer of a pipeline, and passes it to `read`.
@@ -248,19 +273,13 @@ impl Connection {
         let outcome = self.receive(deadline).and_then(read);
         if outcome.is_err() {
             // The answers to later requests will arrive, but the caller no longer waits for them.
-            self.usable = false;
+            self.retire();
         }
         outcome
     }
 
-    /// Whether another request can be written without the risk of a deadlock. The module's comment explains
-    /// the limits.
-    fn can_send_more(&self) -> bool {
-        let bytes: usize = self.unanswered.iter().map(|request| request.bytes).sum();
-        self.unanswered.len() < UNANSWERED_MAX && bytes <= UNANSWERED_BYTES_MAX
-    }
-
-    /// Sends a request. [`Connection::receive`] returns its answer, after those of earlier requests.
+    /// Sends a request. [`Connection::receive`] returns its answer, after those of earlier requests. It waits
+    /// only while the broker has too many unanswered requests, or does not read.
     ///
     /// # Errors
     /// If it cannot be sent.
@@ -270,50 +289,22 @@ impl Connection {
         version: i16,
         deadline: Deadline,
     ) -> Result<(), ClientError> {
-        let correlation_id = self.next_correlation_id;
-        self.next_correlation_id = correlation_id.wrapping_add(1);
-        self.output.clear();
-        encode_request(&mut self.output, request, version, correlation_id, Some(&self.client_id))
+        let correlation_id = self.link.next_correlation_id();
+        let mut encoded = Vec::new();
+        encode_request(&mut encoded, request, version, correlation_id, Some(&self.client_id))
             .map_err(|source| ClientError::Encode { api: Q::API, source })?;
-        self.unanswered.push_back(Unanswered {
-            correlation_id,
-            api: Q::API,
-            version,
-            bytes: self.output.len(),
-        });
-        let sent = self.write_output(deadline);
-        if sent.is_err() {
-            self.usable = false;
-        }
-        self.output.shrink_to(BUFFER_KEPT_BYTES);
-        sent
+        self.unanswered.push_back(Unanswered { correlation_id, api: Q::API, version });
+        let patience = Patience { deadline, stop: &self.stop };
+        self.link.send(correlation_id, encoded, patience).inspect_err(|_| self.retire())
     }
 
-    fn write_output(&mut self, deadline: Deadline) -> Result<(), ClientError> {
-        let mut sent = 0;
-        while sent < self.output.len() {
-            match self.transport.write(&self.output[sent..]) {
-                Ok(0) => return Err(self.broken(ErrorKind::WriteZero.into())),
-                Ok(count) => sent += count,
-                Err(error) if is_slice_over(&error) => self.check_wait(deadline)?,
-                Err(error) => return Err(self.broken(error)),
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits for the answer to the oldest unanswered request.
+    /// Waits for the answer to the oldest unanswered request, which must exist.
     ///
     /// # Errors
     /// If a valid answer does not arrive in time.
     pub fn receive(&mut self, deadline: Deadline) -> Result<Answer<'_>, ClientError> {
-        match self.await_frame(deadline) {
-            Ok(()) => self.hand_out(),
-            Err(error) => {
-                self.usable = false;
-                Err(error)
-            }
-        }
+        let request = self.await_answer(deadline).inspect_err(|_| self.retire())?;
+        Ok(self.answer_to(request))
     }
 
     /// Like [`Connection::receive`], but returns `None` if there is no answer by the deadline. The call can
@@ -322,98 +313,42 @@ impl Connection {
     /// # Errors
     /// If the connection was lost or the answer is invalid.
     pub fn receive_if_there(&mut self, deadline: Deadline) -> Result<Option<Answer<'_>>, ClientError> {
-        match self.await_frame(deadline) {
-            Ok(()) => self.hand_out().map(Some),
+        match self.await_answer(deadline) {
+            Ok(request) => Ok(Some(self.answer_to(request))),
             Err(ClientError::TimedOut { .. }) => Ok(None),
             Err(error) => {
-                self.usable = false;
+                self.retire();
                 Err(error)
             }
         }
     }
 
-    /// Reads until the next frame is complete.
-    fn await_frame(&mut self, deadline: Deadline) -> Result<(), ClientError> {
+    /// Stores the answer to the oldest request in `frame`, and returns that request.
+    fn await_answer(&mut self, deadline: Deadline) -> Result<Unanswered, ClientError> {
+        let request = *self.unanswered.front().expect("the caller has sent a request");
+        let mut spare = std::mem::take(&mut self.frame);
         // A large Fetch usually follows another, and new memory would cost more than the read itself.
-        let is_fetching = self.unanswered.front().is_some_and(|request| request.api == ApiKey::Fetch);
-        let keeps_buffer = is_fetching && self.handed_out > BUFFER_KEPT_BYTES;
-        self.input.drain(..self.handed_out);
-        self.handed_out = 0;
-        if self.input.is_empty() && !keeps_buffer {
-            self.input.shrink_to(BUFFER_KEPT_BYTES);
+        let keeps_buffer = request.api == ApiKey::Fetch && spare.len() > BUFFER_KEPT_BYTES;
+        if spare.capacity() > BUFFER_KEPT_BYTES && !keeps_buffer {
+            spare = Vec::new();
         }
-        loop {
-            let missing = match self.frame_bytes()? {
-                None => LENGTH_BYTES - self.input.len(),
-                Some(whole) if self.input.len() >= whole => return Ok(()),
-                Some(whole) => whole - self.input.len(),
-            };
-            self.read_some(missing, deadline)?;
-        }
+
+        let patience = Patience { deadline, stop: &self.stop };
+        self.frame = self.link.receive(request.correlation_id, spare, patience)?;
+        self.unanswered.pop_front();
+        Ok(request)
     }
 
-    /// The size of the first frame with its length field, if the length has arrived.
-    fn frame_bytes(&self) -> Result<Option<usize>, ClientError> {
-        let Some(length) = self.input.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
-        let announced = i32::from_be_bytes(*length);
-        match usize::try_from(announced) {
-            Ok(bytes) if (LENGTH_BYTES..=FRAME_BYTES_MAX).contains(&bytes) => Ok(Some(LENGTH_BYTES + bytes)),
-            _ => Err(ClientError::FrameSize { address: self.address.clone(), announced }),
-        }
+    fn answer_to(&self, request: Unanswered) -> Answer<'_> {
+        Answer { frame: link::body(&self.frame), api: request.api, version: request.version }
     }
+}
 
-    /// Reads up to `missing` bytes into the input, and blocks for at most one time slice of the transport.
-    fn read_some(&mut self, missing: usize, deadline: Deadline) -> Result<(), ClientError> {
-        let left = deadline.left().unwrap_or_default();
-        self.transport.read_for(left).map_err(|error| self.broken(error))?;
-        let filled = self.input.len();
-        self.input.resize(filled + missing.min(READ_STEP_BYTES), 0);
-        let read = self.transport.read(&mut self.input[filled..]);
-        self.input.truncate(filled + *read.as_ref().unwrap_or(&0));
-        match read {
-            Ok(0) => Err(self.broken(ErrorKind::UnexpectedEof.into())),
-            Ok(count) if count >= missing => Ok(()),
-            Ok(_) => self.check_wait(deadline),
-            Err(error) if is_slice_over(&error) => self.check_wait(deadline),
-            Err(error) => Err(self.broken(error)),
+impl Drop for Connection {
+    fn drop(&mut self) {
+        // A broker answers in order, so an abandoned request could delay all later ones for a long time.
+        if !self.unanswered.is_empty() {
+            self.retire();
         }
-    }
-
-    /// Returns an error if the wait must end, because of the stop or the deadline.
-    fn check_wait(&self, deadline: Deadline) -> Result<(), ClientError> {
-        if self.stop.is_set() {
-            return Err(ClientError::Stopped);
-        }
-        if deadline.left().is_none() {
-            return Err(ClientError::TimedOut { address: self.address.clone(), after: deadline.whole() });
-        }
-        Ok(())
-    }
-
-    /// Returns the frame that [`Connection::await_frame`] has read.
-    fn hand_out(&mut self) -> Result<Answer<'_>, ClientError> {
-        let end = self.frame_bytes()?.unwrap_or(LENGTH_BYTES);
-        let frame = &self.input[LENGTH_BYTES..end];
-        let found = frame.first_chunk::<4>().map_or(-1, |bytes| i32::from_be_bytes(*bytes));
-        let oldest = self.unanswered.pop_front();
-        match oldest {
-            Some(request) if request.correlation_id == found => {
-                self.handed_out = end;
-                Ok(Answer { frame, api: request.api, version: request.version })
-            }
-            _ => {
-                self.usable = false;
-                let expected = oldest.map_or(-1, |request| request.correlation_id);
-                Err(ClientError::OutOfOrder { address: self.address.clone(), found, expected })
-            }
-        }
-    }
-
-    /// Converts an error of the transport, and explains it if a certificate is the likely cause.
-    fn broken(&self, source: io::Error) -> ClientError {
-        client_certificate_refusal(&self.address, &source).unwrap_or_else(|| ClientError::Broken {
-            address: self.address.clone(),
-            source: in_words(source).into(),
-        })
     }
 }

@@ -11,7 +11,8 @@ use milepost_wire::messages::describe_servers::{
     DescribeServersRequest, DescribeServersResponse, OUTAGE_CLIENT_ID,
 };
 
-use super::Connection;
+use super::link::Patience;
+use super::{Connection, Unanswered};
 use crate::address::Address;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
@@ -27,20 +28,21 @@ pub(super) fn await_first_answer(
     connection: &mut Connection,
     options: &Options,
     deadline: Deadline,
-) -> Result<(), ClientError> {
+) -> Result<Unanswered, ClientError> {
     let mut patience = FIRST_PATIENCE;
     let mut known_outage = None;
     loop {
-        match connection.await_frame(deadline.or_after(patience)) {
+        match connection.await_answer(deadline.or_after(patience)) {
             Err(ClientError::TimedOut { .. }) => {}
             outcome => return outcome,
         }
-        if let Err(timed_out) = connection.check_wait(deadline) {
+        if let Err(timed_out) = (Patience { deadline, stop: &options.stop }).next_slice(connection.address())
+        {
             return Err(known_outage.unwrap_or(timed_out));
         }
 
         // A broker that does not answer the question either is only silent, and the timeout says so.
-        if let Ok(Some(outage)) = ask(&connection.address, options, deadline.or_after(QUESTION_TIME)) {
+        if let Ok(Some(outage)) = ask(connection.address(), options, deadline.or_after(QUESTION_TIME)) {
             // A takeover may end at any moment, but none succeeds while the store fails.
             if outage.is_store_failure() {
                 return Err(outage);

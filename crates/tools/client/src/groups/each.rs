@@ -26,7 +26,7 @@ pub(super) fn each_group<T: Send>(
     ask: impl Fn(&mut Connection, &[&str], Deadline, &mut PerGroup<T>) -> Result<(), ClientError> + Sync,
 ) -> Result<PerGroup<T>, ClientError> {
     let deadline = cluster.deadline();
-    let retry_deadline = cluster.silent_brokers.until(deadline, cluster.clock().instant());
+    let retry_deadline = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
     let mut backoff = Backoff::default();
     let mut settled: PerGroup<T> = BTreeMap::new();
     let mut pending: Vec<&str> = groups.to_vec();
@@ -56,7 +56,7 @@ pub(super) fn each_group<T: Send>(
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             // There is no time for another round, so each failed group keeps its last error.
             Err(_) => {
-                cluster.silent_brokers.give_up(cluster.clock().instant());
+                cluster.known().silent_brokers.give_up(cluster.clock().instant());
                 settled.extend(failed.into_iter().map(|(group, error)| (group, Err(error))));
                 return Ok(settled);
             }

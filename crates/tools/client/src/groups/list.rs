@@ -84,10 +84,10 @@ fn ask_kafka(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> 
         listed.refused.extend(check_leaders(&metadata).err());
     }
 
-    let expected = cluster.earlier_lists.expected.get(filter);
+    let expected = cluster.known().earlier_lists.expected.get(filter).cloned();
     let is_first_list = expected.is_none();
     let mut names_to_check: BTreeSet<String> =
-        expected.into_iter().flatten().filter(|name| !listed.groups.contains_key(*name)).cloned().collect();
+        expected.into_iter().flatten().filter(|name| !listed.groups.contains_key(name)).collect();
     let seems_empty = listed.groups.is_empty() && listed.refused.is_empty();
     if is_first_list || seems_empty {
         match unlisted::probes(cluster, &metadata, &listed.groups.keys().cloned().collect())? {
@@ -109,17 +109,17 @@ fn ask_kafka(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> 
     if !listed.refused.is_empty() {
         expected.extend(names_to_check.into_iter().take(MISSING_GROUPS_MAX));
     }
-    cluster.earlier_lists.expected.insert(filter.clone(), expected);
+    cluster.known().earlier_lists.expected.insert(filter.clone(), expected);
     Ok(listed)
 }
 
 /// Returns the brokers, and `__consumer_offsets` if the user may describe it.
 fn offsets_topic_metadata(cluster: &mut Cluster, deadline: Deadline) -> Result<Metadata, ClientError> {
     // Brokers log each denied request, so a hidden topic is not requested with every list.
-    let topics: &[&str] = if cluster.earlier_lists.is_topic_hidden { &[] } else { &[OFFSETS_TOPIC] };
+    let topics: &[&str] = if cluster.known().earlier_lists.is_topic_hidden { &[] } else { &[OFFSETS_TOPIC] };
     let metadata = await_brokers(cluster, topics, deadline)?;
     if metadata.topic(OFFSETS_TOPIC).is_some_and(|topic| topic.error == ErrorCode::TopicAuthorizationFailed) {
-        cluster.earlier_lists.is_topic_hidden = true;
+        cluster.known().earlier_lists.is_topic_hidden = true;
     }
     Ok(metadata)
 }
@@ -217,7 +217,7 @@ fn ask_each(
     filter: &ListFilter,
     deadline: Deadline,
 ) -> Result<Listed, ClientError> {
-    let until = cluster.silent_brokers.until(deadline, cluster.clock().instant());
+    let until = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
     let mut backoff = Backoff::default();
     let mut pending: BTreeMap<Address, ()> =
         brokers.iter().map(|broker| (broker.address.clone(), ())).collect();
@@ -249,7 +249,7 @@ fn ask_each(
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             // There is no time for another round, so the groups of the failed brokers stay missing.
             Err(_) => {
-                cluster.silent_brokers.give_up(cluster.clock().instant());
+                cluster.known().silent_brokers.give_up(cluster.clock().instant());
                 listed.refused.extend(failed.into_values());
                 break;
             }

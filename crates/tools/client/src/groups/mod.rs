@@ -21,13 +21,13 @@ mod suspect_commits;
 mod unlisted;
 
 pub use crate::committed_offset::{Committed, Pending};
-pub use alter::{alter, check_retention_commits};
+pub use alter::{OutsideCommit, alter, alter_many, check_retention_commits};
 pub use commits::{Commits, committed, committed_in};
 pub use delete::delete;
 pub use delete_offsets::delete_offsets;
 pub use describe::{
-    Assigned, ConnectWorker, ConnectorTasks, GroupDescription, GroupEpochs, MemberDescription, StreamsMember,
-    StreamsTasks, StreamsTopology, Subtopology, Tasks, Work, describe, describe_one,
+    Assigned, ConnectWorker, ConnectorTasks, GroupDescription, GroupEpochs, GroupState, MemberDescription,
+    StreamsMember, StreamsTasks, StreamsTopology, Subtopology, Tasks, Work, describe, describe_one, states,
 };
 pub use each::PerGroup;
 pub use holds::{HOLD_BYTES, Held, Hold, PROTECTED_TOPICS, holds, protected_topics};

@@ -121,8 +121,7 @@ fn send(
     })?;
 
     let Some((broker, throttle_ms)) = refusal else { return Ok(None) };
-    // A broker ignores a throttled connection, which would delay the caller's other requests.
-    cluster.connections.remove(&broker);
+    cluster.disconnect(&broker);
     Ok(Some(Duration::from_millis(u64::try_from(throttle_ms).unwrap_or(0))))
 }
 

@@ -64,7 +64,7 @@ pub fn settings_of_a_broker(
 ) -> Option<Result<Settings, ClientError>> {
     let now = cluster.clock().instant();
     if cluster.reuses_metadata.get()
-        && let Some(settings) = cluster.metadata_cache.broker_settings(now)
+        && let Some(settings) = cluster.known().metadata_cache.broker_settings(now)
     {
         return Some(Ok(settings.clone()));
     }
@@ -83,11 +83,11 @@ pub fn settings_of_a_broker(
                     .unwrap_or_else(|| Err(ClientError::incomplete("DescribeConfigs", id)))
             });
         if let Ok(settings) = &outcome {
-            cluster.metadata_cache.set_broker_settings(settings.clone(), now);
+            cluster.known().metadata_cache.set_broker_settings(settings.clone(), now);
         }
         match outcome {
             Err(error) if error.is_connection() => {
-                cluster.metadata_cache.clear();
+                cluster.known().metadata_cache.clear();
                 last = Some(Err(error));
             }
             outcome => return Some(outcome),

@@ -2,33 +2,19 @@
 
 use milepost_records::connect_protocol::{self, WorkerAssignment, WorkerState};
 use milepost_records::consumer_protocol::{Assignment, subscribed_topics};
+use milepost_wire::ErrorCode;
 use milepost_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
-use milepost_wire::{ApiKey, ErrorCode};
 
 use super::{
-    CONSUMER, ConnectWorker, ConnectorTasks, DEAD, GROUPS_PER_REQUEST, GroupDescription, MemberDescription,
-    Work, sorted,
+    CONSUMER, ConnectWorker, ConnectorTasks, DEAD, GroupDescription, MemberDescription, Work, sorted,
 };
-use crate::connection::{Answer, Connection};
-use crate::deadline::Deadline;
+use crate::connection::Answer;
 use crate::error::ClientError;
 use crate::groups::GroupKind;
 use crate::groups::each::PerGroup;
 use crate::topic_partition::TopicPartition;
-
-/// Describes these groups, and adds the results to `found`.
-pub(super) fn ask(
-    connection: &mut Connection,
-    groups: &[&str],
-    deadline: Deadline,
-    found: &mut PerGroup<GroupDescription>,
-) -> Result<(), ClientError> {
-    let version = connection.version(ApiKey::DescribeGroups)?;
-    let requests = groups.chunks(GROUPS_PER_REQUEST).map(request);
-    connection.pipeline(requests, version, deadline, |answer| read(answer, found))
-}
 
 pub(super) fn request<'a>(groups: &[&'a str]) -> DescribeGroupsRequest<'a> {
     DescribeGroupsRequest { groups: groups.to_vec(), ..DescribeGroupsRequest::default() }

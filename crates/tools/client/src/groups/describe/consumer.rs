@@ -1,34 +1,17 @@
 //! Consumer groups (KIP-848).
 
 use milepost_model::PartitionIndex;
-use milepost_wire::ApiKey;
 use milepost_wire::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedAssignment, DescribedConsumerGroup,
     DescribedConsumerGroupMember,
 };
 
-use super::{
-    Assigned, CONSUMER, GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, record_outcome,
-    sorted,
-};
-use crate::connection::{Answer, Connection};
-use crate::deadline::Deadline;
+use super::{Assigned, CONSUMER, GroupDescription, GroupEpochs, MemberDescription, record_outcome, sorted};
+use crate::connection::Answer;
 use crate::error::ClientError;
 use crate::groups::GroupKind;
 use crate::groups::each::PerGroup;
 use crate::topic_partition::TopicPartition;
-
-/// Describes these groups, and adds the results to `found`.
-pub(super) fn ask(
-    connection: &mut Connection,
-    groups: &[&str],
-    deadline: Deadline,
-    found: &mut PerGroup<GroupDescription>,
-) -> Result<(), ClientError> {
-    let version = connection.version(ApiKey::ConsumerGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_PER_REQUEST).map(request);
-    connection.pipeline(requests, version, deadline, |answer| read(answer, found))
-}
 
 pub(super) fn request<'a>(groups: &[&'a str]) -> ConsumerGroupDescribeRequest<'a> {
     ConsumerGroupDescribeRequest { group_ids: groups.to_vec(), include_authorized_operations: false }

@@ -6,7 +6,7 @@ mod share;
 mod streams;
 mod work;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_records::consumer_protocol::is_guest;
 use milepost_wire::{ApiKey, ErrorCode};
@@ -14,12 +14,13 @@ use milepost_wire::{ApiKey, ErrorCode};
 pub use streams::{StreamsTopology, Subtopology};
 pub use work::{ConnectWorker, ConnectorTasks, StreamsMember, StreamsTasks, Tasks, Work};
 
-use super::GroupKind;
 use super::each::{PerGroup, each_group};
+use super::{Commits, GroupKind, Pending};
 use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::offset_fetch::{self, Wanted};
 use crate::topic_partition::TopicPartition;
 
 /// The number of groups in one request.
@@ -150,34 +151,58 @@ impl GroupDescription {
     }
 }
 
-/// Describes groups of any protocol: first as consumer groups, then the others as classic groups, and
-/// the remaining ones as share and streams groups. A group that does not exist is `Dead`.
+/// Describes groups of any protocol. A group that does not exist is `Dead`.
 ///
 /// # Errors
 /// If the cluster does not answer. Each group has its own error.
 pub fn describe(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<GroupDescription>, ClientError> {
-    let is_single = groups.len() == 1;
     each_group(cluster, groups, |connection, groups, deadline, found| {
-        match connection.version(ApiKey::ConsumerGroupDescribe) {
-            // For a single group, a needless request costs less than a second round trip.
-            Ok(version) if is_single => {
-                let classic_version = connection.version(ApiKey::DescribeGroups)?;
-                connection.send(&consumer::request(groups), version, deadline)?;
-                connection.send(&classic::request(groups), classic_version, deadline)?;
-                consumer::read(connection.receive(deadline)?, found)?;
-                classic::read(connection.receive(deadline)?, found)?;
-            }
-            Ok(_) => {
-                consumer::ask(connection, groups, deadline, found)?;
-                let rest: Vec<&str> =
-                    groups.iter().copied().filter(|group| !found.contains_key(*group)).collect();
-                classic::ask(connection, &rest, deadline, found)?;
-            }
-            Err(_) => classic::ask(connection, groups, deadline, found)?,
-        }
-        ask_newer(connection, ApiKey::ShareGroupDescribe, share::ask, groups, deadline, found)?;
-        ask_newer(connection, ApiKey::StreamsGroupDescribe, streams::ask, groups, deadline, found)
+        let mut described = PerGroup::new();
+        let sent = send_common(connection, groups, deadline)?;
+        receive_common(connection, sent, deadline, &mut described)?;
+        ask_newer(connection, deadline, &mut described)?;
+        *found = described;
+        Ok(())
     })
+}
+
+/// The description and the committed offsets of a group. Either may fail alone.
+#[derive(Debug)]
+pub struct GroupState {
+    /// As [`describe`] returns it.
+    pub description: Result<GroupDescription, ClientError>,
+    /// If a transaction is open, these are the offsets from before it.
+    pub commits: Result<Commits, ClientError>,
+}
+
+/// Describes groups, and asks for their offsets right behind that, in the same round trip. So a group that
+/// is described without members has no later commit of a member.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn states(cluster: &mut Cluster, groups: &[&str]) -> Result<BTreeMap<String, GroupState>, ClientError> {
+    let answers = each_group(cluster, groups, |connection, groups, deadline, found| {
+        let sent = send_common(connection, groups, deadline)?;
+        let fetch_count = offset_fetch::send(connection, groups, Wanted::All, Pending::Passed, deadline)?;
+        let mut described = PerGroup::new();
+        let mut committed = PerGroup::new();
+        receive_common(connection, sent, deadline, &mut described)?;
+        offset_fetch::receive(connection, fetch_count, groups, Wanted::All, deadline, &mut committed)?;
+        ask_newer(connection, deadline, &mut described)?;
+
+        for (group, description) in described {
+            let Some(commits) = committed.remove(&group) else { continue };
+            let state = match (description, commits) {
+                (Err(error), _) | (_, Err(error)) if error.is_transient() => Err(error),
+                (description, commits) => Ok(GroupState { description, commits }),
+            };
+            found.insert(group, state);
+        }
+        Ok(())
+    })?;
+
+    let failed = |error: ClientError| GroupState { description: Err(error.clone()), commits: Err(error) };
+    Ok(answers.into_iter().map(|(group, state)| (group, state.unwrap_or_else(failed))).collect())
 }
 
 /// As [`describe`], for one group.
@@ -189,29 +214,74 @@ pub fn describe_one(cluster: &mut Cluster, group: &str) -> Result<GroupDescripti
     describe(cluster, &[group])?.remove(group).ok_or_else(missing)?
 }
 
-type Ask = fn(&mut Connection, &[&str], Deadline, &mut PerGroup<GroupDescription>) -> Result<(), ClientError>;
+/// The numbers of requests for the two common kinds of groups.
+#[derive(Clone, Copy)]
+struct Sent {
+    consumer: usize,
+    classic: usize,
+}
 
-/// Requests the groups that were not found yet as groups of a newer kind. A broker without the API has no
+/// Asks for each group as a consumer group and as a classic one. A needless request costs less than a second
+/// round trip.
+fn send_common(
+    connection: &mut Connection,
+    groups: &[&str],
+    deadline: Deadline,
+) -> Result<Sent, ClientError> {
+    let parts = groups.chunks(GROUPS_PER_REQUEST);
+    let mut sent = Sent { consumer: 0, classic: 0 };
+    if connection.version(ApiKey::ConsumerGroupDescribe).is_ok() {
+        sent.consumer = connection.send_each(parts.clone().map(consumer::request), deadline)?;
+    }
+    sent.classic = connection.send_each(parts.map(classic::request), deadline)?;
+    Ok(sent)
+}
+
+fn receive_common(
+    connection: &mut Connection,
+    sent: Sent,
+    deadline: Deadline,
+    found: &mut PerGroup<GroupDescription>,
+) -> Result<(), ClientError> {
+    connection.receive_each(sent.consumer, deadline, |answer| consumer::read(answer, found))?;
+    connection.receive_each(sent.classic, deadline, |answer| classic::read(answer, found))
+}
+
+/// Asks for the groups that were not found yet as share and streams groups. A broker without the API has no
 /// such groups. If it supports only unknown versions of the API, it may have some, and nothing is known about
 /// them.
 fn ask_newer(
     connection: &mut Connection,
-    api: ApiKey,
-    ask: Ask,
-    groups: &[&str],
     deadline: Deadline,
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
-    let is_absent = |group: &str| matches!(found.get(group), Some(Ok(known)) if !known.exists());
-    let absent: Vec<&str> = groups.iter().copied().filter(|group| is_absent(group)).collect();
-    if absent.is_empty() || !connection.has(api) {
-        return Ok(());
+    let absent = absent_groups(found);
+    let names: Vec<&str> = absent.iter().map(String::as_str).collect();
+    let parts = names.chunks(GROUPS_PER_REQUEST);
+    let mut share_count = 0;
+    if connection.version(ApiKey::ShareGroupDescribe).is_ok() {
+        share_count = connection.send_each(parts.clone().map(share::request), deadline)?;
     }
-    if let Err(error) = connection.version(api) {
-        found.extend(absent.into_iter().map(|group| (group.to_owned(), Err(error.clone()))));
-        return Ok(());
+    let mut streams_count = 0;
+    if connection.version(ApiKey::StreamsGroupDescribe).is_ok() {
+        streams_count = connection.send_each(parts.map(streams::request), deadline)?;
     }
-    ask(connection, &absent, deadline, found)
+    connection.receive_each(share_count, deadline, |answer| share::read(answer, found))?;
+    connection.receive_each(streams_count, deadline, |answer| streams::read(answer, found))?;
+
+    for api in [ApiKey::ShareGroupDescribe, ApiKey::StreamsGroupDescribe] {
+        if connection.has(api)
+            && let Err(error) = connection.version(api)
+        {
+            found.extend(absent_groups(found).into_iter().map(|group| (group, Err(error.clone()))));
+        }
+    }
+    Ok(())
+}
+
+fn absent_groups(found: &PerGroup<GroupDescription>) -> Vec<String> {
+    let absent = found.iter().filter(|(_, outcome)| outcome.as_ref().is_ok_and(|known| !known.exists()));
+    absent.map(|(group, _)| group.clone()).collect()
 }
 
 fn sorted(members: impl Iterator<Item = MemberDescription>) -> Vec<MemberDescription> {

@@ -1,15 +1,11 @@
 //! Share groups (KIP-932).
 
-use milepost_wire::ApiKey;
 use milepost_wire::messages::share_group_describe::{
     DescribedShareGroup, DescribedShareGroupMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 
-use super::{
-    GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, consumer, record_outcome, sorted,
-};
-use crate::connection::Connection;
-use crate::deadline::Deadline;
+use super::{GroupDescription, GroupEpochs, MemberDescription, consumer, record_outcome, sorted};
+use crate::connection::Answer;
 use crate::error::ClientError;
 use crate::groups::GroupKind;
 use crate::groups::each::PerGroup;
@@ -17,25 +13,16 @@ use crate::groups::each::PerGroup;
 /// The protocol type in listings.
 const SHARE: &str = "share";
 
-/// Describes these groups, and adds the results to `found`.
-pub(super) fn ask(
-    connection: &mut Connection,
-    groups: &[&str],
-    deadline: Deadline,
-    found: &mut PerGroup<GroupDescription>,
-) -> Result<(), ClientError> {
-    let version = connection.version(ApiKey::ShareGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| ShareGroupDescribeRequest {
-        group_ids: part.to_vec(),
-        include_authorized_operations: false,
-    });
-    connection.pipeline(requests, version, deadline, |answer| {
-        let answer: ShareGroupDescribeResponse<'_> = answer.decode()?;
-        for group in &answer.groups {
-            record_outcome(found, group.group_id, group.error_code, group.error_message, || share(group));
-        }
-        Ok(())
-    })
+pub(super) fn request<'a>(groups: &[&'a str]) -> ShareGroupDescribeRequest<'a> {
+    ShareGroupDescribeRequest { group_ids: groups.to_vec(), include_authorized_operations: false }
+}
+
+pub(super) fn read(answer: Answer<'_>, found: &mut PerGroup<GroupDescription>) -> Result<(), ClientError> {
+    let answer: ShareGroupDescribeResponse<'_> = answer.decode()?;
+    for group in &answer.groups {
+        record_outcome(found, group.group_id, group.error_code, group.error_message, || share(group));
+    }
+    Ok(())
 }
 
 fn share(group: &DescribedShareGroup<'_>) -> GroupDescription {

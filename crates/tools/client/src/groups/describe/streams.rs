@@ -3,18 +3,16 @@
 use std::collections::BTreeSet;
 
 use milepost_model::PartitionIndex;
-use milepost_wire::ApiKey;
 use milepost_wire::messages::streams_group_describe::{
     DescribedStreamsGroup, DescribedStreamsGroupMember, StreamsAssignment, StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse, StreamsSubtopology, StreamsTaskIds,
 };
 
 use super::{
-    Assigned, GROUPS_PER_REQUEST, GroupDescription, GroupEpochs, MemberDescription, StreamsMember,
-    StreamsTasks, Tasks, Work, record_outcome, sorted,
+    Assigned, GroupDescription, GroupEpochs, MemberDescription, StreamsMember, StreamsTasks, Tasks, Work,
+    record_outcome, sorted,
 };
-use crate::connection::Connection;
-use crate::deadline::Deadline;
+use crate::connection::Answer;
 use crate::error::ClientError;
 use crate::groups::GroupKind;
 use crate::groups::each::PerGroup;
@@ -54,25 +52,16 @@ impl Subtopology {
     }
 }
 
-/// Describes these groups, and adds the results to `found`.
-pub(super) fn ask(
-    connection: &mut Connection,
-    groups: &[&str],
-    deadline: Deadline,
-    found: &mut PerGroup<GroupDescription>,
-) -> Result<(), ClientError> {
-    let version = connection.version(ApiKey::StreamsGroupDescribe)?;
-    let requests = groups.chunks(GROUPS_PER_REQUEST).map(|part| StreamsGroupDescribeRequest {
-        group_ids: part.to_vec(),
-        ..StreamsGroupDescribeRequest::default()
-    });
-    connection.pipeline(requests, version, deadline, |answer| {
-        let answer: StreamsGroupDescribeResponse<'_> = answer.decode()?;
-        for group in &answer.groups {
-            record_outcome(found, group.group_id, group.error_code, group.error_message, || streams(group));
-        }
-        Ok(())
-    })
+pub(super) fn request<'a>(groups: &[&'a str]) -> StreamsGroupDescribeRequest<'a> {
+    StreamsGroupDescribeRequest { group_ids: groups.to_vec(), ..StreamsGroupDescribeRequest::default() }
+}
+
+pub(super) fn read(answer: Answer<'_>, found: &mut PerGroup<GroupDescription>) -> Result<(), ClientError> {
+    let answer: StreamsGroupDescribeResponse<'_> = answer.decode()?;
+    for group in &answer.groups {
+        record_outcome(found, group.group_id, group.error_code, group.error_message, || streams(group));
+    }
+    Ok(())
 }
 
 fn streams(group: &DescribedStreamsGroup<'_>) -> GroupDescription {
