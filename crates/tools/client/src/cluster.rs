@@ -17,7 +17,7 @@ use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::groups::list_inputs::EarlierLists;
 use crate::metadata::{self, Metadata};
-use crate::metadata_cache::MetadataCache;
+use crate::metadata_cache::{AGE_MAX, MetadataCache, PLAN_AGE_MAX};
 use crate::options::Options;
 use crate::silent_brokers::SilentBrokers;
 use crate::stop::Stop;
@@ -243,8 +243,8 @@ impl Cluster {
         }
     }
 
-    /// Begins a plan or a check, whose steps may share the metadata and the broker's settings for a few
-    /// seconds. After a temporary error, everything is requested again.
+    /// Begins a plan or a check, whose steps may share the metadata and the broker's settings for a
+    /// minute. After a temporary error, everything is requested again.
     ///
     /// This lasts until [`Cluster::stop_reusing_metadata`], [`Cluster::pause`] or [`Cluster::reconnect`].
     pub fn reuse_metadata(&mut self) {
@@ -274,7 +274,8 @@ impl Cluster {
     /// # Errors
     /// If the cluster does not answer.
     pub fn recent_metadata(&mut self, topics: &[&str]) -> Result<Metadata, ClientError> {
-        let cached = self.known().metadata_cache.get(topics, self.clock().instant());
+        let age_max = if self.reuses_metadata.get() { PLAN_AGE_MAX } else { AGE_MAX };
+        let cached = self.known().metadata_cache.get(topics, self.clock().instant(), age_max);
         if let Some(cached) = cached
             && (self.reuses_metadata.get()
                 || cached.topics.iter().all(|topic| topic.error == ErrorCode::None))

@@ -13,6 +13,7 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::metadata::Metadata;
+use crate::metadata_cache::AGE_MAX;
 use crate::topic_partition::TopicPartition;
 
 /// A wait that is enough for another replica to become the leader.
@@ -70,7 +71,7 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
 
         let mut topics: Vec<&str> = pending.iter().map(|(partition, _)| &*partition.topic).collect();
         topics.dedup();
-        let cached = cluster.known().metadata_cache.get(&topics, cluster.clock().instant());
+        let cached = cluster.known().metadata_cache.get(&topics, cluster.clock().instant(), AGE_MAX);
         let (routes, is_cached) = match cached.map(|metadata| Routes::new(&metadata, &pending)) {
             Some(routes) if routes.without_leader.is_empty() => (routes, true),
             _ => (Routes::new(&cluster.fresh_metadata(Some(&topics))?, &pending), false),

@@ -5,12 +5,18 @@ use std::time::{Duration, Instant};
 
 use milepost_wire::ErrorCode;
 
+use crate::error::ClientError;
 use crate::metadata::{Metadata, TopicMetadata};
 
-/// For how long an answer is used. By default, Kafka takes longer to replace a leader that has fallen silent.
-const AGE_MAX: Duration = Duration::from_secs(5);
+/// For how long leaders are used. By default, Kafka takes longer to replace one that has fallen silent.
+pub(crate) const AGE_MAX: Duration = Duration::from_secs(5);
+/// For how long the steps of one plan or check share an answer.
+pub(crate) const PLAN_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// Each entry has the time of its answer. Only the topics of the last [`AGE_MAX`] are kept.
+/// The settings of a broker, or why it has refused them.
+type BrokerSettings = Result<BTreeMap<String, String>, ClientError>;
+
+/// Each entry has the time of its answer. Only the topics of the last [`PLAN_AGE_MAX`] are kept.
 #[derive(Debug, Default)]
 pub(crate) struct MetadataCache {
     cluster_id: Option<String>,
@@ -19,7 +25,7 @@ pub(crate) struct MetadataCache {
     /// The brokers in the last answer about topics, in which a milepost cluster also lists its absent servers.
     brokers_of_topics: Metadata,
     topics: BTreeMap<String, (Instant, TopicMetadata)>,
-    broker_settings: Option<(Instant, BTreeMap<String, String>)>,
+    broker_settings: Option<(Instant, BrokerSettings)>,
 }
 
 impl MetadataCache {
@@ -38,7 +44,7 @@ impl MetadataCache {
         }
 
         self.brokers_of_topics = metadata.without_topics();
-        self.topics.retain(|_, (time, _)| is_recent(*time, now));
+        self.topics.retain(|_, (time, _)| is_recent(*time, now, PLAN_AGE_MAX));
         for topic in &metadata.topics {
             if topic.error.is_retriable() && topic.error != ErrorCode::UnknownTopicOrPartition {
                 self.topics.remove(&topic.name);
@@ -50,15 +56,15 @@ impl MetadataCache {
 
     /// Returns the metadata of these topics, if there is a recent answer about each. It may say that a topic
     /// is missing or forbidden.
-    pub(crate) fn get(&self, names: &[&str], now: Instant) -> Option<Metadata> {
+    pub(crate) fn get(&self, names: &[&str], now: Instant, age_max: Duration) -> Option<Metadata> {
         if names.is_empty() {
             let (time, brokers) = self.brokers.as_ref()?;
-            return is_recent(*time, now).then(|| brokers.clone());
+            return is_recent(*time, now, age_max).then(|| brokers.clone());
         }
         let mut metadata = self.brokers_of_topics.clone();
         for name in BTreeSet::from_iter(names) {
             let (time, topic) = self.topics.get(*name)?;
-            if !is_recent(*time, now) {
+            if !is_recent(*time, now, age_max) {
                 return None;
             }
             metadata.topics.push(topic.clone());
@@ -66,18 +72,18 @@ impl MetadataCache {
         Some(metadata)
     }
 
-    pub(crate) fn set_broker_settings(&mut self, settings: BTreeMap<String, String>, now: Instant) {
+    pub(crate) fn set_broker_settings(&mut self, settings: BrokerSettings, now: Instant) {
         self.broker_settings = Some((now, settings));
     }
 
-    pub(crate) fn broker_settings(&self, now: Instant) -> Option<&BTreeMap<String, String>> {
+    pub(crate) fn broker_settings(&self, now: Instant) -> Option<&BrokerSettings> {
         let (time, settings) = self.broker_settings.as_ref()?;
-        is_recent(*time, now).then_some(settings)
+        is_recent(*time, now, PLAN_AGE_MAX).then_some(settings)
     }
 }
 
-fn is_recent(time: Instant, now: Instant) -> bool {
-    now.saturating_duration_since(time) < AGE_MAX
+fn is_recent(time: Instant, now: Instant, age_max: Duration) -> bool {
+    now.saturating_duration_since(time) < age_max
 }
 
 #[cfg(test)]
@@ -104,12 +110,12 @@ mod tests {
         let now = Instant::now();
         let mut cache = MetadataCache::default();
         cache.insert(&answer("one", &["a", "b"], ErrorCode::None), now);
-        assert!(cache.get(&["b"], now).is_some());
-        assert!(cache.get(&["b", "c"], now).is_none());
-        assert!(cache.get(&[], now).is_none());
+        assert!(cache.get(&["b"], now, AGE_MAX).is_some());
+        assert!(cache.get(&["b", "c"], now, AGE_MAX).is_none());
+        assert!(cache.get(&[], now, AGE_MAX).is_none());
         cache.insert(&answer("one", &["c"], ErrorCode::None), now);
-        assert_eq!(cache.get(&["c", "b"], now).unwrap().topics.len(), 2);
-        assert!(cache.get(&["b"], now + AGE_MAX).is_none());
+        assert_eq!(cache.get(&["c", "b"], now, AGE_MAX).unwrap().topics.len(), 2);
+        assert!(cache.get(&["b"], now + AGE_MAX, AGE_MAX).is_none());
     }
 
     #[test]
@@ -121,7 +127,7 @@ mod tests {
             let mut cache = MetadataCache::default();
             cache.insert(&answer("one", &["a", "b"], ErrorCode::None), now);
             cache.insert(&later, now);
-            assert!(cache.get(&["a"], now).is_none_or(|cached| cached.existing_topic("a").is_err()));
+            assert!(cache.get(&["a"], now, AGE_MAX).is_none_or(|cached| cached.existing_topic("a").is_err()));
         }
     }
 }

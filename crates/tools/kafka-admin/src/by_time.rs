@@ -121,17 +121,15 @@ pub fn landmarks(
 /// # Errors
 /// If the cluster does not answer.
 pub fn add_landmarks(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(), ClientError> {
-    // A position that has a time is looked up again, because that time may come from a record that is not
-    // committed.
     let mut wanted: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
     for place in snapshot.rows.iter().filter_map(|row| row.place.as_ref()) {
-        wanted.entry(place.partition.clone()).or_default().extend(offset_if_dated(place));
+        wanted.entry(place.partition.clone()).or_default().extend(offset_if_unread(place));
     }
     let next_records = stamps::next_at_each(cluster, wanted, Isolation::ReadCommitted)?;
 
     for place in snapshot.rows.iter_mut().filter_map(|row| row.place.as_mut()) {
         let next =
-            offset_if_dated(place).and_then(|offset| next_records.get(&(place.partition.clone(), offset)));
+            offset_if_unread(place).and_then(|offset| next_records.get(&(place.partition.clone(), offset)));
         place.record_time = match next {
             Some(stamps::Next::Record(stamp)) => stamp.timestamp,
             _ => None,
@@ -140,10 +138,10 @@ pub fn add_landmarks(cluster: &mut Cluster, snapshot: &mut Snapshot) -> Result<(
     add_previous_times(cluster, snapshot)
 }
 
-/// Returns the committed offset of a position that has the time of its next record.
-fn offset_if_dated(place: &Place) -> Option<Offset> {
-    let committed = place.committed.as_ref()?;
-    if place.record_time.is_some() { Some(committed.offset) } else { None }
+/// Returns the committed offset of a position, if the log has that offset.
+fn offset_if_unread(place: &Place) -> Option<Offset> {
+    let offset = place.committed.as_ref()?.offset;
+    if (place.log_start?..place.log_end?).contains(&offset) { Some(offset) } else { None }
 }
 
 /// Gives each position without the time of a next record the time of the last record before it.

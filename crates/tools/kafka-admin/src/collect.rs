@@ -18,6 +18,7 @@ use milepost_model::{Offset, Timestamp};
 use crate::facts::{GroupFacts, LogFacts, Logs, PartitionFacts, Position};
 use crate::reason::Reason;
 use crate::record_times::RecordTimes;
+use crate::topic_filter::{TopicFilter, is_selected};
 
 /// How many groups are collected together: enough to fill batched requests, and few enough to keep the memory
 /// for them small.
@@ -42,15 +43,16 @@ pub struct Needs<'a> {
     pub groups: &'a [&'a str],
     /// Further topics whose logs are needed.
     pub topics: BTreeSet<String>,
-    /// A time to look up in the logs of `topics`, or in all logs if there are no such topics.
-    pub time: Option<Timestamp>,
+    /// A time to look up in the chosen partitions. If none is chosen, it is looked up in those in which a group
+    /// has an offset or a member.
+    pub time: Option<(Timestamp, &'a [TopicFilter])>,
 }
 
 /// The answer to some [`Needs`].
 #[derive(Debug, Default)]
 pub struct Gathered {
-    /// The groups, in the order of their names in the needs.
-    pub groups: Vec<GroupFacts>,
+    /// The groups, by name.
+    pub groups: BTreeMap<String, GroupFacts>,
     /// The metadata of all their topics, and of the further ones.
     pub metadata: Metadata,
     /// The logs of those topics. They were asked for after the offsets of the groups.
@@ -60,6 +62,70 @@ pub struct Gathered {
 }
 
 impl Gathered {
+    /// Returns a group that was needed.
+    #[must_use]
+    pub fn group(&self, name: &str) -> &GroupFacts {
+        self.groups.get(name).expect("the needs have named the group")
+    }
+
+    /// Gathers those of these groups that are still missing.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn add_groups(&mut self, cluster: &mut Cluster, names: &[&str]) -> Result<(), ClientError> {
+        let missing: Vec<&str> =
+            names.iter().copied().filter(|name| !self.groups.contains_key(*name)).collect();
+        self.extend(gather(cluster, &Needs { groups: &missing, ..Needs::default() })?);
+        Ok(())
+    }
+
+    /// Gathers the logs of those of these topics that are still missing.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn add_topics<'a>(
+        &mut self,
+        cluster: &mut Cluster,
+        topics: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), ClientError> {
+        let missing = topics.into_iter().filter(|topic| self.metadata.topic(topic).is_none());
+        self.extend(gather(
+            cluster,
+            &Needs { topics: missing.map(str::to_owned).collect(), ..Needs::default() },
+        )?);
+        Ok(())
+    }
+
+    fn extend(&mut self, later: Self) {
+        self.groups.extend(later.groups);
+        self.logs.extend(later.logs);
+        if later.metadata.topics.is_empty() {
+            return;
+        }
+        let mut earlier = std::mem::replace(&mut self.metadata, later.metadata).topics;
+        earlier.retain(|topic| self.metadata.topic(&topic.name).is_none());
+        self.metadata.topics.extend(earlier);
+        self.metadata.topics.sort_by(|left, right| left.name.cmp(&right.name));
+    }
+
+    /// Gives a group the partitions of those of these topics in which it has none. A topic that cannot be
+    /// described adds nothing.
+    pub fn add_partitions_to(&self, group: &mut GroupFacts, topics: &BTreeSet<String>) {
+        if group.unknown.is_some() {
+            return;
+        }
+        let known: BTreeSet<&str> = group.partitions.iter().map(|facts| &*facts.partition.topic).collect();
+        let missing = topics.iter().filter(|topic| !known.contains(topic.as_str()));
+        let partitions: Vec<_> =
+            missing.flat_map(|topic| self.metadata.partitions_of(topic).unwrap_or_default()).collect();
+        for partition in partitions {
+            group
+                .partitions
+                .push(PartitionFacts { log: self.log(&partition), ..PartitionFacts::unasked(partition) });
+        }
+        group.partitions.sort_by(|left, right| left.partition.cmp(&right.partition));
+    }
+
     /// Returns the logs of these partitions. One that its topic lacks gets the reason.
     pub fn logs_of<'a>(&self, partitions: impl IntoIterator<Item = &'a TopicPartition>) -> Logs {
         partitions.into_iter().map(|partition| (partition.clone(), self.log(partition))).collect()
@@ -85,26 +151,85 @@ impl Gathered {
 /// If the cluster does not answer.
 pub fn gather(cluster: &mut Cluster, needs: &Needs<'_>) -> Result<Gathered, ClientError> {
     let (mut groups, metadata) = groups_without_logs(cluster, needs.groups, &needs.topics)?;
-    let further: BTreeSet<TopicPartition> =
-        needs.topics.iter().flat_map(|topic| metadata.partitions_of(topic).unwrap_or_default()).collect();
     let mut partitions = partitions_of_groups(&groups);
-    partitions.extend(further.iter().cloned());
-    let timed = if needs.topics.is_empty() { &partitions } else { &further };
+    partitions.extend(
+        metadata.topics.iter().flat_map(|topic| metadata.partitions_of(&topic.name).unwrap_or_default()),
+    );
 
-    let (logs, at_time) = thread::scope(|scope| {
-        let search = needs.time.map(|time| {
-            cluster.spawn(scope, move |cluster| {
-                offsets::look_up_all(cluster, timed.iter().cloned(), Moment::Time(time))
-            })
+    let (logs, found) = thread::scope(|scope| {
+        let search = needs.time.map(|(time, chosen)| {
+            let timed = timed_partitions(&groups, &partitions, chosen);
+            cluster.spawn(scope, move |cluster| offsets::look_up_all(cluster, timed, Moment::Time(time)))
         });
         let logs = logs(cluster, partitions.iter().cloned())?;
         Ok::<_, ClientError>((logs, search.map(Branch::join).transpose()?.unwrap_or_default()))
     })?;
     set_logs(cluster, &mut groups, &logs)?;
 
-    let at_time =
-        at_time.into_iter().map(|(partition, found)| (partition, found.map_err(Reason::from))).collect();
+    let mut at_time = BTreeMap::new();
+    for (partition, found) in found {
+        let found = match (found, logs.get(&partition)) {
+            // The record has arrived after the log was asked for its end.
+            (Ok(Some(found)), Some(Ok(log))) if found.offset > log.end.offset => Ok(Some(log.end)),
+            (found, _) => found.map_err(Reason::from),
+        };
+        at_time.insert(partition, found);
+    }
+    let groups = groups.into_iter().map(|group| (group.group.clone(), group)).collect();
     Ok(Gathered { groups, metadata, logs, at_time })
+}
+
+/// A search by time may read remote storage, so only the partitions that may move get one.
+fn timed_partitions(
+    groups: &[GroupFacts],
+    all: &BTreeSet<TopicPartition>,
+    chosen: &[TopicFilter],
+) -> BTreeSet<TopicPartition> {
+    if chosen.is_empty() {
+        return groups.iter().flat_map(GroupFacts::used_partitions).cloned().collect();
+    }
+    all.iter().filter(|partition| is_selected(chosen, partition)).cloned().collect()
+}
+
+/// Collects groups that a plan has seen before, as they are now. Their `earlier` facts tell which logs are
+/// needed, so one round trip is enough unless they have moved. The answer for the `further` topics is
+/// renewed too.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn again(
+    cluster: &mut Cluster,
+    names: &[&str],
+    earlier: &[&GroupFacts],
+    further: &[&str],
+) -> Result<Vec<GroupFacts>, ClientError> {
+    let mut topics: BTreeSet<&str> = earlier.iter().flat_map(|group| group.topics()).collect();
+    topics.extend(further);
+    let partitions = partitions_of_groups(earlier.iter().copied());
+    let (mut groups, mut metadata, mut known_logs) = thread::scope(|scope| {
+        let metadata = cluster.spawn(scope, |cluster| cluster.fresh_metadata(Some(&Vec::from_iter(topics))));
+        let logs = cluster.spawn(scope, |cluster| logs(cluster, partitions));
+        let groups = positions(cluster, names)?;
+        Ok::<_, ClientError>((groups, metadata.join()?, logs.join()?))
+    })?;
+
+    let topics: BTreeSet<&str> = groups.iter().flat_map(GroupFacts::topics).collect();
+    if topics.iter().any(|topic| metadata.topic(topic).is_none()) {
+        metadata = cluster.fresh_metadata(Some(&Vec::from_iter(topics)))?;
+    }
+    add_uncommitted_partitions(&mut groups, &metadata);
+
+    // The end of a log may be older than an offset that was committed in the same moment.
+    let is_outdated = |facts: &&PartitionFacts| match known_logs.get(&facts.partition) {
+        Some(Ok(log)) => facts.position.next().is_some_and(|next| next > log.end.offset),
+        Some(Err(_)) => false,
+        None => true,
+    };
+    let outdated = groups.iter().flat_map(|group| &group.partitions).filter(is_outdated);
+    let outdated: BTreeSet<TopicPartition> = outdated.map(|facts| facts.partition.clone()).collect();
+    known_logs.extend(logs(cluster, outdated)?);
+    set_logs(cluster, &mut groups, &known_logs)?;
+    Ok(groups)
 }
 
 /// Some groups, and when their offsets were read at the latest.
@@ -149,7 +274,9 @@ pub fn in_parts<E>(
 /// # Errors
 /// If the cluster does not answer.
 pub fn groups(cluster: &mut Cluster, names: &[&str], detail: Detail) -> Result<Vec<GroupFacts>, ClientError> {
-    let mut gathered = gather(cluster, &Needs { groups: names, ..Needs::default() })?.groups;
+    let (mut gathered, _) = groups_without_logs(cluster, names, &BTreeSet::new())?;
+    let logs = logs(cluster, partitions_of_groups(&gathered))?;
+    set_logs(cluster, &mut gathered, &logs)?;
 
     if let Detail::Times(now) = detail {
         // The caller has asked for the times, so the number of lookups has no limit.
@@ -183,6 +310,19 @@ fn groups_without_logs(
     names: &[&str],
     further: &BTreeSet<String>,
 ) -> Result<(Vec<GroupFacts>, Metadata), ClientError> {
+    let mut gathered = positions(cluster, names)?;
+    let mut topics: BTreeSet<&str> = gathered.iter().flat_map(GroupFacts::topics).collect();
+    topics.extend(further.iter().map(String::as_str));
+    if topics.is_empty() {
+        return Ok((gathered, Metadata::default()));
+    }
+    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+    add_uncommitted_partitions(&mut gathered, &metadata);
+    Ok((gathered, metadata))
+}
+
+/// Returns the groups with the partitions in which they have an offset or a member.
+fn positions(cluster: &mut Cluster, names: &[&str]) -> Result<Vec<GroupFacts>, ClientError> {
     let mut states = groups::states(cluster, names)?;
     let mut gathered: Vec<GroupFacts> = Vec::with_capacity(names.len());
     for name in names {
@@ -195,19 +335,11 @@ fn groups_without_logs(
         gathered.push(without_logs((*name).to_owned(), Some(description), commits.map_err(Reason::from)));
     }
     add_share_offsets(cluster, &mut gathered)?;
-
-    let mut topics: BTreeSet<&str> = gathered.iter().flat_map(GroupFacts::topics).collect();
-    topics.extend(further.iter().map(String::as_str));
-    if topics.is_empty() {
-        return Ok((gathered, Metadata::default()));
-    }
-    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
-    add_uncommitted_partitions(&mut gathered, &metadata);
-    Ok((gathered, metadata))
+    Ok(gathered)
 }
 
-fn partitions_of_groups(groups: &[GroupFacts]) -> BTreeSet<TopicPartition> {
-    groups.iter().flat_map(|group| &group.partitions).map(|facts| facts.partition.clone()).collect()
+fn partitions_of_groups<'a>(groups: impl IntoIterator<Item = &'a GroupFacts>) -> BTreeSet<TopicPartition> {
+    groups.into_iter().flat_map(|group| &group.partitions).map(|facts| facts.partition.clone()).collect()
 }
 
 fn set_logs(cluster: &mut Cluster, gathered: &mut [GroupFacts], logs: &Logs) -> Result<(), ClientError> {

@@ -5,12 +5,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use milepost_client::groups::{self, Committed, Pending};
+use milepost_client::groups::{self, Commits, Committed, OutsideCommit, Pending, PerGroup};
 use milepost_client::guest::Committer;
-use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition, epochs, stamps};
+use milepost_client::{ClientError, Cluster, PerPartition, TopicPartition};
 
-use crate::commit_metadata;
-use crate::plan::{Deletion, OffsetPlan, SpanEnd, Unchanged, share};
+use crate::plan::{Deletion, OffsetPlan, share};
 use crate::reason::Reason;
 
 /// How long to look for the results of a change after a stop.
@@ -25,47 +24,6 @@ pub struct Outcome {
     pub result: Result<(), Reason>,
     /// Whether the cluster refused the change, so the old offset is certainly still there.
     pub is_refused: bool,
-}
-
-/// Prepares a plan to be shown and written: settles the metadata of the new offsets, looks up their missing
-/// leader epochs, and looks up the times of the first and the last record that each move replays or skips.
-///
-/// # Errors
-/// If the cluster does not answer. A lookup that fails for a single partition only leaves its value unset.
-pub fn complete(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), ClientError> {
-    // `milepost-consumer` lists in its metadata the records after the offset that it has finished, and does
-    // not process them again. A change promises the user all records from the new offset on, so that list is
-    // removed. Every plan passes through here.
-    for planned in &mut plan.moves {
-        // A renewal commits an offset again exactly as it is.
-        let is_renewal = plan.unchanged == Unchanged::Renewed
-            && planned.old.as_ref().is_some_and(|old| old.offset == planned.new.offset);
-        if !is_renewal {
-            planned.new.metadata = commit_metadata::writable(&planned.new.metadata).to_owned();
-        }
-    }
-
-    // A plan may ask to keep the finished records. Its moves forward then get a new list, of those from the
-    // new offset on.
-    plan.carry_finished();
-
-    // Like a consumer, we commit each offset with the leader epoch of the record before it.
-    let without_epoch = plan.without_epoch();
-    if !without_epoch.is_empty() {
-        let epochs = epochs::before(cluster, &without_epoch)?;
-        plan.set_epochs(&epochs);
-    }
-
-    for end in [SpanEnd::From, SpanEnd::To] {
-        let offsets = plan.span_ends(end);
-        if !offsets.is_empty() {
-            let found = stamps::first_at(cluster, &offsets)?;
-            let known =
-                found.into_iter().filter_map(|(partition, stamp)| Some((partition, stamp.ok()?))).collect();
-            plan.set_span(end, &known);
-        }
-    }
-    Ok(())
 }
 
 /// The cluster's answer to a change.
@@ -91,76 +49,174 @@ impl Reply {
 
 type Replies = BTreeMap<TopicPartition, Reply>;
 
-/// Writes and deletes the offsets of a plan, then reads the group again. A partition is done if the cluster
-/// shows the planned offset, even if the answer to the change was lost.
+/// Writes one plan, as [`write_all`] does.
 ///
 /// # Errors
-/// [`ClientError::Stopped`] before anything was written. After that, each partition's outcome has its error.
+/// [`ClientError::Stopped`] before anything was written.
 pub fn write(
     cluster: &mut Cluster,
     plan: &OffsetPlan,
     committer: Committer<'_>,
 ) -> Result<Vec<Outcome>, ClientError> {
+    Ok(write_all(cluster, &[(plan, committer)])?.remove(&plan.group).unwrap_or_default())
+}
+
+/// A plan that is being written, with the cluster's replies so far.
+struct Writing<'a> {
+    plan: &'a OffsetPlan,
+    committer: Committer<'a>,
+    wanted: BTreeMap<TopicPartition, Committed>,
+    replies: Replies,
+}
+
+/// Writes and deletes the offsets of these plans, then reads their groups again. The commits from outside
+/// take one round trip together, and so does the reading. A partition is done if the cluster shows the planned
+/// offset, even if the answer to the change was lost.
+///
+/// # Errors
+/// [`ClientError::Stopped`] before anything was written. After that, each partition's outcome has its error.
+pub fn write_all(
+    cluster: &mut Cluster,
+    plans: &[(&OffsetPlan, Committer<'_>)],
+) -> Result<BTreeMap<String, Vec<Outcome>>, ClientError> {
     if cluster.options().stop.is_set() {
         return Err(ClientError::Stopped);
     }
-    let wanted: BTreeMap<TopicPartition, Committed> =
-        plan.written().map(|planned| (planned.partition.clone(), planned.new.clone())).collect();
-    if plan.share.is_some() {
-        return Ok(write_share(cluster, plan, &wanted));
-    }
-
-    let to_delete: Vec<TopicPartition> =
-        plan.forgets.iter().map(|(partition, _)| partition.clone()).collect();
-    let mut replies = Replies::new();
-    if plan.deletion == Deletion::WithGroup {
-        let deleted = delete_groups(cluster, &[&plan.group]).remove(&plan.group);
-        if let Some(Err(reason)) = deleted {
-            // Only an error code of the cluster proves that the group, and so each old offset, is still
-            // there.
-            let is_refused = reason.code().is_some();
-            let failed = |partition| Outcome { partition, result: Err(reason.clone()), is_refused };
-            return Ok(plan.touched().into_iter().map(failed).collect());
+    let mut outcomes = BTreeMap::new();
+    let mut writings = Vec::new();
+    for &(plan, committer) in plans {
+        let wanted = plan.written().map(|planned| (planned.partition.clone(), planned.new.clone())).collect();
+        let mut writing = Writing { plan, committer, wanted, replies: Replies::new() };
+        if plan.share.is_some() {
+            outcomes.insert(plan.group.clone(), write_share(cluster, plan, &writing.wanted));
+            continue;
         }
-        // From here on a stop must not end the command, because the remaining offsets would be lost.
-        cluster.finish_within(cluster.options().timeout);
-        replies.extend(to_delete.iter().map(|partition| (partition.clone(), Reply::Done)));
+        if plan.deletion == Deletion::WithGroup
+            && let Err(failures) = delete_whole_group(cluster, &mut writing)
+        {
+            outcomes.insert(plan.group.clone(), failures);
+            continue;
+        }
+        writings.push(writing);
     }
 
-    if !wanted.is_empty() {
-        let answer = committer.commit(cluster, &plan.group, &wanted);
+    commit(cluster, &mut writings);
+    delete_offsets(cluster, &mut writings);
+    let stored = stored_offsets(cluster, &writings);
+    for Writing { plan, wanted, replies, .. } in writings {
+        let mut results = judge_all(&wanted, replies, stored.of(&plan.group));
+        if plan.deletion == Deletion::WithGroup {
+            note_deleted_group(&mut results);
+        }
+        outcomes.insert(plan.group.clone(), results);
+    }
+    Ok(outcomes)
+}
+
+/// Deletes a group that the plan rebuilds. The error has the outcome of each partition.
+fn delete_whole_group(cluster: &mut Cluster, writing: &mut Writing<'_>) -> Result<(), Vec<Outcome>> {
+    let plan = writing.plan;
+    if let Some(Err(reason)) = delete_groups(cluster, &[&plan.group]).remove(&plan.group) {
+        // Only an error code of the cluster proves that the group, and so each old offset, is still there.
+        let is_refused = reason.code().is_some();
+        let failed = |partition| Outcome { partition, result: Err(reason.clone()), is_refused };
+        return Err(plan.touched().into_iter().map(failed).collect());
+    }
+    // From here on a stop must not end the command, because the remaining offsets would be lost.
+    cluster.finish_within(cluster.options().timeout);
+    writing.replies.extend(plan.forgets.iter().map(|(partition, _)| (partition.clone(), Reply::Done)));
+    Ok(())
+}
+
+/// The old offsets went with the group, so even a refused commit has not left them in place.
+fn note_deleted_group(outcomes: &mut [Outcome]) {
+    for outcome in outcomes {
+        outcome.is_refused = false;
+        if let Err(reason) = &mut outcome.result {
+            reason.message =
+                format!("the group was deleted, but this offset was not committed again: {}", reason.message);
+        }
+    }
+}
+
+fn commit(cluster: &mut Cluster, writings: &mut [Writing<'_>]) {
+    let mut from_outside = BTreeMap::new();
+    for Writing { plan, committer, wanted, .. } in
+        writings.iter().filter(|writing| !writing.wanted.is_empty())
+    {
+        let retention_ms = match committer {
+            Committer::Outside => None,
+            Committer::Retaining(retention_ms) => Some(*retention_ms),
+            Committer::Evicting | Committer::Guest(_) => continue,
+        };
+        from_outside.insert(plan.group.as_str(), OutsideCommit { offsets: wanted, retention_ms });
+    }
+    let mut answers = groups::alter_many(cluster, &from_outside);
+
+    for Writing { plan, committer, wanted, replies } in
+        writings.iter_mut().filter(|writing| !writing.wanted.is_empty())
+    {
+        if let Some(answer) = answers.remove(&plan.group) {
+            replies.extend(replies_by_partition(Ok(answer), wanted.keys()));
+            continue;
+        }
         // A committer that evicts the members, or is a guest of the group, commits again if a rebalance comes
-        // between.
-        let may_have_retried = !matches!(committer, Committer::Outside | Committer::Retaining(_));
-        for (partition, reply) in replies_by_partition(answer, wanted.keys()) {
-            let reply = match reply {
-                // The refusal may be the answer to a retry, after an earlier attempt has stored the offset.
-                Reply::Refused(reason) if may_have_retried => Reply::Missing(reason),
-                reply => reply,
-            };
+        // between. So a refusal may be the answer to a retry, after an earlier attempt has stored the offset.
+        for (partition, reply) in
+            replies_by_partition(committer.commit(cluster, &plan.group, wanted), wanted.keys())
+        {
+            let reply = if let Reply::Refused(reason) = reply { Reply::Missing(reason) } else { reply };
             replies.insert(partition, reply);
         }
     }
+}
 
-    if plan.deletion == Deletion::ByPartition && !to_delete.is_empty() {
-        let answer = groups::delete_offsets(cluster, &plan.group, &to_delete);
-        replies.extend(replies_by_partition(answer, &to_delete));
-    }
-
-    let mut outcomes = read_back(cluster, plan, &wanted, replies);
-    if plan.deletion == Deletion::WithGroup {
-        // The old offsets went with the group, so even a refused commit has not left them in place.
-        for outcome in &mut outcomes {
-            outcome.is_refused = false;
-            if let Err(reason) = &mut outcome.result {
-                reason.message = format!(
-                    "the group was deleted, but this offset was not committed again: {}",
-                    reason.message
-                );
-            }
+fn delete_offsets(cluster: &mut Cluster, writings: &mut [Writing<'_>]) {
+    let mut partitions: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
+    for plan in
+        writings.iter().map(|writing| writing.plan).filter(|plan| plan.deletion == Deletion::ByPartition)
+    {
+        for (partition, _) in &plan.forgets {
+            partitions.entry(&plan.group).or_default().push(partition.clone());
         }
     }
-    Ok(outcomes)
+    let mut answers = groups::delete_offsets(cluster, &partitions);
+
+    for Writing { plan, replies, .. } in writings {
+        let Some(to_delete) = partitions.get(plan.group.as_str()) else { continue };
+        let answer = match &mut answers {
+            Ok(answers) => answers.remove(&plan.group).unwrap_or_else(|| {
+                Err(ClientError::Incomplete { what: "OffsetDelete".to_owned(), lacks: plan.group.clone() })
+            }),
+            Err(error) => Err(error.clone()),
+        };
+        replies.extend(replies_by_partition(answer, to_delete));
+    }
+}
+
+/// The offsets that groups have after their change.
+struct Stored(Result<PerGroup<Commits>, ClientError>);
+
+impl Stored {
+    /// Returns `None` for a group that was not read.
+    fn of(&self, group: &str) -> Result<Option<&Commits>, &ClientError> {
+        self.0.as_ref()?.get(group).map(Result::as_ref).transpose()
+    }
+}
+
+fn stored_offsets(cluster: &mut Cluster, writings: &[Writing<'_>]) -> Stored {
+    let read = writings.iter().filter(|writing| !is_all_refused(&writing.replies));
+    let names: Vec<&str> = read.map(|writing| writing.plan.group.as_str()).collect();
+    if !names.is_empty() {
+        allow_time_after_stop(cluster);
+    }
+    // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
+    Stored(groups::committed(cluster, &names, Pending::Passed))
+}
+
+/// A refused change has left the old offset in place, so if all were refused there is nothing to read.
+fn is_all_refused(replies: &Replies) -> bool {
+    replies.values().all(|reply| matches!(reply, Reply::Refused(_)))
 }
 
 /// Sets the start offsets of a share group, and reads them back. A touched partition that is not in `wanted`
@@ -192,7 +248,9 @@ fn write_share(
         }
     }
 
-    outcomes.extend(read_back(cluster, plan, wanted, replies));
+    let stored =
+        if is_all_refused(&replies) { Ok(Commits::new()) } else { start_offsets(cluster, &plan.group) };
+    outcomes.extend(judge_all(wanted, replies, stored.as_ref().map(Some)));
     outcomes
 }
 
@@ -279,26 +337,16 @@ fn explain(error: &ClientError) -> Reason {
     reason
 }
 
-/// Reads the group's offsets, and compares them with the plan. A partition whose offset was deleted must have
-/// none.
-fn read_back(
-    cluster: &mut Cluster,
-    plan: &OffsetPlan,
+/// Compares the offsets of a group after its change with the plan. A partition whose offset was deleted must
+/// have none.
+fn judge_all(
     wanted: &BTreeMap<TopicPartition, Committed>,
     replies: Replies,
+    fetched: Result<Option<&Commits>, &ClientError>,
 ) -> Vec<Outcome> {
-    // A refused change has left the old offset in place, so if all were refused there is nothing to read.
-    let is_all_refused = replies.values().all(|reply| matches!(reply, Reply::Refused(_)));
-    let fetched = if is_all_refused {
-        Ok(groups::Commits::new())
-    } else {
-        allow_time_after_stop(cluster);
-        fetch_offsets(cluster, plan)
-    };
-
     let mut outcomes = Vec::new();
     for (partition, reply) in replies {
-        let stored = match fetched.as_ref().map(|commits| commits.get(&partition)) {
+        let stored = match fetched.map(|commits| commits?.get(&partition)) {
             Ok(Some(Ok(committed))) => Ok(committed.as_ref()),
             Ok(None) => Ok(None),
             Ok(Some(Err(error))) | Err(error) => Err(error),
@@ -310,16 +358,9 @@ fn read_back(
     outcomes
 }
 
-/// Fetches the committed offsets of the plan's group, or its start offsets if it is a share group.
-fn fetch_offsets(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<groups::Commits, ClientError> {
-    let group = plan.group.as_str();
-    if plan.share.is_none() {
-        // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an
-        // error.
-        let commits = groups::committed(cluster, &[group], Pending::Passed)?.remove(group).transpose()?;
-        return Ok(commits.unwrap_or_default());
-    }
-
+/// Reads the start offsets of a share group after their change.
+fn start_offsets(cluster: &mut Cluster, group: &str) -> Result<Commits, ClientError> {
+    allow_time_after_stop(cluster);
     let starts = groups::share_offsets(cluster, &[group])?.remove(group).transpose()?.unwrap_or_default();
     let as_committed =
         |start: Option<groups::ShareStart>| start.map(|start| share::as_committed(start.offset));

@@ -261,6 +261,15 @@ impl Totals {
 }
 
 impl GroupFacts {
+    /// Returns the partitions with a committed offset, and those that members read.
+    pub fn used_partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        let used = self
+            .partitions
+            .iter()
+            .filter(|facts| facts.position != Position::Never || facts.member.is_some());
+        used.map(|facts| &facts.partition)
+    }
+
     /// Returns `--begin-at` for a printed command, if the group has records in a partition without a usable
     /// offset.
     #[must_use]

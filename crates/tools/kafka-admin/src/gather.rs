@@ -6,13 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{self, Committed};
-use milepost_client::offsets::{self, Moment};
-use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_model::{Timestamp, TopicId};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
+use milepost_model::TopicId;
 
 use crate::by_record::{Limits, Located, Marks, Refusal};
 use crate::by_time::{self, Landmark};
-use crate::collect::{self, Detail};
+use crate::collect::{self, Detail, Gathered};
 use crate::facts::{GroupFacts, Position};
 use crate::formats::OffsetRow;
 use crate::name_map::NameMap;
@@ -40,10 +39,15 @@ pub fn group(cluster: &mut Cluster, name: &str) -> Result<GroupFacts, ClientErro
 /// If the cluster does not answer.
 pub fn group_to_write(cluster: &mut Cluster, name: &str) -> Result<Result<GroupFacts, Reason>, ClientError> {
     let group = group(cluster, name)?;
-    Ok(match group.keeps_no_offsets() {
-        Some(reason) => Err(reason),
-        None => Ok(group),
-    })
+    Ok(check_writable(&group).map(|()| group))
+}
+
+/// Refuses a kind of group that has no committed offsets.
+///
+/// # Errors
+/// Why it has none.
+pub fn check_writable(group: &GroupFacts) -> Result<(), Reason> {
+    group.keeps_no_offsets().map_or(Ok(()), Err)
 }
 
 /// Returns the known committed offsets of a group, or the start offsets of a share group.
@@ -79,40 +83,40 @@ pub fn scope(
     cluster: &mut Cluster,
     filters: &[TopicFilter],
 ) -> Result<Result<BTreeSet<TopicPartition>, Reason>, ClientError> {
-    let topics: BTreeSet<String> = filters.iter().map(|filter| filter.topic.clone()).collect();
-    let found = collect::partitions_of(cluster, &topics)?;
-    let mut scope = BTreeSet::new();
-    for filter in filters {
-        match found.get(&filter.topic) {
-            Some(Ok(partitions)) if filter.partitions.is_empty() => scope.extend(partitions.iter().cloned()),
-            Some(Ok(_)) => {
-                let named = filter.partitions.iter();
-                scope.extend(named.map(|index| TopicPartition::new(filter.topic.as_str(), *index)));
-            }
-            Some(Err(reason)) => return Ok(Err(reason.clone())),
-            None => {}
-        }
-    }
-    Ok(Ok(scope))
+    let topics: BTreeSet<&str> = filters.iter().map(|filter| filter.topic.as_str()).collect();
+    Ok(scope_in(&cluster.metadata(Some(&Vec::from_iter(topics)))?, filters))
 }
 
-/// Collects the facts for a reset of the partitions in `scope`.
+/// As [`scope`], for a caller that has the metadata of the topics.
 ///
 /// # Errors
-/// If the cluster does not answer.
-pub fn reset(
-    cluster: &mut Cluster,
-    group: &GroupFacts,
-    scope: BTreeSet<TopicPartition>,
-) -> Result<reset::Facts, ClientError> {
-    Ok(reset::Facts {
+/// If a topic does not exist.
+pub fn scope_in(metadata: &Metadata, filters: &[TopicFilter]) -> Result<BTreeSet<TopicPartition>, Reason> {
+    let mut scope = BTreeSet::new();
+    for filter in filters {
+        let partitions = metadata.partitions_of(&filter.topic)?;
+        if filter.partitions.is_empty() {
+            scope.extend(partitions);
+        } else {
+            scope.extend(
+                filter.partitions.iter().map(|index| TopicPartition::new(filter.topic.as_str(), *index)),
+            );
+        }
+    }
+    Ok(scope)
+}
+
+/// Returns the facts for a reset of the partitions in `scope`, whose topics must be gathered.
+#[must_use]
+pub fn reset(gathered: &Gathered, group: &GroupFacts, scope: BTreeSet<TopicPartition>) -> reset::Facts {
+    reset::Facts {
         group: group.group.clone(),
         presence: Presence::from_description(group.description.as_ref()),
         committed: committed(group),
         left_out: unknown(group, &scope),
-        logs: collect::logs(cluster, scope.iter().cloned())?,
+        logs: gathered.logs_of(&scope),
         scope,
-    })
+    }
 }
 
 /// Turns an ordinary plan into the plan for a share group. For that, it reads the group's lags a second time.
@@ -125,19 +129,11 @@ pub fn as_share(cluster: &mut Cluster, group: &GroupFacts, plan: &mut OffsetPlan
     Ok(())
 }
 
-/// Finds the first record of each partition at this time or later.
-///
-/// # Errors
-/// If the cluster does not answer.
-pub fn since(
-    cluster: &mut Cluster,
-    scope: &BTreeSet<TopicPartition>,
-    time: Timestamp,
-) -> Result<Destination, ClientError> {
-    let found = offsets::look_up_all(cluster, scope.iter().cloned(), Moment::Time(time))?;
-    Ok(Destination::Found(
-        found.into_iter().map(|(partition, found)| (partition, found.map_err(Reason::from))).collect(),
-    ))
+/// Returns the first record of each partition at the gathered time or later.
+#[must_use]
+pub fn since(gathered: &Gathered, scope: &BTreeSet<TopicPartition>) -> Destination {
+    let found = scope.iter().filter_map(|partition| gathered.at_time.get_key_value(partition));
+    Destination::Found(found.map(|(partition, found)| (partition.clone(), found.clone())).collect())
 }
 
 /// Returns the offsets for a group from the rows of another tool's file. Rows without a group apply to every
@@ -244,12 +240,14 @@ pub enum Origin {
     Unnamed,
 }
 
-/// Collects the facts for a copy to `group`. `map` tells the target partition of each source.
+/// Collects the facts for a copy to `group`. `map` tells the target partition of each source, whose topic
+/// must be gathered. Only a copy by time asks the cluster.
 ///
 /// # Errors
 /// If the cluster does not answer.
 pub fn copy(
     cluster: &mut Cluster,
+    gathered: &Gathered,
     group: &GroupFacts,
     sources: &BTreeMap<TopicPartition, Source>,
     map: &NameMap,
@@ -292,9 +290,9 @@ pub fn copy(
         copied.insert(to, Copied { committed: source.committed.clone(), by_time: None });
     }
 
-    let mut left_out = same_topic::find_recreated(cluster, &topic_ids)?;
+    let mut left_out = same_topic::recreated_in(&gathered.metadata, &topic_ids);
     left_out.extend(unknown(group, copied.keys()));
-    let logs = collect::logs(cluster, copied.keys().cloned())?;
+    let logs = gathered.logs_of(copied.keys());
 
     for (partition, answer) in by_time::translate(cluster, &landmarks, &logs)? {
         let found = match answer {
@@ -327,17 +325,15 @@ pub fn copy(
     })
 }
 
-/// Collects the facts for restoring a group from a snapshot. `topic_ids` has the ids that the topics had at
-/// that time.
-///
-/// # Errors
-/// If the cluster does not answer.
+/// Returns the facts for restoring a group from a snapshot, whose topics must be gathered. `topic_ids` has the
+/// ids that the topics had at that time.
+#[must_use]
 pub fn restore(
-    cluster: &mut Cluster,
+    gathered: &Gathered,
     group: &GroupFacts,
     snapshot: BTreeMap<TopicPartition, Option<Committed>>,
     topic_ids: &BTreeMap<TopicPartition, TopicId>,
-) -> Result<restore::Facts, ClientError> {
+) -> restore::Facts {
     let committed = committed(group);
 
     // If no offset was committed then or now, it does not matter whether the topic was recreated.
@@ -346,14 +342,14 @@ pub fn restore(
         committed.contains_key(partition) || snapshot.get(partition).is_some_and(Option::is_some)
     });
 
-    let mut left_out = same_topic::find_recreated(cluster, &ids_to_check)?;
+    let mut left_out = same_topic::recreated_in(&gathered.metadata, &ids_to_check);
     left_out.extend(unknown(group, snapshot.keys()));
-    Ok(restore::Facts {
+    restore::Facts {
         group: group.group.clone(),
         presence: Presence::from_description(group.description.as_ref()),
         committed,
         left_out,
-        logs: collect::logs(cluster, snapshot.keys().cloned())?,
+        logs: gathered.logs_of(snapshot.keys()),
         snapshot,
-    })
+    }
 }

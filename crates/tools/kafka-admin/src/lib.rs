@@ -12,6 +12,7 @@ pub mod by_time;
 pub mod checkup;
 pub mod collect;
 pub mod commit_metadata;
+pub mod completion;
 pub mod deleted_topics;
 pub mod execute;
 pub mod expiries;

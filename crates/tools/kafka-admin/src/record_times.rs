@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use milepost_client::stamps::{self, Next};
+use milepost_client::stamps::{self, Next, Stamp};
 use milepost_client::{ClientError, Cluster, Isolation, TopicPartition};
 use milepost_model::{Offset, Timestamp};
 
@@ -112,6 +112,11 @@ impl RecordTimes {
                 !times.is_empty()
             });
         }
+    }
+
+    /// Takes records that were looked up for another purpose, each the first at or after its offset.
+    pub fn note_records(&mut self, stamps: &BTreeMap<(TopicPartition, Offset), Stamp>) {
+        self.remember(stamps.iter().map(|(place, stamp)| (place.clone(), Next::Record(*stamp))).collect());
     }
 
     /// Whether a position was not looked up because of the limit.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_model::TopicId;
 
 use crate::reason::Reason;
@@ -44,8 +44,15 @@ pub fn find_recreated(
         return Ok(BTreeMap::new());
     }
     let names: BTreeSet<&str> = earlier_ids.keys().map(|partition| &*partition.topic).collect();
-    let metadata = cluster.metadata(Some(&Vec::from_iter(names)))?;
+    Ok(recreated_in(&cluster.metadata(Some(&Vec::from_iter(names)))?, earlier_ids))
+}
 
+/// As [`find_recreated`], for a caller that has the metadata of the topics.
+#[must_use]
+pub fn recreated_in(
+    metadata: &Metadata,
+    earlier_ids: &BTreeMap<TopicPartition, TopicId>,
+) -> BTreeMap<TopicPartition, Reason> {
     let mut recreated = BTreeMap::new();
     for (partition, earlier_id) in earlier_ids {
         let current_id = metadata.topic(&partition.topic).and_then(|topic| topic.id);
@@ -53,7 +60,7 @@ pub fn find_recreated(
             recreated.insert(partition.clone(), why);
         }
     }
-    Ok(recreated)
+    recreated
 }
 
 #[cfg(test)]

@@ -226,13 +226,6 @@ impl Session {
         self.connect_with_default_timeout(Options::default().timeout)
     }
 
-    /// Connects for a single plan or check, whose steps share their metadata.
-    pub(crate) fn connect_reusing_metadata(&self) -> Result<Cluster, Error> {
-        let mut cluster = self.connect()?;
-        cluster.reuse_metadata();
-        Ok(cluster)
-    }
-
     /// Connects like [`Session::connect`]. `timeout` limits each step, unless the session has a timeout of
     /// its own.
     pub fn connect_with_default_timeout(&self, timeout: Duration) -> Result<Cluster, Error> {

@@ -87,15 +87,15 @@ fn past_positions(
     partitions: &[TopicPartition],
     target: &PastTarget,
 ) -> Result<BTreeMap<TopicPartition, Offset>, Failure> {
-    let Some(group) = &target.group else {
+    if target.group.is_none() {
         return Err(Failure::Usage(
             "--from position@TIME names no group; use position:GROUP@TIME".to_owned(),
         ));
-    };
+    }
     let topics = consume.filters();
     let session = consume.cluster.session_with(&consume.recorded, &StoreFlags::default())?;
     let past = Past::load(&session, cluster, target, &[])?;
-    let earlier = past.positions(&session, cluster, group, &topics)??;
+    let earlier = past.named_positions(&session, cluster, &topics)?;
     Failure::report_all(earlier.left_out.into_values().collect())?;
 
     let mut positions = BTreeMap::new();

@@ -250,14 +250,21 @@ impl ChangeFlags {
             return Ok(());
         }
         if self.report.is_for_people() {
-            let text = plan_view::text(&self.report, prepared, &document.change, Surface::for_stdout())?;
-            return output::print(&text);
+            output::print(&plan_view::text(
+                &self.report,
+                prepared,
+                &document.change,
+                Surface::for_stdout(),
+            )?)?;
+            // A forecast takes round trips, and helps only somebody who has yet to decide.
+            return if self.yes { Ok(()) } else { output::print(&plan_view::forecasts(prepared)?) };
         }
         if self.yes {
             return Ok(());
         }
         // Standard output is for the document at the end.
-        let text = plan_view::text(&self.report, prepared, &document.change, Surface::for_stderr())?;
+        let text = plan_view::text(&self.report, prepared, &document.change, Surface::for_stderr())?
+            + &plan_view::forecasts(prepared)?;
         if !text.is_empty() {
             say_above("the plan:", &text);
         }

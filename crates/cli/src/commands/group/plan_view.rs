@@ -248,7 +248,7 @@ pub(super) fn show_plan(
             output::print(&(short_plan::totals(plan, prepared.warnings()) + &forecasts(prepared)?))
         }
         change @ (Document::Offsets(_) | Document::Moves(_) | Document::Partitions(_)) => {
-            output::print(&text(report, prepared, change, Surface::for_stdout())?)
+            output::print(&(text(report, prepared, change, Surface::for_stdout())? + &forecasts(prepared)?))
         }
         _ => show(report, document, if_empty),
     }
@@ -257,11 +257,11 @@ pub(super) fn show_plan(
 /// Renders a plan for the person who confirms it.
 pub(super) fn text(
     report: &ReportFlags,
-    prepared: &mut Prepared,
+    prepared: &Prepared,
     document: &Document,
     surface: Surface,
 ) -> Result<String, Failure> {
-    let text = match document {
+    Ok(match document {
         Document::Offsets(plan) if is_short(report) => {
             short_plan::table(plan, surface) + &short_plan::totals(plan, prepared.warnings())
         }
@@ -280,15 +280,14 @@ pub(super) fn text(
         Document::Partitions(plan) => partitions_view::plan(plan, surface),
         // For these changes, the question of confirmation contains the whole plan.
         Document::Keepers(_) | Document::Retention(_) | Document::Protection(_) => String::new(),
-    };
-    if !prepared.refusals().is_empty() {
-        return Ok(text);
-    }
-    Ok(text + &forecasts(prepared)?)
+    })
 }
 
 /// Renders a line for each forecast of the plan. The lines name their groups only if there are several.
-fn forecasts(prepared: &mut Prepared) -> Result<String, Failure> {
+pub(super) fn forecasts(prepared: &mut Prepared) -> Result<String, Failure> {
+    if !prepared.refusals().is_empty() {
+        return Ok(String::new());
+    }
     let forecasts = prepared.forecasts()?;
     let mut text = String::new();
     for forecast in &forecasts {

@@ -160,7 +160,7 @@ fn run_create(create: &Create) -> Result<(), Failure> {
     let selection = create.selection.get();
     let snapshot = match selection.pipeline(&session)? {
         Some(pipeline) => snapshots::capture_readers(&pipeline, &selection.filter, header)?,
-        None => snapshots::capture_groups(&session, &selection, header)?,
+        None => snapshots::capture_groups(&session, &selection, header, snapshots::Contents::Everything)?,
     };
 
     let contents = if snapshot.readers.is_empty() {

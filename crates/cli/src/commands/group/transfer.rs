@@ -104,7 +104,12 @@ pub(super) fn run_export(export: &Export) -> Result<(), Failure> {
     }
     let (session, selection) = export.selection.get().resolve_groups(&export.cluster.session()?)?;
     let header = Header { name: EXPORT_NAME.to_owned(), created: host::now(), ..Header::default() };
-    let mut snapshot = snapshots::capture_groups(&session, &selection, header)?;
+    let contents = if export.form == FileFormat::Jsonl {
+        snapshots::Contents::Everything
+    } else {
+        snapshots::Contents::Offsets
+    };
+    let mut snapshot = snapshots::capture_groups(&session, &selection, header, contents)?;
     snapshots::leave_out_share_groups(&session, &mut snapshot);
     if export.fingerprints {
         snapshots::add_fingerprints(&session, &mut snapshot)?;

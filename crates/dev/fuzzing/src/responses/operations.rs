@@ -194,7 +194,7 @@ fn read_commits(cluster: &mut Cluster) -> Result<(), ClientError> {
 
 fn change_groups(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = groups::alter(cluster, GROUP, &commits());
-    _ = groups::delete_offsets(cluster, GROUP, &partitions()[..1]);
+    _ = groups::delete_offsets(cluster, &[(GROUP, partitions()[..1].to_vec())].into());
     groups::delete(cluster, &[GROUP])?;
     Ok(())
 }
@@ -213,7 +213,9 @@ fn find_offsets(cluster: &mut Cluster) -> Result<(), ClientError> {
 }
 
 fn find_epochs(cluster: &mut Cluster) -> Result<(), ClientError> {
-    epochs::before(cluster, &partitions().into_iter().zip([Offset(1), Offset(2)]).collect())?;
+    let logs = offsets::bounds(cluster, partitions())?.into_iter().zip([Offset(1), Offset(2)]);
+    let places = logs.filter_map(|((partition, log), offset)| Some(((partition, offset), log.ok()?)));
+    epochs::before(cluster, &places.collect())?;
     Ok(())
 }
 

@@ -66,7 +66,7 @@ pub fn settings_of_a_broker(
     if cluster.reuses_metadata.get()
         && let Some(settings) = cluster.known().metadata_cache.broker_settings(now)
     {
-        return Some(Ok(settings.clone()));
+        return Some(settings.clone());
     }
 
     let deadline = cluster.deadline();
@@ -82,8 +82,8 @@ pub fn settings_of_a_broker(
                     .next()
                     .unwrap_or_else(|| Err(ClientError::incomplete("DescribeConfigs", id)))
             });
-        if let Ok(settings) = &outcome {
-            cluster.known().metadata_cache.set_broker_settings(settings.clone(), now);
+        if outcome.as_ref().err().is_none_or(|error| error.code().is_some() && !error.is_transient()) {
+            cluster.known().metadata_cache.set_broker_settings(outcome.clone(), now);
         }
         match outcome {
             Err(error) if error.is_connection() => {

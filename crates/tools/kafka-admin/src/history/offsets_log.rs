@@ -56,7 +56,8 @@ pub(crate) fn ends(
                 return Ok(Ends::new());
             }
             // Groups exist, so either the first one has just created the topic, or the cluster hides it.
-            OffsetsTopic::find(cluster)?
+            let metadata = cluster.fresh_metadata(Some(&[TOPIC]))?;
+            OffsetsTopic::in_metadata(cluster, &metadata)?
         }
         found => found?,
     };

@@ -4,12 +4,13 @@
 //! exact, and it marks only the gaps that the kept history would have too. Without a kept history, the *tail*
 //! is the whole log. A process keeps its last tails, so that the same question again reads only what is new.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use milepost_client::groups::{self, Commits, Pending};
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{Branch, ClientError, Cluster};
 use milepost_history::{Reader, Recorder, Settings, Tier};
 use milepost_model::{Budget, Instant, Now, PartitionIndex, Timestamp, TopicId};
 use parking_lot::Mutex;
@@ -54,6 +55,8 @@ pub struct TailRead {
     pub has_reached_end: Result<bool, ClientError>,
     /// The named groups that have offsets, but no record in what was read.
     pub unseen_groups: Vec<String>,
+    /// The named groups whose offsets the cluster tells this user.
+    pub permitted_groups: BTreeSet<String>,
 }
 
 /// The question that a tail answers.
@@ -105,10 +108,17 @@ impl Tails {
         reader: &mut Reader,
     ) -> Result<TailRead, HistoryError> {
         let TailRequest { wanted, kept, summarize, limit, began, seed, on_progress } = request;
-        let mut unseen_groups = groups_with_offsets(cluster, wanted)?;
         let metadata = cluster.metadata(Some(&[TOPIC]))?;
-        let ends = offsets_log::ends(cluster, &metadata, wanted.groups.as_ref())?;
-        log.check_right(cluster, &ends)?;
+        let (offsets, ends) = thread::scope(|scope| {
+            let offsets = cluster.spawn(scope, |cluster| has_offsets(cluster, wanted));
+            // The pass needs this setting before its first Fetch, and the reader of the log keeps it.
+            let needs_setting = summarize != Summarize::Never && metadata.existing_topic(TOPIC).is_ok();
+            let setting =
+                needs_setting.then(|| cluster.spawn(scope, |cluster| log.offsets_retention_ms(cluster)));
+            let ends = offsets_log::ends(cluster, &metadata, wanted.groups.as_ref())?;
+            setting.map(Branch::join);
+            Ok::<_, ClientError>((offsets.join()?, ends))
+        })?;
 
         let (location, logs) = kept.unzip();
         let question = Question::new(wanted, location);
@@ -122,6 +132,11 @@ impl Tails {
             let is_truncated = ends.iter().any(|(log, end)| *end < tail.recorder.next_offset(log.partition));
             tail.premises == premises && !is_truncated
         });
+        // What was read earlier goes to the reader before the first Fetch would show a missing right.
+        let has_read_before = earlier.is_some() || logs.is_some();
+        if has_read_before {
+            log.check_right(cluster, &ends)?;
+        }
         let mut tail = match earlier {
             Some(tail) => tail,
             None => Tail::new(question, premises, logs, began, seed)?,
@@ -136,11 +151,24 @@ impl Tails {
         let pass = Pass::begin(log, cluster, &metadata, route);
         let has_reached_end = tail.read(cluster, pass, reader, on_progress)?;
 
-        unseen_groups.retain(|group| !tail.recorder.knows_group(group));
+        if let Err(error) = &has_reached_end
+            && offsets_log::is_forbidden(error)
+            && !has_read_before
+        {
+            return Err(error.clone().into());
+        }
+
+        let with_offsets = offsets.iter().filter(|(_, has_offsets)| **has_offsets).map(|(group, _)| group);
+        let unseen_groups = with_offsets.filter(|group| !tail.recorder.knows_group(group)).cloned().collect();
         tail.continued = cluster.clock().now();
         self.keep(tail);
         let partitions = ends.keys().map(|log| log.partition).collect();
-        Ok(TailRead { partitions, has_reached_end, unseen_groups })
+        Ok(TailRead {
+            partitions,
+            has_reached_end,
+            unseen_groups,
+            permitted_groups: offsets.into_keys().collect(),
+        })
     }
 
     fn take(&self, question: &Question, now: Timestamp) -> Option<Tail> {
@@ -287,16 +315,12 @@ fn pass_chunk(chunk: &[u8], reader: &mut Reader) -> Result<(), HistoryError> {
     reader.take_replayed(chunk).map_err(|source| HistoryError::Format { place: TOPIC.into(), source })
 }
 
-/// Returns the named groups that have a committed offset. A group that the user may not describe counts as
-/// having none.
-fn groups_with_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<Vec<String>, ClientError> {
+/// Returns for each named group whether it has a committed offset. A group that the user may not describe is
+/// missing.
+fn has_offsets(cluster: &mut Cluster, wanted: &Wanted) -> Result<BTreeMap<String, bool>, ClientError> {
     let names: Vec<&str> = wanted.groups.iter().flatten().map(String::as_str).collect();
     // If a transaction is open, `Pending::Passed` returns the offsets from before it, instead of an error.
     let committed = groups::committed(cluster, &names, Pending::Passed)?;
     let has_offset = |commits: &Commits| commits.values().any(|commit| matches!(commit, Ok(Some(_))));
-    Ok(committed
-        .into_iter()
-        .filter(|(_, commits)| commits.as_ref().is_ok_and(has_offset))
-        .map(|(name, _)| name)
-        .collect())
+    Ok(committed.into_iter().filter_map(|(name, commits)| Some((name, has_offset(&commits.ok()?)))).collect())
 }

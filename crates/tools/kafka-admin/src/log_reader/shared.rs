@@ -62,6 +62,11 @@ impl LogReader {
         self.summaries.lock().generation
     }
 
+    /// Returns the broker's retention of offsets, on which the summaries rest.
+    pub(crate) fn offsets_retention_ms(&self, cluster: &mut Cluster) -> Option<i64> {
+        self.offsets_retention_ms.get(cluster.clock().instant(), || offsets_log::broker_retention_ms(cluster))
+    }
+
     /// Provides the summaries of these partitions, and discards those that can no longer be continued.
     pub(super) fn open_summaries(
         &self,
@@ -73,9 +78,7 @@ impl LogReader {
         let premises = Premises {
             cluster_id: metadata.cluster_id.clone(),
             topic_id: metadata.topic(TOPIC).and_then(|topic| topic.id),
-            offsets_retention_ms: self
-                .offsets_retention_ms
-                .get(instant, || offsets_log::broker_retention_ms(cluster)),
+            offsets_retention_ms: self.offsets_retention_ms(cluster),
         };
 
         let now = cluster.clock().now();

@@ -118,6 +118,20 @@ impl Move {
         self.new.leader_epoch.is_none() && self.epoch == EpochSource::Log
     }
 
+    /// Returns the first or the last offset between the old and the new position, if the log has it.
+    #[must_use]
+    pub fn span_end(&self, end: SpanEnd) -> Option<Offset> {
+        let old = self.old.as_ref()?.offset;
+        let log = self.log?;
+        let low = old.min(self.new.offset);
+        let high = old.max(self.new.offset);
+        let offset = match end {
+            SpanEnd::From => low.max(log.start.offset),
+            SpanEnd::To => Offset(high.min(log.end.offset).0 - 1),
+        };
+        if low < high && (log.start.offset..log.end.offset).contains(&offset) { Some(offset) } else { None }
+    }
+
     /// Whether the partition gets its first offset, and that lies after the start of the log.
     #[must_use]
     pub fn is_late_first(&self) -> bool {
@@ -494,54 +508,24 @@ impl OffsetPlan {
         (replayed, skipped)
     }
 
-    /// Returns the offsets whose leader epoch must be looked up in the log.
-    #[must_use]
-    pub fn without_epoch(&self) -> BTreeMap<TopicPartition, Offset> {
-        self.moves
-            .iter()
-            .filter(|planned| planned.lacks_epoch() && planned.log.is_some())
-            .map(|planned| (planned.partition.clone(), planned.new.offset))
-            .collect()
+    /// Returns the offsets whose leader epoch must be looked up, each with the bounds of its log.
+    pub fn without_epoch(&self) -> impl Iterator<Item = ((TopicPartition, Offset), LogFacts)> {
+        let lacking = self.moves.iter().filter(|planned| planned.lacks_epoch());
+        lacking.filter_map(|planned| Some(((planned.partition.clone(), planned.new.offset), planned.log?)))
     }
 
     /// Sets the leader epochs that were looked up.
-    pub fn set_epochs(&mut self, epochs: &BTreeMap<TopicPartition, Option<LeaderEpoch>>) {
-        for planned in &mut self.moves {
-            if planned.lacks_epoch() {
-                planned.new.leader_epoch = epochs.get(&planned.partition).copied().flatten();
-            }
+    pub fn set_epochs(&mut self, epochs: &BTreeMap<(TopicPartition, Offset), LeaderEpoch>) {
+        for planned in self.moves.iter_mut().filter(|planned| planned.lacks_epoch()) {
+            planned.new.leader_epoch = epochs.get(&(planned.partition.clone(), planned.new.offset)).copied();
         }
     }
 
-    /// Returns, for each partition, the first or the last offset between the old and the new position. The
-    /// caller looks up the times of these records, and passes them to [`Self::set_span`].
-    #[must_use]
-    pub fn span_ends(&self, end: SpanEnd) -> BTreeMap<TopicPartition, Offset> {
-        let mut offsets = BTreeMap::new();
-        for planned in &self.moves {
-            let (Some(old), Some(log)) = (&planned.old, &planned.log) else { continue };
-            let low = old.offset.min(planned.new.offset);
-            let high = old.offset.max(planned.new.offset);
-            // Only the records that the log has can tell their times.
-            let offset = match end {
-                SpanEnd::From => low.max(log.start.offset),
-                SpanEnd::To => Offset(high.min(log.end.offset).0 - 1),
-            };
-            if low < high && (log.start.offset..log.end.offset).contains(&offset) {
-                offsets.insert(planned.partition.clone(), offset);
-            }
-        }
-        offsets
-    }
-
-    /// Sets the times that were looked up.
-    pub fn set_span(&mut self, end: SpanEnd, stamps: &BTreeMap<TopicPartition, Option<Stamp>>) {
+    /// Sets the times of the records at each [`Move::span_end`].
+    pub fn set_spans(&mut self, stamps: &BTreeMap<(TopicPartition, Offset), Stamp>) {
         for planned in &mut self.moves {
-            let time = stamps.get(&planned.partition).copied().flatten().and_then(|stamp| stamp.timestamp);
-            match end {
-                SpanEnd::From => planned.span.from = time,
-                SpanEnd::To => planned.span.to = time,
-            }
+            let time = |end| stamps.get(&(planned.partition.clone(), planned.span_end(end)?))?.timestamp;
+            planned.span = Span { from: time(SpanEnd::From), to: time(SpanEnd::To) };
         }
     }
 

@@ -1,19 +1,21 @@
 //! Captures the committed offsets of groups in a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::identity;
 
 use milepost_client::groups::{Committed, GroupDescription};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_model::Offset;
 
 use super::{Captured, Header, Place, Row, Snapshot};
-use crate::collect::{self, Detail, GROUPS_AT_ONCE};
+use crate::collect;
 use crate::facts::{GroupFacts, PartitionFacts, Position};
 use crate::reason::Reason;
+use crate::record_times::RecordTimes;
 
 /// No topic can have this name. To users who may describe all topics, brokers answer that it does not exist
 /// or is invalid.
-const NO_TOPIC: &str = "no topic";
+pub const NO_TOPIC: &str = "no topic";
 /// The error for a topic that a user may not describe, whether or not it exists.
 const UNAUTHORIZED: &str = "TOPIC_AUTHORIZATION_FAILED";
 
@@ -35,7 +37,9 @@ impl Scope {
         named.into_iter().flatten()
     }
 
-    fn takes(&self, partition: &TopicPartition) -> bool {
+    /// Whether the scope has this partition.
+    #[must_use]
+    pub fn takes(&self, partition: &TopicPartition) -> bool {
         match self {
             Self::Everything => true,
             Self::Partitions(partitions) => partitions.contains(partition),
@@ -55,68 +59,114 @@ pub struct Capture {
     pub notes: Vec<Reason>,
 }
 
-/// Captures these groups. A group about which nothing is known has no row, because a row without a partition
-/// means that the group has no committed offsets.
+/// Captures all offsets of these groups, without the times of their records.
 ///
 /// # Errors
 /// If the cluster does not answer.
-pub fn capture(
-    cluster: &mut Cluster,
-    header: Header,
-    groups: &[&str],
-    scope: &Scope,
-) -> Result<Capture, ClientError> {
-    let mut snapshot = Snapshot { header, ..Snapshot::default() };
-    let mut lacking = Vec::new();
-    let mut offline: BTreeMap<TopicPartition, Reason> = BTreeMap::new();
-    let mut hidden_note = None;
-    let wants_everything = matches!(scope, Scope::Everything);
+pub fn capture(cluster: &mut Cluster, header: Header, groups: &[&str]) -> Result<Capture, ClientError> {
+    let mut capturing = Capturing::new(header);
+    collect::in_parts(cluster, groups, identity, |cluster, part| {
+        let scoped = part.groups.into_iter().map(|group| (group, &Scope::Everything));
+        capturing.add(cluster, scoped.collect(), None)
+    })?;
+    capturing.finish(cluster)
+}
 
-    for part in groups.chunks(GROUPS_AT_ONCE) {
-        let gathered = collect::groups(cluster, part, Detail::Times(snapshot.header.created))?;
-        let all_facts = || gathered.iter().flat_map(|group| &group.partitions);
-        let partitions = all_facts().map(|facts| &facts.partition).chain(scope.named());
-        let topics: BTreeSet<&str> = partitions.map(|partition| &*partition.topic).collect();
+/// A snapshot that is being taken.
+#[derive(Debug)]
+pub struct Capturing {
+    snapshot: Snapshot,
+    lacking: Vec<Reason>,
+    offline: BTreeMap<TopicPartition, Reason>,
+    hidden_note: Option<Reason>,
+}
 
-        // The answer for `NO_TOPIC` shows whether topics may be hidden. Brokers log a denial for it, so we
-        // ask only if that matters.
-        let mut names = Vec::from_iter(topics);
-        if wants_everything {
-            names.push(NO_TOPIC);
+impl Capturing {
+    /// Begins a snapshot without rows.
+    #[must_use]
+    pub fn new(header: Header) -> Self {
+        let snapshot = Snapshot { header, ..Snapshot::default() };
+        Self { snapshot, lacking: Vec::new(), offline: BTreeMap::new(), hidden_note: None }
+    }
+
+    /// Adds a part of each group. With `times`, it also saves when their next records were written.
+    ///
+    /// A group about which nothing is known gets no row, because a row without a partition means that the
+    /// group has no committed offsets.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn add(
+        &mut self,
+        cluster: &mut Cluster,
+        scoped: Vec<(GroupFacts, &Scope)>,
+        times: Option<&mut RecordTimes>,
+    ) -> Result<(), ClientError> {
+        let (mut groups, scopes): (Vec<GroupFacts>, Vec<&Scope>) = scoped.into_iter().unzip();
+        let mut checksums = Vec::new();
+        for (group, scope) in groups.iter_mut().zip(&scopes) {
+            for facts in &group.partitions {
+                if let Err(reason) = &facts.log
+                    && reason.is_offline()
+                {
+                    self.offline.insert(facts.partition.clone(), reason.clone());
+                }
+            }
+            let mut others = group.stored_offsets();
+            others.retain(|partition, _| !scope.takes(partition));
+            checksums.push(checksum(&others));
+            group.partitions.retain(|facts| scope.takes(&facts.partition));
         }
-        let metadata = cluster.metadata(Some(&names))?;
-        if wants_everything {
-            hidden_note = hidden_topics_note(&metadata);
+        if let Some(times) = times {
+            times.add_to(cluster, &mut groups, self.snapshot.header.created)?;
         }
 
-        // Nothing is known about hidden topics, so a restore must not delete their offsets.
-        let captured =
-            if wants_everything && hidden_note.is_none() { Captured::Group } else { Captured::Partitions };
-        if snapshot.header.cluster_id.is_none() {
-            snapshot.header.cluster_id.clone_from(&metadata.cluster_id);
+        let partitions = groups.iter().flat_map(|group| &group.partitions).map(|facts| &facts.partition);
+        let named = scopes.iter().flat_map(|scope| scope.named());
+        let mut topics: BTreeSet<&str> = partitions.chain(named).map(|partition| &*partition.topic).collect();
+        // The answer for `NO_TOPIC` shows whether topics may be hidden. Brokers log a denial for it, so we ask
+        // only if that matters.
+        if scopes.iter().any(|scope| matches!(scope, Scope::Everything)) {
+            topics.insert(NO_TOPIC);
+        }
+        let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+        self.hidden_note = self.hidden_note.take().or(hidden_topics_note(&metadata));
+        if self.snapshot.header.cluster_id.is_none() {
+            self.snapshot.header.cluster_id.clone_from(&metadata.cluster_id);
         }
         let ids = topic_ids(metadata);
 
-        for facts in all_facts() {
-            if let Err(reason) = &facts.log
-                && reason.is_offline()
-            {
-                offline.insert(facts.partition.clone(), reason.clone());
+        for ((group, scope), others_checksum) in groups.iter().zip(scopes).zip(checksums) {
+            if let Some(reason) = &group.unknown {
+                self.lacking.push(reason.clone().with_subject(&group.group));
+                continue;
             }
+            // Nothing is known about hidden topics, so a restore must not delete their offsets.
+            let is_whole = matches!(scope, Scope::Everything) && self.hidden_note.is_none();
+            let captured = if is_whole { Captured::Group } else { Captured::Partitions };
+            self.snapshot.rows.extend(group_rows(
+                group,
+                scope,
+                captured,
+                others_checksum,
+                &ids,
+                &mut self.lacking,
+            ));
         }
-        for group in &gathered {
-            match &group.unknown {
-                Some(reason) => lacking.push(reason.clone().with_subject(&group.group)),
-                None => snapshot.rows.extend(group_rows(group, scope, captured, &ids, &mut lacking)),
-            }
-        }
+        Ok(())
     }
 
-    if snapshot.header.cluster_id.is_none() {
-        snapshot.header.cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+    /// Returns the snapshot.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn finish(mut self, cluster: &mut Cluster) -> Result<Capture, ClientError> {
+        if self.snapshot.header.cluster_id.is_none() {
+            self.snapshot.header.cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
+        }
+        let notes = self.hidden_note.into_iter().chain(self.offline.into_values()).collect();
+        Ok(Capture { snapshot: self.snapshot, lacking: self.lacking, notes })
     }
-    let notes = hidden_note.into_iter().chain(offline.into_values()).collect();
-    Ok(Capture { snapshot, lacking, notes })
 }
 
 /// Whether the brokers may omit committed offsets, because this user may not describe all topics.
@@ -142,12 +192,13 @@ fn topic_ids(metadata: Metadata) -> BTreeMap<String, String> {
     metadata.topics.into_iter().filter_map(|topic| Some((topic.name, topic.id?.to_string()))).collect()
 }
 
-/// Returns the rows for the partitions of a group that are in the scope, and adds to `lacking` what could not
+/// Returns the rows of a group that has only the partitions of the scope, and adds to `lacking` what could not
 /// be read.
 fn group_rows(
     group: &GroupFacts,
     scope: &Scope,
     captured: Captured,
+    others_checksum: Option<u32>,
     ids: &BTreeMap<String, String>,
     lacking: &mut Vec<Reason>,
 ) -> Vec<Row> {
@@ -156,7 +207,7 @@ fn group_rows(
     for partition in scope.named() {
         places.insert(partition.clone(), empty_place(partition, ids));
     }
-    for facts in group.partitions.iter().filter(|facts| scope.takes(&facts.partition)) {
+    for facts in &group.partitions {
         if let Position::Unknown(reason) = &facts.position {
             // A restore must not delete an offset that is not known.
             places.remove(&facts.partition);
@@ -165,10 +216,6 @@ fn group_rows(
             places.insert(facts.partition.clone(), place_from_facts(facts, ids));
         }
     }
-
-    let mut others = group.stored_offsets();
-    others.retain(|partition, _| !scope.takes(partition));
-    let others_checksum = checksum(&others);
 
     let row = |place| Row {
         group: group.group.clone(),

@@ -11,7 +11,7 @@ mod lines;
 mod store;
 
 pub use automatic::{automatic_name, automatic_time};
-pub use capture::{Capture, Scope, capture, checksum, may_hide_topics};
+pub use capture::{Capture, Capturing, NO_TOPIC, Scope, capture, checksum, may_hide_topics};
 pub use diff::{Difference, diff};
 pub(crate) use lines::{FILE_BYTES_MAX, read_from_header};
 pub use lines::{FORMAT, VERSION, read, write};

@@ -1,14 +1,17 @@
 //! The steps of a deletion of groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 
 use milepost_client::groups::Committed;
-use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_client::{Branch, ClientError, Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_kafka_admin::plan::delete::{self, DeletePlan};
-use milepost_kafka_admin::snapshot::{Header, Scope, may_hide_topics};
-use milepost_kafka_admin::{Reason, execute, few, gather, shown_name};
+use milepost_kafka_admin::snapshot::{Header, NO_TOPIC, Scope, may_hide_topics};
+use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, execute, few, gather, shown_name};
 
+use super::capture::{Earlier, Present};
 use super::outlook::{self, Facts};
 use super::stopped::StoppedGroups;
 use super::{groups, kept, outside};
@@ -27,6 +30,10 @@ pub(super) struct GroupDeletion {
     plan: DeletePlan,
     /// What each group had committed at the time of the plan.
     offsets: BTreeMap<String, BTreeMap<TopicPartition, Committed>>,
+    /// The groups at the time of the plan.
+    groups: BTreeMap<String, GroupFacts>,
+    /// What the second check has seen.
+    present: Option<Present>,
     /// The errors of brokers that did not list their groups, so that the plan may lack some.
     unlisted: Vec<ClientError>,
     /// The result of each deletion, in the order of the plan; empty until the write.
@@ -38,17 +45,20 @@ impl GroupDeletion {
     /// protections that stay.
     pub(super) fn plan(session: &Session, selection: &Selection) -> Result<Self, Error> {
         let mut cluster = session.connect()?;
+        cluster.locate(&Vec::from_iter(selection.names.iter().map(String::as_str)), &[NO_TOPIC, TOPIC])?;
         let (names, unlisted) = selection.names_to_change(session, &mut cluster)?;
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-
-        let holds = milepost_client::groups::holds(&mut cluster)?;
-        let mut groups = Vec::new();
-        for chunk in names.chunks(GROUPS_AT_ONCE) {
-            groups.extend(collect::groups(&mut cluster, chunk, Detail::Members)?);
-        }
+        let mut groups = collect::groups(&mut cluster, &names, Detail::Members)?;
 
         let is_clean_up = selection.unused_for_ms.is_some();
-        let kept = kept::find(session, &mut cluster, &groups, is_clean_up)?;
+        let (holds, kept, recent) = thread::scope(|scope| {
+            let holds = cluster.spawn(scope, milepost_client::groups::holds);
+            // A clean-up has seen no recent commit, and the end of the log is enough to see one.
+            let recent = (!is_clean_up)
+                .then(|| cluster.spawn(scope, |cluster| recent_commits(session, cluster, &groups)));
+            let kept = kept::find(session, &mut cluster, &groups, is_clean_up)?;
+            Ok::<_, Error>((holds.join()?, kept, recent.map(Branch::join).transpose()?))
+        })?;
         if is_clean_up {
             let spared = groups
                 .extract_if(.., |group| kept.contains(&group.group) || holds.contains_key(&group.group));
@@ -83,18 +93,14 @@ impl GroupDeletion {
             ));
         }
 
-        let visible_counts = deleted.iter().map(|name| (name.as_str(), offsets[*name].len())).collect();
-        warn_of_hidden_offsets(session, &mut cluster, &visible_counts)?;
+        let deleted_groups: Vec<_> = groups.iter().filter(|group| deleted.contains(&group.group)).collect();
+        warn_of_hidden_offsets(session, &mut cluster, &deleted_groups)?;
 
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        // A clean-up has seen no recent commit, and the end of the log is enough to see one.
-        if !is_clean_up {
-            let names: Vec<&str> = deleted.iter().map(|name| name.as_str()).collect();
-            let urgent = Session { is_urgent: true, ..session.clone() };
-            let stopped = StoppedGroups::read(&urgent, &mut cluster, &names)?;
-            if stopped.unseen.is_none() {
-                outside::warn(session, cluster_id.as_deref(), &stopped);
-            }
+        if let Some(stopped) = recent
+            && stopped.unseen.is_none()
+        {
+            outside::warn(session, cluster_id.as_deref(), &stopped);
         }
 
         let mut notes = Vec::new();
@@ -112,29 +118,54 @@ impl GroupDeletion {
             cluster_id,
             plan,
             offsets,
+            groups: groups.into_iter().map(|group| (group.group.clone(), group)).collect(),
+            present: None,
             unlisted,
             results: Vec::new(),
         })
     }
+
+    /// Asks for the groups whose offsets a snapshot can save, as they are now.
+    fn read_present(&mut self) -> Result<Present, Error> {
+        let parts =
+            restorable_groups(&self.plan).into_iter().map(|group| (group, Scope::Everything)).collect();
+        let earlier = Earlier { groups: &self.groups, times: Some(RecordTimes::new(true)), topics: &[] };
+        Present::read(&mut self.cluster, parts, earlier)
+    }
+}
+
+/// Reads the recent commits of those of these groups that can be deleted.
+fn recent_commits(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &[GroupFacts],
+) -> Result<StoppedGroups, Error> {
+    let deleted: BTreeSet<String> =
+        delete::plan(groups).groups.into_iter().map(|planned| planned.group).collect();
+    let urgent = Session { is_urgent: true, ..session.clone() };
+    StoppedGroups::among(groups.iter().filter(|group| deleted.contains(&group.group)))
+        .with_commits(&urgent, cluster, None)
 }
 
 /// Warns before the deletion of whole groups, if the brokers may have left some of their offsets out of their
-/// answers. `visible_counts` has the number of offsets in the answer for each group.
+/// answers.
 pub(super) fn warn_of_hidden_offsets(
     session: &Session,
     cluster: &mut Cluster,
-    visible_counts: &BTreeMap<&str, usize>,
+    groups: &[&GroupFacts],
 ) -> Result<(), Error> {
-    if visible_counts.is_empty() || !may_hide_topics(cluster)? {
+    if groups.is_empty() || !may_hide_topics(cluster)? {
         return Ok(());
     }
 
     // Only the log of offsets can show that a group has no others.
-    let mut names: Vec<&str> = visible_counts.keys().copied().collect();
-    let stopped = StoppedGroups::read(session, cluster, &names)?;
-    if stopped.has_all_records {
-        names.retain(|name| stopped.recent.commits(name).count() != visible_counts[name]);
-    }
+    let stopped = StoppedGroups::among(groups.iter().copied()).with_commits(session, cluster, None)?;
+    let shows_all = |group: &GroupFacts| {
+        stopped.has_all_records
+            && stopped.recent.commits(&group.group).count() == gather::committed(group).len()
+    };
+    let names: Vec<&str> =
+        groups.iter().filter(|group| !shows_all(group)).map(|group| group.group.as_str()).collect();
     if !names.is_empty() {
         let message = format!(
             "{}: the deletion also takes any offsets in topics that you may not describe, and no undo brings those back",
@@ -201,26 +232,28 @@ impl Steps for GroupDeletion {
         if is_unattended {
             return Ok(());
         }
-        for chunk in restorable_groups(&self.plan).chunks(GROUPS_AT_ONCE) {
-            for group in collect::groups(&mut self.cluster, chunk, Detail::Members)? {
-                // The deletion also takes the offsets of partitions that the plan has not shown.
-                let planned = &self.offsets[&group.group];
-                let present = gather::committed(&group);
-                let partitions = planned.keys().chain(present.keys());
-                let shown = partitions.map(|partition| (partition, planned.get(partition)));
-                groups::refuse_outdated(&group, shown)?;
-            }
+        let now = self.read_present()?;
+        for group in &now.groups {
+            // The deletion also takes the offsets of partitions that the plan has not shown.
+            let planned = &self.offsets[&group.group];
+            let present = gather::committed(group);
+            let partitions = planned.keys().chain(present.keys());
+            let shown = partitions.map(|partition| (partition, planned.get(partition)));
+            groups::refuse_outdated(group, shown)?;
         }
+        self.present = Some(now);
         Ok(())
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
-        let parts: Vec<_> =
-            restorable_groups(&self.plan).into_iter().map(|group| (group, Scope::Everything)).collect();
-        if parts.is_empty() {
+        if restorable_groups(&self.plan).is_empty() {
             return Ok(None);
         }
-        let mut saved = super::capture::capture(&self.session, &mut self.cluster, header, &parts)?;
+        let present = match self.present.take() {
+            Some(present) => present,
+            None => self.read_present()?,
+        };
+        let mut saved = present.capture(&self.session, &mut self.cluster, header)?;
         snapshots::add_deadlines(&self.session, &mut self.cluster, &mut saved.snapshot)?;
         Ok(Some(saved))
     }

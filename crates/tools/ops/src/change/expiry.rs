@@ -70,6 +70,7 @@ pub(super) fn settle(
     session: &Session,
     cluster: &mut Cluster,
     stopped: &StoppedGroups,
+    retentions: &BTreeMap<String, Retention>,
     plans: &mut [OffsetPlan],
     groups: &[GroupFacts],
     choice: Choice,
@@ -97,8 +98,6 @@ pub(super) fn settle(
         return Ok(expiries);
     }
 
-    let names: Vec<&str> = concerned.iter().map(|(plan, ..)| plan.group.as_str()).collect();
-    let retentions = offsets_log::retentions_within_log(cluster, &names);
     let with_old_records: BTreeSet<String> = concerned
         .iter()
         .filter(|(plan, description, unwritten, _)| {
@@ -127,7 +126,7 @@ pub(super) fn settle(
                 to_estimate.insert(group.group.as_str());
             }
         }
-        let since = session.clock.now().plus_ms(-longest_ms(&retentions) - OUTLIVED_AFTER_MS);
+        let since = session.clock.now().plus_ms(-longest_ms(retentions) - OUTLIVED_AFTER_MS);
         match stops::read(session, cluster, &undated, &to_estimate, since) {
             Ok(stops) => polled_stops = stops,
             Err(Error::Stopped) => return Err(Error::Stopped),

@@ -3,35 +3,39 @@
 //! A *live* move changes a group while its consumers run. The `forgets` of a plan are the offsets that it
 //! deletes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::thread;
 
-use milepost_client::groups::{self, Committed, holds};
+use milepost_client::groups::{self, Committed};
 use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::ledger::Replaced;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{Deletion, OffsetPlan, Presence};
-use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::snapshot::{Header, Scope, StoreError};
-use milepost_kafka_admin::{GroupFacts, Reason, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, completion, counted, gather, shown_name};
 
-use super::capture::capture;
-use super::cover::{self, Cover};
+use super::capture::{Earlier, Present};
+use super::gathering::HISTORY_TOPICS;
 use super::live::LiveMoves;
-use super::outlook::{self, Expiries, Facts};
+use super::read_before::Counted;
 use super::request::Live;
-use super::stopped::StoppedGroups;
-use super::{expiry, group_warnings, kept, outside, read_before, renewal};
+use super::review::Reads;
+use super::{group_warnings, renewal};
 use crate::change::steps::{Capture, Document, Effort, Intent, Notice, Passed, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::documents::plan::ClusterName;
 use crate::forecast::{self, PlanForecast};
 use crate::log::{Kind, LaneChange, Operation, State, Subject};
-use crate::recorded::{acknowledge, reading};
+use crate::recorded::acknowledge;
+use crate::recorded::is_server_recording;
 use crate::{Code, Error, Remark, Remedy, Session, quote, snapshots};
+
+/// The most renewals that are written together.
+const RENEWALS_AT_ONCE: usize = 100;
 
 /// The plans for groups of one cluster.
 pub(super) struct GroupChange {
@@ -49,13 +53,23 @@ pub(super) struct GroupChange {
     /// By group: the changes of others that a renewal has overwritten.
     overwritten: BTreeMap<String, BTreeMap<TopicPartition, Replaced>>,
     /// Only for `group retention`: the retention that its single plan sets.
-    retention: Option<groups::GroupRetention>,
-    /// Only for `group copy`: what its source reads.
-    pub(super) source_reading: Option<Reading>,
+    pub(super) retention: Option<groups::GroupRetention>,
+    /// The facts on which the plans rest. The check adds what they lack.
+    pub(super) gathered: Gathered,
+    pub(super) reads: Reads,
+    /// The records that the check has looked up, some of which the snapshot needs too.
+    pub(super) record_times: RecordTimes,
+    /// The offsets that the plans pass, if the check has counted them.
+    pub(super) counted: Option<Counted>,
+    takes_snapshot: bool,
+    /// What the second check has seen.
+    present: Option<Present>,
+    /// Whether the second check has found that the server records this change itself.
+    is_recorded_by_server: bool,
     /// The kind of the request, which decides what a running group's refusal advises.
     kind: Kind,
     /// The refusals of the check.
-    refusals: Vec<Remark>,
+    pub(super) refusals: Vec<Remark>,
 }
 
 impl GroupChange {
@@ -74,143 +88,55 @@ impl GroupChange {
             live: None,
             overwritten: BTreeMap::new(),
             retention: None,
-            source_reading: None,
+            gathered: Gathered::default(),
+            reads: Reads::Own,
+            record_times: RecordTimes::new(true),
+            counted: None,
+            takes_snapshot: true,
+            present: None,
+            is_recorded_by_server: false,
             kind: Kind::Reset,
             refusals: Vec::new(),
         })
     }
 
-    /// Makes the change that applies these plans.
-    pub(super) fn new(session: &Session, cluster: Cluster, plans: Vec<OffsetPlan>) -> Result<Self, Error> {
-        let mut change = Self::empty(session, cluster)?;
-        for plan in plans {
-            change.add(plan)?;
-        }
-        Ok(change)
-    }
-
-    /// Makes the change that gives a group on Kafka a retention of its own, or ends that retention.
-    pub(super) fn for_retention(
+    /// Makes the change that applies these plans, which rest on the `gathered` facts. Its review completes them.
+    pub(super) fn new(
         session: &Session,
         cluster: Cluster,
-        plan: OffsetPlan,
-        retention: groups::GroupRetention,
+        gathered: Gathered,
+        plans: Vec<OffsetPlan>,
     ) -> Result<Self, Error> {
-        let mut change = Self { retention: Some(retention), ..Self::empty(session, cluster)? };
-        change.add(plan)?;
-        Ok(change)
+        Ok(Self { plans, gathered, ..Self::empty(session, cluster)? })
     }
 
-    /// Adds a plan, with its leader epochs and times. Returns its index.
-    pub(super) fn add(&mut self, mut plan: OffsetPlan) -> Result<usize, ClientError> {
-        execute::complete(&mut self.cluster, &mut plan)?;
+    /// Adds a plan that gets no review, with its leader epochs and times.
+    pub(super) fn add(&mut self, mut plan: OffsetPlan) -> Result<(), ClientError> {
+        completion::complete(&mut self.cluster, &mut [&mut plan])?;
         self.plans.push(plan);
-        Ok(self.plans.len() - 1)
-    }
-
-    /// Gathers the facts for the check of each plan, and reports its result.
-    fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
-        let mut groups = outlook::gather::groups(&self.session, &mut self.cluster, &self.plans)?;
-        let takes_all_topics = intent.options.topics.is_empty() && is_for_all_topics(intent.kind);
-        let readings = match &self.source_reading {
-            Some(reading) => vec![reading.clone(); groups.len()],
-            None => reading::find(&self.session, &mut self.cluster, &groups, takes_all_topics)?,
-        };
-
-        let holds = holds(&mut self.cluster).unwrap_or_else(|error| {
-            self.session.note(&format!("cannot tell which groups are protected: {error}"));
-            BTreeMap::new()
-        });
-
-        let mut topics_by_plan = Vec::new();
-        for ((plan, group), reading) in self.plans.iter_mut().zip(&mut groups).zip(&readings) {
-            // Other changes give first offsets in order to bring positions back.
-            if intent.kind == Kind::Reset && plan.share.is_none() {
-                plan.read_topics = reading.topics(group);
-            }
-            let mut topics = outlook::gather::topics_of(plan);
-            outlook::gather::add_partitions(
-                &mut self.cluster,
-                group,
-                reading,
-                &mut topics,
-                takes_all_topics,
-            )?;
-            topics_by_plan.push(topics);
-        }
-
-        let mut undecided = BTreeSet::new();
-        for (index, group) in groups.iter().enumerate() {
-            let plan = &self.plans[index];
-            let topics =
-                cover::whole_topics(intent, plan, group, &topics_by_plan[index], holds.get(&plan.group));
-            let Intent { begin, names_loss, .. } = *intent;
-            if !self.cover(index, &Cover { group, reading: &readings[index], topics, begin, names_loss })? {
-                undecided.insert(index);
-            }
-        }
-        if !intent.options.is_like_kafka {
-            self.refusals.extend(cover::missing_targets(&self.plans, intent));
-        }
-
-        let mut expiries = self.settle(&groups)?;
-
-        let mut expiring_until = None;
-        if intent.kind == Kind::Reset {
-            expiring_until =
-                Some(outlook::gather::expiring_until(&self.session, &mut self.cluster, &self.plans)?);
-        }
-        super::unfinished::note(&self.session, self.cluster_id.as_deref(), intent.kind, &self.plans);
-
-        let mut notes = Vec::new();
-        for (index, (plan, topics)) in self.plans.iter().zip(topics_by_plan).enumerate() {
-            let mut facts = Facts::new(intent.kind, &groups[index], self.session.cluster_flags());
-            facts.plan = Some(plan);
-            facts.reading = &readings[index];
-            facts.takes_all_topics = takes_all_topics;
-            facts.names_loss = intent.names_loss;
-            facts.topics = topics;
-            facts.topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
-            facts.expiring_until = expiring_until.as_ref();
-            facts.hold = holds.get(&plan.group);
-            facts.expiries = expiries.remove(&plan.group).unwrap_or_default();
-
-            if let Some(retention) = self.retention {
-                facts.promised_ms = retention.own.map(kept::to_ms);
-            } else if plan.is_renewal() {
-                facts.promised_ms = facts.expiries.retention_ms;
-            }
-            if facts.promised_ms.is_some() {
-                facts.record_retentions_ms =
-                    outlook::gather::record_retentions_ms(&self.session, &mut self.cluster, &facts.topics)?;
-            }
-            if let (Kind::Skip, [planned]) = (intent.kind, &plan.moves[..]) {
-                facts.producer = outlook::gather::producer(&mut self.cluster, planned);
-            }
-
-            let mut outlook = outlook::check(&facts);
-            if undecided.contains(&index) {
-                // The refusal has named these partitions.
-                outlook.warnings.retain(|warning| warning.code != Code::NoOffset);
-            }
-            notes.append(&mut outlook.notes);
-            outlook.report(&self.session);
-            self.refusals.extend(outlook.refusals);
-        }
-        self.session.note_few(&notes);
         Ok(())
     }
 
-    /// Gives the plan with this index its missing offsets. Returns false if the user must choose some.
-    fn cover(&mut self, index: usize, cover: &Cover<'_>) -> Result<bool, Error> {
-        let plan = &mut self.plans[index];
-        let moves_before = plan.moves.clone();
-        let gaps = cover.apply(plan);
-        if plan.moves != moves_before {
-            execute::complete(&mut self.cluster, plan)?;
-        }
-        gaps.report(&self.session, &plan.group, cover.begin);
-        Ok(cover.begin.is_some() || gaps.is_empty())
+    /// Asks for the changed groups as they are now.
+    fn read_present(&mut self) -> Result<Present, Error> {
+        let Self { session, cluster, plans, gathered, .. } = self;
+        let parts =
+            changed(plans).map(|plan| (plan.group.as_str(), Scope::Partitions(plan.touched()))).collect();
+        let times = std::mem::replace(&mut self.record_times, RecordTimes::new(true));
+        let topics: &[&str] = if gathered.groups.is_empty() { &[] } else { &HISTORY_TOPICS };
+        let earlier =
+            Earlier { groups: &gathered.groups, times: self.takes_snapshot.then_some(times), topics };
+
+        let has_named_history = session.named_history()?.is_some();
+        thread::scope(|scope| {
+            let is_recording = cluster.spawn(scope, |cluster| {
+                Ok::<_, ClientError>(!has_named_history && is_server_recording(cluster)?)
+            });
+            let present = Present::read(cluster, parts, earlier)?;
+            // After a failure, the step that needs the answer asks again, and reports it.
+            self.is_recorded_by_server = is_recording.join().unwrap_or(false);
+            Ok(present)
+        })
     }
 
     /// Gives the groups the retention that they had before an operation. The event of another tool has no
@@ -242,44 +168,35 @@ impl GroupChange {
         }
     }
 
-    /// Completes each plan: whether a consumer without membership commits, and which retention time the
-    /// commit needs. Returns when the offsets of each group expire afterwards.
-    fn settle(&mut self, groups: &[GroupFacts]) -> Result<BTreeMap<String, Expiries>, Error> {
-        for (plan, group) in self.plans.iter_mut().zip(groups) {
-            expiry::spare_far_deadlines(&self.session, &mut self.cluster, plan, group)?;
-        }
-        let names: Vec<&str> = changed(&self.plans).map(|plan| plan.group.as_str()).collect();
-        let stopped = StoppedGroups::read(&self.session, &mut self.cluster, &names)?;
-        let committing = outside::warn(&self.session, self.cluster_id.as_deref(), &stopped);
-        for plan in &mut self.plans {
-            plan.outside = committing.get(&plan.group).copied().unwrap_or_default();
+    /// Writes the plans of stopped groups together, and then those of running groups, each of which must be
+    /// read back before its members return.
+    fn write_plans(&mut self) -> Result<(), ClientError> {
+        let outcomes = self.outcomes.insert(BTreeMap::new());
+        let mut stopped = Vec::new();
+        let mut running = Vec::new();
+        for (index, plan) in self.plans.iter_mut().enumerate().filter(|(_, plan)| !plan.is_noop()) {
+            match self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index)) {
+                Committer::Outside => stopped.push(plan),
+                committer => running.push((plan, committer)),
+            }
         }
 
-        let choice =
-            if self.retention.is_some() { expiry::Choice::ByUser } else { expiry::Choice::Automatic };
-        expiry::settle(&self.session, &mut self.cluster, &stopped, &mut self.plans, groups, choice)
-    }
-
-    /// Writes one plan, and reads it back.
-    fn write_plan(&mut self, index: usize) -> Result<&[Outcome], ClientError> {
-        let committer = self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index));
-        let plan = &mut self.plans[index];
-        // A commit that keeps offsets from expiring is also checked in `__consumer_offsets`, which alone
-        // shows the stored expiry.
-        let outcomes = if plan.expiry.is_some() && matches!(committer, Committer::Outside) {
-            let written = renewal::write(&self.session, &mut self.cluster, plan)?;
-            self.overwritten.insert(plan.group.clone(), written.overwritten);
-            written.outcomes
-        } else {
+        // Another change can come between the last look of a renewal and its commit, so that time stays short.
+        let part_size =
+            if stopped.iter().any(|plan| plan.is_renewal()) { RENEWALS_AT_ONCE } else { usize::MAX };
+        for part in stopped.chunks_mut(part_size) {
+            for (group, written) in renewal::write(&self.session, &mut self.cluster, part)? {
+                self.overwritten.insert(group.clone(), written.overwritten);
+                outcomes.insert(group, written.outcomes);
+            }
+        }
+        for (plan, committer) in running {
             // If the plan has an expiry, a member has joined since the plan was made, so the offsets do not
             // expire.
             plan.expiry = None;
-            execute::write(&mut self.cluster, plan, committer)?
-        };
-
-        let by_group = self.outcomes.get_or_insert_default();
-        by_group.insert(plan.group.clone(), outcomes);
-        Ok(&by_group[&plan.group])
+            outcomes.insert(plan.group.clone(), execute::write(&mut self.cluster, plan, committer)?);
+        }
+        Ok(())
     }
 
     /// Whether a member that a live move has removed may still be working.
@@ -404,11 +321,17 @@ impl Steps for GroupChange {
     }
 
     fn forecasts(&mut self) -> Result<Vec<PlanForecast>, Error> {
-        forecast::for_plans(&self.session, &mut self.cluster, &changed(&self.plans).collect::<Vec<_>>())
+        forecast::for_plans(
+            &self.session,
+            &mut self.cluster,
+            &self.gathered,
+            &changed(&self.plans).collect::<Vec<_>>(),
+        )
     }
 
     fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
         self.kind = intent.kind;
+        self.takes_snapshot = !intent.options.no_snapshot;
         if self.retention.is_none() {
             for plan in &self.plans {
                 group_warnings::report(&self.session, plan, intent.kind);
@@ -421,7 +344,11 @@ impl Steps for GroupChange {
     }
 
     fn count_passed(&mut self, effort: Effort) -> Result<Option<Passed>, Error> {
-        read_before::count_passed(&self.session, &mut self.cluster, &self.plans, effort).map(Some)
+        let counted = match self.counted.take() {
+            Some(counted) if counted.holds_for(&self.plans) => counted,
+            _ => Counted::new(&self.session, &mut self.cluster, &self.plans, effort)?,
+        };
+        Ok(Some(counted.passed))
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {
@@ -430,27 +357,24 @@ impl Steps for GroupChange {
     }
 
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
-        // The plan is over. The write and its checks must see the cluster as it is now.
-        self.cluster.stop_reusing_metadata();
-
         // The offsets of a running group keep changing, so a live move has its own check.
         if let Some(live) = &mut self.live {
+            self.cluster.stop_reusing_metadata();
             return live.find_running(&mut self.cluster, &mut self.plans);
         }
 
-        // Offsets that a consumer without membership commits never stand still, so a script could never pass
-        // this check. The plan has warned of that consumer.
-        let plans: Vec<&OffsetPlan> =
-            changed(&self.plans).filter(|plan| !is_unattended || plan.outside == Outside::NotSeen).collect();
-        for chunk in plans.chunks(GROUPS_AT_ONCE) {
-            let names: Vec<&str> = chunk.iter().map(|plan| plan.group.as_str()).collect();
-            let groups = collect::groups(&mut self.cluster, &names, Detail::Members)?;
-            for (group, plan) in groups.iter().zip(chunk) {
-                let moved = plan.moves.iter().map(|planned| (&planned.partition, planned.old.as_ref()));
-                let deleted = plan.forgets.iter().map(|(partition, old)| (partition, Some(old)));
-                refuse_outdated(group, moved.chain(deleted))?;
+        let present = self.read_present()?;
+        for (group, plan) in present.groups.iter().zip(changed(&self.plans)) {
+            // Offsets that a consumer without membership commits never stand still, so a script could never
+            // pass this check. The plan has warned of that consumer.
+            if is_unattended && plan.outside != Outside::NotSeen {
+                continue;
             }
+            let moved = plan.moves.iter().map(|planned| (&planned.partition, planned.old.as_ref()));
+            let deleted = plan.forgets.iter().map(|(partition, old)| (partition, Some(old)));
+            refuse_outdated(group, moved.chain(deleted))?;
         }
+        self.present = Some(present);
         Ok(())
     }
 
@@ -466,10 +390,11 @@ impl Steps for GroupChange {
     }
 
     fn capture(&mut self, header: Header) -> Result<Option<Capture>, Error> {
-        let parts: Vec<_> = changed(&self.plans)
-            .map(|plan| (plan.group.as_str(), Scope::Partitions(plan.touched())))
-            .collect();
-        let mut saved = capture(&self.session, &mut self.cluster, header, &parts)?;
+        let present = match self.present.take() {
+            Some(present) => present,
+            None => self.read_present()?,
+        };
+        let mut saved = present.capture(&self.session, &mut self.cluster, header)?;
 
         // Any other move of a stopped group carries its retention over, so its undo still finds that.
         if self.retention.is_some() || self.plans.iter().any(|plan| !plan.forgets.is_empty()) {
@@ -478,18 +403,9 @@ impl Steps for GroupChange {
         Ok(Some(saved))
     }
 
-    /// Writes one group after the other. An error or a stop ends the write before the next group.
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {
-        self.outcomes = Some(BTreeMap::new());
-        for index in 0..self.plans.len() {
-            if self.interruption.is_some() || self.plans[index].is_noop() {
-                continue;
-            }
-            if self.session.stop.is_set() {
-                self.interruption = Some(Error::Stopped);
-            } else if let Err(error) = self.write_plan(index) {
-                self.interruption = Some(error.into());
-            }
+        if let Err(error) = self.write_plans() {
+            self.interruption = Some(error.into());
         }
         self.resume();
     }
@@ -505,6 +421,9 @@ impl Steps for GroupChange {
 
     /// Tells the cluster's history of the completed moves, so that other users do not take them for skips.
     fn share(&mut self, operation: &Operation) -> Result<(), Error> {
+        if self.is_recorded_by_server {
+            return Ok(());
+        }
         let done: Vec<_> =
             changed(&self.plans).filter(|plan| self.subject(plan).state == State::Done).collect();
         acknowledge::acknowledge_own_moves(&self.session, &mut self.cluster, &done, operation)
@@ -553,20 +472,6 @@ impl Steps for GroupChange {
     }
 }
 
-/// Whether a change of this kind, without `--topic`, is meant for all that a group reads.
-const fn is_for_all_topics(kind: Kind) -> bool {
-    matches!(
-        kind,
-        Kind::Reset
-            | Kind::Copy
-            | Kind::Import
-            | Kind::Restore
-            | Kind::Undo
-            | Kind::Undelete
-            | Kind::Retention
-    )
-}
-
 fn partition_state(outcome: &Outcome) -> State {
     if outcome.result.is_ok() {
         State::Done
@@ -597,6 +502,6 @@ pub(super) fn refuse_outdated<'a>(
 }
 
 /// The plans that write something.
-fn changed(plans: &[OffsetPlan]) -> impl Iterator<Item = &OffsetPlan> {
+pub(super) fn changed(plans: &[OffsetPlan]) -> impl Iterator<Item = &OffsetPlan> {
     plans.iter().filter(|plan| !plan.is_noop())
 }

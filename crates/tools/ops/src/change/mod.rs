@@ -11,6 +11,7 @@ mod condition;
 mod cover;
 mod deletion;
 mod expiry;
+pub(crate) mod gathering;
 mod group_warnings;
 mod groups;
 mod init_offsets;
@@ -31,6 +32,7 @@ mod replay;
 mod request;
 mod results;
 mod retention;
+mod review;
 mod steps;
 mod stopped;
 #[cfg(test)]

@@ -15,6 +15,7 @@ use milepost_positions::Address;
 use super::collector::Collector;
 use super::group_warnings::expects_new_group;
 use super::passed::PassedRecords;
+use super::steps::Effort;
 use super::steps::{Capture, Document, Intent, Notice, PlanDocument, Report, Steps};
 use super::unread::Unread;
 use super::{Begin, Options};
@@ -123,7 +124,12 @@ impl Prepared {
 
     /// Checks what the consumers get after the change, and reports that to the session. `implied_begin` is
     /// where the target itself puts every partition.
-    pub(super) fn review(&mut self, implied_begin: Option<Begin>, names_loss: bool) -> Result<(), Error> {
+    pub(super) fn review(
+        &mut self,
+        implied_begin: Option<Begin>,
+        names_loss: bool,
+        effort: Option<Effort>,
+    ) -> Result<(), Error> {
         let options = &self.options;
         let writes_whole_topics =
             matches!(self.kind, Kind::Reset | Kind::Create | Kind::Copy | Kind::Import | Kind::Restore);
@@ -137,6 +143,7 @@ impl Prepared {
                 && !options.is_like_kafka,
             begin: options.begin.or(implied_begin),
             names_loss,
+            effort,
             options,
         })
     }

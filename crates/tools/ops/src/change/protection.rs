@@ -9,7 +9,6 @@ use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_doctor::size;
 use milepost_kafka_admin::shown_name;
 use milepost_kafka_admin::snapshot::Header;
-use milepost_kafka_admin::snapshot::Scope;
 use milepost_kafka_admin::{GroupFacts, Reason, collect, gather};
 use milepost_model::words::counted;
 
@@ -270,8 +269,7 @@ impl Steps for ProtectionChange {
         if !self.may_expire {
             return Ok(None);
         }
-        let parts = [(self.subject.name.as_str(), Scope::Everything)];
-        super::capture::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
+        super::capture::whole_group(&self.session, &mut self.cluster, header, &self.subject.name).map(Some)
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {

@@ -1,6 +1,7 @@
 //! Counts the offsets that plans pass, and finds out whether their readers were there before a rewind.
 
 use std::ops::Range;
+use std::thread;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_history::{Fate, Step};
@@ -25,7 +26,37 @@ struct Forward<'a> {
     offsets: Range<Offset>,
 }
 
-pub(super) fn count_passed(
+/// A count, which holds as long as the plans pass the same offsets.
+pub(super) struct Counted {
+    skips: Vec<(TopicPartition, Option<Offset>, Offset)>,
+    pub(super) passed: Passed,
+}
+
+impl Counted {
+    pub(super) fn new(
+        session: &Session,
+        cluster: &mut Cluster,
+        plans: &[OffsetPlan],
+        effort: Effort,
+    ) -> Result<Self, Error> {
+        Ok(Self { skips: skips(plans).collect(), passed: count_passed(session, cluster, plans, effort)? })
+    }
+
+    pub(super) fn holds_for(&self, plans: &[OffsetPlan]) -> bool {
+        skips(plans).eq(self.skips.iter().cloned())
+    }
+}
+
+/// Returns the partition, the old offset and the new offset of each move forward.
+fn skips(plans: &[OffsetPlan]) -> impl Iterator<Item = (TopicPartition, Option<Offset>, Offset)> {
+    let moves = plans.iter().flat_map(|plan| &plan.moves);
+    let forward = moves.filter(|planned| matches!(planned.shift(), Shift::Skips(1..)));
+    forward.map(|planned| {
+        (planned.partition.clone(), planned.old.as_ref().map(|old| old.offset), planned.new.offset)
+    })
+}
+
+fn count_passed(
     session: &Session,
     cluster: &mut Cluster,
     plans: &[OffsetPlan],
@@ -44,10 +75,6 @@ pub(super) fn count_passed(
         }
     }
 
-    if effort == Effort::Thorough {
-        passed.harmless_count = remove_moves_without_records(cluster, &mut moves)?;
-        passed.has_no_records = passed.count > 0 && passed.harmless_count == passed.count;
-    }
     if moves.is_empty() {
         return Ok(passed);
     }
@@ -56,7 +83,16 @@ pub(super) fn count_passed(
     let offsets_log = if effort == Effort::Thorough { OffsetsLog::IfNeeded } else { OffsetsLog::Never };
     let wanted = recorded::Wanted { groups, offsets_log, ..recorded::Wanted::default() };
     // A reset needs no history, so it says nothing about one that is missing or damaged.
-    let history = match recorded::load(&session.with_notes().0, cluster, &wanted) {
+    let quiet_session = session.with_notes().0;
+    let loaded = thread::scope(|scope| {
+        let loading = cluster.spawn(scope, |cluster| recorded::load(&quiet_session, cluster, &wanted));
+        if effort == Effort::Thorough {
+            passed.harmless_count = remove_moves_without_records(cluster, &mut moves)?;
+            passed.has_no_records = passed.harmless_count == passed.count;
+        }
+        if moves.is_empty() { Ok(recorded::Found::default()) } else { loading.join() }
+    });
+    let history = match loaded {
         Ok(found) => found.history,
         Err(Error::Stopped) => return Err(Error::Stopped),
         Err(_) => return Ok(passed),

@@ -1,4 +1,4 @@
-//! Writes a commit that keeps offsets, and checks in `__consumer_offsets` what it has done.
+//! Commits from outside, and checks in `__consumer_offsets` what a commit that keeps offsets has done.
 //!
 //! Kafka has no compare-and-set. If an operator moves a group from 3 to 1 while milepost renews the 3, the
 //! group is at 3 again, and skips two records. So a renewal notes the end of the log, reads the offsets once
@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_client::groups::{self, Pending};
+use milepost_client::groups::{self, Commits, Pending};
 use milepost_client::guest::Committer;
 use milepost_client::offsets::Moment;
 use milepost_client::{ClientError, Cluster, TopicPartition};
@@ -17,83 +17,121 @@ use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::ledger::{Ledger, Replaced};
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::plan::{Deletion, Expiry, Move, OffsetPlan};
-use milepost_kafka_admin::{Reason, shown_name};
+use milepost_kafka_admin::{Reason, few, shown_name};
 use milepost_model::Offset;
 
 use crate::{Session, ledger, quote};
 
-/// What a renewal has done.
+/// What a commit from outside has done.
 pub(super) struct Written {
     pub(super) outcomes: Vec<Outcome>,
     /// The changes of others that the renewal has overwritten.
     pub(super) overwritten: BTreeMap<TopicPartition, Replaced>,
 }
 
-/// Commits a plan from outside its group, and replaces its assumed expiry with the one that the cluster has
-/// stored.
+/// Commits plans from outside their groups, all together. Where a plan keeps its offsets from expiring, the
+/// expiry that the cluster has stored replaces the assumed one.
 pub(super) fn write(
     session: &Session,
     cluster: &mut Cluster,
-    plan: &mut OffsetPlan,
-) -> Result<Written, ClientError> {
+    plans: &mut [&mut OffsetPlan],
+) -> Result<BTreeMap<String, Written>, ClientError> {
+    let keeping = || plans.iter().filter(|plan| plan.expiry.is_some());
     // A failure here prevents only the check afterwards, not the commit.
-    let log_end = end_of_log(cluster, &plan.group);
-    if plan.is_renewal()
-        && let Err(reason) = check_unchanged(cluster, plan)
-    {
-        let refused = |partition| Outcome { partition, result: Err(reason.clone()), is_refused: true };
-        return Ok(Written {
-            outcomes: plan.touched().into_iter().map(refused).collect(),
-            overwritten: BTreeMap::new(),
-        });
-    }
-
-    let committer = plan.retention_ms.map_or(Committer::Outside, Committer::Retaining);
-    // The time counts from the commit, and a person may have taken a while over the plan.
-    plan.expiry = plan.expiry.map(|expiry| Expiry::assumed(expiry.lifetime_ms, session.clock.now()));
-    let mut written =
-        Written { outcomes: execute::write(cluster, plan, committer)?, overwritten: BTreeMap::new() };
-
-    let reason = match log_end.and_then(|log_end| ledger::read_from(session, cluster, &log_end)) {
-        Ok(read) => {
-            let Some(reason) = read.problem() else {
-                written.check(session, plan, &read.ledger);
-                return Ok(written);
-            };
-            reason
-        }
-        Err(error) => error.into(),
-    };
-    let message = format!(
-        "{}: cannot check that the cluster keeps the offsets as asked, and that nobody moved them in that moment",
-        shown_name(&plan.group)
+    let log_ends = ends_of_log(cluster, &Vec::from_iter(keeping().map(|plan| plan.group.as_str())));
+    let mut refused = refuse_moved(
+        cluster,
+        &Vec::from_iter(keeping().filter(|plan| plan.is_renewal()).map(|plan| &**plan)),
     );
-    session.note_unchecked(&message, &reason);
+
+    let mut to_write: Vec<&mut OffsetPlan> =
+        plans.iter_mut().filter(|plan| !refused.contains_key(&plan.group)).map(|plan| &mut **plan).collect();
+    for plan in &mut to_write {
+        // The time counts from the commit, and a person may have taken a while over the plan.
+        plan.expiry = plan.expiry.map(|expiry| Expiry::assumed(expiry.lifetime_ms, session.clock.now()));
+    }
+    let commits: Vec<_> = to_write.iter().map(|plan| (&**plan, committer(plan))).collect();
+    let mut outcomes = execute::write_all(cluster, &commits)?;
+    outcomes.append(&mut refused);
+    let mut written: BTreeMap<String, Written> = outcomes
+        .into_iter()
+        .map(|(group, outcomes)| (group, Written { outcomes, overwritten: BTreeMap::new() }))
+        .collect();
+
+    to_write.retain(|plan| plan.expiry.is_some());
+    if to_write.is_empty() {
+        return Ok(written);
+    }
+    match commits_since(session, cluster, log_ends) {
+        Ok(ledger) => {
+            for plan in to_write {
+                written
+                    .get_mut(&plan.group)
+                    .expect("each plan has its outcomes")
+                    .check(session, plan, &ledger);
+            }
+        }
+        Err(reason) => {
+            let message = format!(
+                "{}: cannot check that the cluster keeps the offsets as asked, and that nobody moved them in that moment",
+                few(to_write.iter().map(|plan| plan.group.as_str()))
+            );
+            session.note_unchecked(&message, &reason);
+        }
+    }
     Ok(written)
 }
 
-/// Returns the present end of the group's partition of `__consumer_offsets`.
-fn end_of_log(cluster: &mut Cluster, group: &str) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-    let partition = OffsetsTopic::find(cluster)?.partition_of(group);
-    ledger::offsets_at(cluster, [partition], Moment::Latest)
+fn committer(plan: &OffsetPlan) -> Committer<'static> {
+    match (plan.expiry, plan.retention_ms) {
+        (Some(_), Some(retention_ms)) => Committer::Retaining(retention_ms),
+        _ => Committer::Outside,
+    }
+}
+
+type LogEnds = Result<BTreeMap<TopicPartition, Offset>, ClientError>;
+
+/// Returns the present ends of the groups' partitions of `__consumer_offsets`.
+fn ends_of_log(cluster: &mut Cluster, groups: &[&str]) -> LogEnds {
+    if groups.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let topic = OffsetsTopic::find(cluster)?;
+    ledger::offsets_at(cluster, groups.iter().map(|group| topic.partition_of(group)), Moment::Latest)
+}
+
+fn commits_since(session: &Session, cluster: &mut Cluster, log_ends: LogEnds) -> Result<Ledger, Reason> {
+    let read = ledger::read_from(session, cluster, &log_ends?)?;
+    read.problem().map_or(Ok(read.ledger), Err)
+}
+
+/// Returns the outcomes of the renewals whose groups have moved since the plan, or cannot be read.
+fn refuse_moved(cluster: &mut Cluster, renewals: &[&OffsetPlan]) -> BTreeMap<String, Vec<Outcome>> {
+    let names: Vec<&str> = renewals.iter().map(|plan| plan.group.as_str()).collect();
+    let mut answers = groups::committed(cluster, &names, Pending::Refused);
+    let mut refused = BTreeMap::new();
+    for plan in renewals {
+        let present = match &mut answers {
+            Ok(answers) => answers.remove(&plan.group).unwrap_or_else(|| Ok(Commits::new())),
+            Err(error) => Err(error.clone()),
+        };
+        if let Err(reason) = present.map_err(Reason::from).and_then(|present| check_unchanged(plan, present))
+        {
+            let outcome = |partition| Outcome { partition, result: Err(reason.clone()), is_refused: true };
+            refused.insert(plan.group.clone(), plan.touched().into_iter().map(outcome).collect());
+        }
+    }
+    refused
 }
 
 /// Fails if an offset is no longer the one in the plan. The pending offset of an open transaction counts as a
 /// change, because a commit would replace it too.
-fn check_unchanged(cluster: &mut Cluster, plan: &OffsetPlan) -> Result<(), Reason> {
-    let group = plan.group.as_str();
-    let mut present = groups::committed(cluster, &[group], Pending::Refused)?
-        .remove(group)
-        .transpose()?
-        .unwrap_or_default();
+fn check_unchanged(plan: &OffsetPlan, mut present: Commits) -> Result<(), Reason> {
     for planned in plan.written() {
         let committed = present.remove(&planned.partition).transpose()?.flatten();
         if committed != planned.old {
-            return Err(Reason::other(format!(
-                "{} {} has moved since the plan",
-                shown_name(group),
-                planned.partition
-            )));
+            let group = shown_name(&plan.group);
+            return Err(Reason::other(format!("{group} {} has moved since the plan", planned.partition)));
         }
     }
     Ok(())

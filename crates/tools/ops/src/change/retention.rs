@@ -3,10 +3,11 @@
 
 use milepost_client::groups::{self, Retention};
 use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::RecordTimes;
+use milepost_kafka_admin::collect::{self, Needs};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::Expiry;
-use milepost_kafka_admin::snapshot::{Header, Scope};
+use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::{Reason, gather, shown_name};
 
 use super::kept;
@@ -108,11 +109,15 @@ impl RetentionChange {
     fn check(&mut self, is_shorter: bool, promised: Option<Retention>) -> Result<(), Error> {
         let Self { session, cluster, .. } = self;
         let holds = groups::holds(cluster)?;
-        let groups = collect::groups(cluster, &[&self.group], Detail::Times(session.clock.now()))?;
+        let mut gathered = collect::gather(cluster, &Needs { groups: &[&self.group], ..Needs::default() })?;
+        let mut groups = [gathered.group(&self.group).clone()];
+        RecordTimes::new(true).add_to(cluster, &mut groups, session.clock.now())?;
         let readings = reading::find(session, cluster, &groups, true)?;
         for (mut group, reading) in groups.into_iter().zip(&readings) {
             let mut topics = reading.topics(&group);
-            outlook::gather::add_partitions(cluster, &mut group, reading, &mut topics, true)?;
+            topics.extend(outlook::gather::quiet_topics(&group, reading));
+            gathered.add_topics(cluster, topics.iter().map(String::as_str))?;
+            gathered.add_partitions_to(&mut group, &topics);
             let mut facts = Facts::new(Kind::Retention, &group, session.cluster_flags());
             facts.reading = reading;
             facts.takes_all_topics = true;
@@ -171,8 +176,7 @@ impl Steps for RetentionChange {
         if !self.is_risky {
             return Ok(None);
         }
-        let parts = [(self.group.as_str(), Scope::Everything)];
-        super::capture::capture(&self.session, &mut self.cluster, header, &parts).map(Some)
+        super::capture::whole_group(&self.session, &mut self.cluster, header, &self.group).map(Some)
     }
 
     fn write(&mut self, _: &mut dyn FnMut(Notice)) {

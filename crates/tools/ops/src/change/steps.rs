@@ -135,6 +135,8 @@ pub(super) struct Intent<'a> {
     pub(super) begin: Option<Begin>,
     /// Whether the arguments name the records that the plan passes, as `latest` and `N` do.
     pub(super) names_loss: bool,
+    /// How closely the passed offsets will be counted after the check, if they will.
+    pub(super) effort: Option<Effort>,
     pub(super) options: &'a Options,
 }
 

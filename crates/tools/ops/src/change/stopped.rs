@@ -1,14 +1,15 @@
 //! What a plan knows about those of its groups that have no members: their kinds, and their recent commits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{self, GroupDescription};
+use milepost_client::groups::GroupDescription;
 use milepost_client::offsets::Moment;
 use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::ledger::Ledger;
+use milepost_kafka_admin::log_reader::LedgerRead;
 use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::outside::LOOKBACK_MS;
+use milepost_kafka_admin::{GroupFacts, Reason};
 
 use crate::{Error, Session, ledger};
 
@@ -25,44 +26,56 @@ pub(super) struct StoppedGroups {
 }
 
 impl StoppedGroups {
-    /// Finds the named groups that have no members, and reads their recent commits. Only a signal to stop is
-    /// an error.
-    pub(super) fn read(session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<Self, Error> {
-        let described = match groups::describe(cluster, names) {
-            Ok(described) => described,
-            Err(ClientError::Stopped) => return Err(Error::Stopped),
-            // The plan itself warns that the members are not known.
-            Err(_) => BTreeMap::new(),
-        };
+    /// Takes those of these groups that have no members. A plan itself warns of a group whose members are not
+    /// known.
+    pub(super) fn among<'a>(groups: impl IntoIterator<Item = &'a GroupFacts>) -> Self {
         let mut stopped = Self::default();
-        for (name, description) in described {
-            if let Ok(description) = description
+        for group in groups {
+            if let Some(description) = group.known()
                 && description.members.is_empty()
             {
-                stopped.descriptions.insert(name, description);
+                stopped.descriptions.insert(group.group.clone(), description.clone());
             }
         }
-        if stopped.descriptions.is_empty() {
-            return Ok(stopped);
-        }
+        stopped
+    }
 
-        match stopped.read_recent(session, cluster) {
+    /// Reads the recent commits of the groups, unless `whole_log` has their partitions already. Only a signal
+    /// to stop is an error.
+    pub(super) fn with_commits(
+        mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        whole_log: Option<LedgerRead>,
+    ) -> Result<Self, Error> {
+        if self.descriptions.is_empty() {
+            return Ok(self);
+        }
+        match self.read_recent(session, cluster, whole_log) {
             Ok(()) => {}
             Err(ClientError::Stopped) => return Err(Error::Stopped),
-            Err(error) => stopped.unseen = Some(error.into()),
+            Err(error) => self.unseen = Some(error.into()),
         }
-        Ok(stopped)
+        Ok(self)
     }
 
     /// Reads the partitions of these groups. An urgent plan reads only their ends, which are enough to see
     /// whether a consumer without membership commits. So does any plan if the whole partitions are too large.
-    fn read_recent(&mut self, session: &Session, cluster: &mut Cluster) -> Result<(), ClientError> {
+    fn read_recent(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        whole_log: Option<LedgerRead>,
+    ) -> Result<(), ClientError> {
         let topic = OffsetsTopic::find(cluster)?;
-        let partitions = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
+        let partitions: BTreeSet<_> = self.descriptions.keys().map(|name| topic.partition_of(name)).collect();
         if !session.is_urgent {
-            let read = ledger::read(session, cluster, &partitions)?;
+            let read = match whole_log {
+                Some(read) => read,
+                None => ledger::read(session, cluster, &partitions)?,
+            };
             self.has_all_records = read.problem().is_none();
-            let has_failed = read.whole.len() < partitions.len();
+            let has_failed = !partitions.is_subset(&read.whole);
             if self.has_all_records || has_failed {
                 self.unseen = read.problem();
                 self.recent = read.ledger;

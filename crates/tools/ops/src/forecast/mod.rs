@@ -167,7 +167,8 @@ fn plan_reset(
 ) -> Result<OffsetPlan, Error> {
     let source = Source::for_target(session, cluster, target, std::slice::from_ref(&group.group))?;
     let wanted = targets::groups::Wanted { session, target, source: source.as_ref(), topics };
-    let (facts, destination) = wanted.named().facts(cluster, group)??;
+    let mut gathered = wanted.gather(cluster, std::slice::from_ref(&group.group))?;
+    let (facts, destination) = wanted.named().facts(cluster, &mut gathered, group)??;
     Ok(reset::plan(&facts, &destination, Metadata::Cleared))
 }
 

@@ -7,9 +7,10 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use milepost_client::{ClientError, Cluster, Options, Stop};
+use milepost_client::{ClientError, Cluster, Stop};
 use milepost_history::History;
-use milepost_kafka_admin::collect::{self, Detail};
+use milepost_kafka_admin::GroupFacts;
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::forecast::gather::Depth;
 use milepost_kafka_admin::forecast::{Basis, Forecast, When};
 use milepost_kafka_admin::plan::OffsetPlan;
@@ -42,6 +43,7 @@ pub struct PlanForecast {
 pub(crate) fn for_plans(
     session: &Session,
     cluster: &mut Cluster,
+    gathered: &Gathered,
     plans: &[&OffsetPlan],
 ) -> Result<Vec<PlanForecast>, Error> {
     // A share group has no history, and so no pace.
@@ -54,7 +56,7 @@ pub(crate) fn for_plans(
         return Ok(vec![PlanForecast { group: None, message }]);
     }
 
-    match forecast_each_group(session, cluster, &plans) {
+    match forecast_each_group(session, cluster, gathered, &plans) {
         Ok(forecasts) => Ok(forecasts),
         Err(ClientError::Stopped) => Err(Error::Stopped),
         Err(error) => Ok(vec![PlanForecast { group: None, message: format!("unknown ({error})") }]),
@@ -66,28 +68,20 @@ pub(crate) fn for_plans(
 fn forecast_each_group(
     session: &Session,
     cluster: &mut Cluster,
+    gathered: &Gathered,
     plans: &[&OffsetPlan],
 ) -> Result<Vec<PlanForecast>, ClientError> {
-    let names: Vec<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
-    let bootstrap = cluster.bootstrap().to_vec();
-    let options = Options { stop: Stop::default(), ..cluster.options().clone() };
-    // The connection for the history opens while the groups are read.
-    let connecting = std::thread::spawn(move || Cluster::connect(bootstrap, options));
-    let groups = collect::groups(cluster, &names, Detail::Members)?;
+    let groups: Vec<GroupFacts> = plans.iter().map(|plan| gathered.group(&plan.group).clone()).collect();
 
     let mut wanted = wanted_history(&groups, LOOKBACK_MS, session.clock.now());
     for plan in plans {
         wanted.topics.extend(plan.moves.iter().map(|change| change.partition.topic.to_string()));
     }
-    let loaded = match connecting.join() {
-        Ok(Ok(own_connection)) => load_history_in_time(session.clone(), own_connection, wanted),
-        _ => Err(UNREADABLE),
-    };
+    let loaded = load_history_in_time(session.clone(), cluster.share(Stop::default()), wanted);
     let why_no_history = loaded.as_ref().err().copied();
     let history = loaded.unwrap_or_default();
 
-    let mut forecasts = Vec::new();
-    for (group, plan) in groups.iter().zip(plans) {
+    let line = |cluster: &mut Cluster, group: &GroupFacts, plan: &OffsetPlan| {
         let partitions = partitions_after_plan(group, Some(plan));
         let message = if let Some(reason) = &group.unknown {
             format!("unknown ({reason})")
@@ -96,13 +90,19 @@ fn forecast_each_group(
         } else {
             let forecast = make_forecast(cluster, group, Some(plan), partitions, &history, Depth::Totals)?;
             if session.is_brief && !is_notable(&forecast, plan) {
-                continue;
+                return Ok(None);
             }
             sentences::line(&forecast, why_no_history)
         };
-        forecasts.push(PlanForecast { group: Some(group.group.clone()), message });
-    }
-    Ok(forecasts)
+        Ok(Some(PlanForecast { group: Some(group.group.clone()), message }))
+    };
+    std::thread::scope(|scope| {
+        let mut branches = Vec::new();
+        for (group, plan) in groups.iter().zip(plans) {
+            branches.push(cluster.spawn(scope, move |cluster| line(cluster, group, plan)));
+        }
+        branches.into_iter().filter_map(|branch| branch.join().transpose()).collect()
+    })
 }
 
 /// Whether a forecast may change the decision about a plan.
@@ -125,14 +125,13 @@ fn is_notable(forecast: &Forecast, plan: &OffsetPlan) -> bool {
 /// not. Another thread reads it, because nothing interrupts the read of a large folder.
 fn load_history_in_time(
     session: Session,
-    mut own_connection: Cluster,
+    mut cluster: Cluster,
     wanted: Wanted,
 ) -> Result<History, &'static str> {
-    own_connection.reuse_metadata();
-    let stop = own_connection.options().stop.clone();
+    let stop = cluster.options().stop.clone();
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {
-        let found = recorded::load(&session, &mut own_connection, &wanted);
+        let found = recorded::load(&session, &mut cluster, &wanted);
         // The receiver is gone if the plan has stopped waiting.
         let _ = sender.send(found.ok().map(|found| found.history));
     });

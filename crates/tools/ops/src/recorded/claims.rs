@@ -32,6 +32,18 @@ impl Found {
         read: &LedgerRead,
         groups: Option<&BTreeSet<String>>,
     ) -> Result<(), Error> {
+        self.merge_events_of_log(session, cluster, read, groups)?;
+        losses::compare(session, cluster, &mut self.history)
+    }
+
+    /// The same, but does not compare the history with the present logs.
+    pub(super) fn merge_events_of_log(
+        &mut self,
+        session: &Session,
+        cluster: &mut Cluster,
+        read: &LedgerRead,
+        groups: Option<&BTreeSet<String>>,
+    ) -> Result<(), Error> {
         let metadata = cluster.metadata(Some(&[]))?;
         let is_cut_short = read.unfinished > 0 || read.failed > 0;
         let mut sources = Vec::new();
@@ -41,7 +53,7 @@ impl Found {
         }
 
         let mut memory = local::recall(session, cluster, groups)?;
-        local::keep_permitted(session, cluster, &mut memory)?;
+        local::keep_permitted(session, cluster, &mut memory, &self.permitted_groups)?;
         // The unread part of the log may show what polls have only guessed, or the undo of an earlier event.
         let earlier_log = memory.earlier_log(|group| !is_cut_short || read.has_events_of(group));
         let polls = if is_cut_short { memory.polls().without_events() } else { memory.polls() };
@@ -57,7 +69,7 @@ impl Found {
         // Acknowledgements are stored in a folder even if nothing is recorded, so they stay.
         history.acknowledgements = std::mem::take(&mut self.history.acknowledgements);
         self.history = history;
-        losses::compare(session, cluster, &mut self.history)
+        Ok(())
     }
 
     /// The timelines of a group up to its present offsets.

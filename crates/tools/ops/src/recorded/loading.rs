@@ -336,6 +336,7 @@ impl Loading<'_> {
             Ok(tail) => tail,
             Err(error) => return self.note_or_fail(TOPIC, error).map(|()| None),
         };
+        self.found.permitted_groups.clone_from(&tail.permitted_groups);
         if !tail.partitions.is_empty() && !self.found.sources.contains(&HistoryOrigin::OffsetsLog) {
             self.found.sources.push(HistoryOrigin::OffsetsLog);
         }
@@ -368,7 +369,7 @@ impl Loading<'_> {
             return Ok(vec![memory.polls().without_events()]);
         }
 
-        local::keep_permitted(session, self.cluster, &mut memory)?;
+        local::keep_permitted(session, self.cluster, &mut memory, &found.permitted_groups)?;
         let mut remembered = vec![memory.earlier_log(|_| true)];
         if needs_polls {
             remembered.push(if is_log_open { memory.polls().without_events() } else { memory.polls() });

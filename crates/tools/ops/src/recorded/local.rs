@@ -6,7 +6,6 @@ use std::sync::{Arc, PoisonError};
 use milepost_client::groups::{self, Pending};
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{CONFIRMED_WITHIN_MS, Event, Evidence, Memory, OwnChange, Query, Tier, Topics};
-use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
 use milepost_kafka_admin::history::offsets_log::is_forbidden;
 use milepost_kafka_admin::log_reader::LedgerRead;
 use milepost_model::Timestamp;
@@ -49,23 +48,24 @@ pub(super) fn read(session: &Session, folder: &ClusterFolder, groups: Option<&BT
 }
 
 /// All logins share the memory. So the events of a group stay only if the cluster tells this login its
-/// offsets, and only in the topics that the login may describe.
+/// offsets, and only in the topics that the login may describe. The cluster has told those of `permitted_groups`
+/// already.
 pub(super) fn keep_permitted(
     session: &Session,
     cluster: &mut Cluster,
     memory: &mut Memory,
+    permitted_groups: &BTreeSet<String>,
 ) -> Result<(), ClientError> {
-    let changed = Vec::from_iter(memory.changed_groups());
+    let mut changed = Vec::from_iter(memory.changed_groups());
+    changed.retain(|group| !permitted_groups.contains(*group));
     let mut hidden: BTreeSet<String> = changed.iter().copied().map(str::to_owned).collect();
     let mut refused_count = 0;
-    for part in changed.chunks(GROUPS_AT_ONCE) {
-        // The note below covers a cluster that does not answer.
-        for (group, answer) in groups::committed(cluster, part, Pending::Passed).unwrap_or_default() {
-            match answer {
-                Ok(_) => _ = hidden.remove(&group),
-                Err(error) if !error.is_transient() => refused_count += 1,
-                Err(_) => {}
-            }
+    // The note below covers a cluster that does not answer.
+    for (group, answer) in groups::committed(cluster, &changed, Pending::Passed).unwrap_or_default() {
+        match answer {
+            Ok(_) => _ = hidden.remove(&group),
+            Err(error) if !error.is_transient() => refused_count += 1,
+            Err(_) => {}
         }
     }
     if refused_count < hidden.len() {

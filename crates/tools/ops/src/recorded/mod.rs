@@ -28,6 +28,7 @@ pub mod skipped;
 pub(crate) mod stops;
 pub mod tracks;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -122,6 +123,8 @@ pub struct Found {
     /// Where acknowledgements are stored. This is `None` if the server stores them, or if there is no place
     /// for them.
     acknowledgements_location: Option<Location>,
+    /// Groups whose offsets the cluster has just told this user.
+    permitted_groups: BTreeSet<String>,
 }
 
 impl Found {

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
 use milepost_history::{Event, EventId, EventKind, History, Step, Timeline, Timelines, TopicPartition};
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::recorded::past::{self, Density};
 use milepost_kafka_admin::recorded::{Earlier, choice, removed, uncommitted, undo, words};
 use milepost_kafka_admin::target::{PastTarget, write_time};
-use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, Logs, Reason, TopicFilter, counted, gather, shown_name};
 use milepost_model::Timestamp;
 
 use super::{Found, HistoryOrigin, OffsetsLog, Reach, Wanted};
@@ -137,6 +138,8 @@ pub struct Past {
     target: PastTarget,
     history: History,
     density: Density,
+    /// The target's group, unless each group goes to its own past.
+    other_group: Option<GroupFacts>,
 }
 
 impl Past {
@@ -177,7 +180,14 @@ impl Past {
         // `__consumer_offsets` has each commit, while the other sources have only samples of them.
         let has_every_commit = is_single_group && found.sources == [HistoryOrigin::OffsetsLog];
         let density = if has_every_commit { Density::EveryCommit } else { Density::Sampled };
-        Ok(Self { target: target.clone(), history: found.history, density })
+        let other_group = target.group.as_ref().map(|name| gather::group(cluster, name)).transpose()?;
+        Ok(Self { target: target.clone(), history: found.history, density, other_group })
+    }
+
+    /// Returns the topics in which the history has positions of these groups, or of the target's own.
+    pub fn topics<'a>(&'a self, moved: &'a [String]) -> impl Iterator<Item = &'a str> {
+        let points = moved.iter().chain(&self.target.group).flat_map(|group| self.history.points_of(group));
+        points.map(|(partition, _)| &*partition.topic)
     }
 
     /// Returns the positions to which the group `moved` goes, and says in notes how exact they are. The inner
@@ -187,20 +197,45 @@ impl Past {
         &self,
         session: &Session,
         cluster: &mut Cluster,
-        moved: &str,
+        gathered: &Gathered,
+        moved: &GroupFacts,
         topics: &[TopicFilter],
     ) -> Result<Result<Earlier, Reason>, Error> {
-        let group = gather::group(cluster, self.target.group.as_deref().unwrap_or(moved))?;
+        if let Some(other) = &self.other_group {
+            return self.positions_of(session, cluster, other, topics, &Logs::new());
+        }
         // As with other targets, only `--topic` moves the partitions in which the group has never committed.
         let mut named_logs = BTreeMap::new();
-        if self.target.group.is_none() && !topics.is_empty() {
-            match gather::scope(cluster, topics)? {
-                Ok(named) => named_logs = gather::reset(cluster, &group, named)?.logs,
+        if !topics.is_empty() {
+            match gather::scope_in(&gathered.metadata, topics) {
+                Ok(named) => named_logs = gathered.logs_of(&named),
                 Err(why) => return Ok(Err(why)),
             }
         }
+        self.positions_of(session, cluster, moved, topics, &named_logs)
+    }
+
+    /// As [`Past::positions`], for a target that names its group.
+    pub fn named_positions(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        topics: &[TopicFilter],
+    ) -> Result<Earlier, Error> {
+        let group = self.other_group.as_ref().expect("the target names a group");
+        Ok(self.positions_of(session, cluster, group, topics, &Logs::new())??)
+    }
+
+    fn positions_of(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        group: &GroupFacts,
+        topics: &[TopicFilter],
+        named_logs: &Logs,
+    ) -> Result<Result<Earlier, Reason>, Error> {
         let (mut earlier, exactness) =
-            past::positions(&self.history, self.density, (&group, self.target.time), topics, &named_logs);
+            past::positions(&self.history, self.density, (group, self.target.time), topics, named_logs);
         if earlier.partitions().next().is_none() {
             let in_topics = if topics.is_empty() { "" } else { " in these topics" };
             let group = shown_name(&group.group);

@@ -40,9 +40,24 @@ pub(crate) fn add_deadlines(
     cluster: &mut Cluster,
     snapshot: &mut Snapshot,
 ) -> Result<(), Error> {
-    let rows: Vec<&mut Row> = snapshot.rows.iter_mut().filter(|row| may_have_deadline(row)).collect();
-    let groups = rows.iter().map(|row| row.group.clone()).collect();
-    let ledger = match read_commits(session, cluster, &groups)? {
+    let commits = read_commits(session, cluster, &groups_with_deadlines(snapshot))?;
+    set_deadlines(session, cluster, snapshot, commits)
+}
+
+/// Returns the groups of a snapshot whose offsets may have a deadline.
+pub(super) fn groups_with_deadlines(snapshot: &Snapshot) -> BTreeSet<String> {
+    snapshot.rows.iter().filter(|row| may_have_deadline(row)).map(|row| row.group.clone()).collect()
+}
+
+/// Takes the deadlines from the `commits` of those groups, or else from this machine's operations.
+pub(super) fn set_deadlines(
+    session: &Session,
+    cluster: &mut Cluster,
+    snapshot: &mut Snapshot,
+    commits: Result<Ledger, Reason>,
+) -> Result<(), Error> {
+    let rows = snapshot.rows.iter_mut().filter(|row| may_have_deadline(row));
+    let ledger = match commits {
         Ok(ledger) => ledger,
         Err(reason) => {
             let own_commits = OwnCommits::read(session, cluster)?;

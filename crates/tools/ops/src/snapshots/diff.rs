@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_kafka_admin::snapshot::{self, Header, Snapshot};
 use milepost_positions::{Address, Cause, Effort, Problem, Saved, SavedLane, differences};
 
 use super::forms::{as_groups, groups_in};
@@ -51,7 +51,7 @@ fn diff_with_present(session: &Session, old: &Snapshot) -> Result<Diff, Error> {
     let mut cluster = session.connect()?;
     let old = as_groups(&mut cluster, old)?;
     let names: Vec<&str> = old.groups().into_keys().collect();
-    let present = snapshot::capture(&mut cluster, Header::default(), &names, &Scope::default())?;
+    let present = snapshot::capture(&mut cluster, Header::default(), &names)?;
     session.fail(present.lacking)?;
     Ok(diff_groups(session, &old, &present.snapshot))
 }

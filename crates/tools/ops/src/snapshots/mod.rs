@@ -8,7 +8,7 @@ mod diff;
 mod fingerprints;
 mod forms;
 
-use milepost_kafka_admin::snapshot::{self, Header, Scope, Snapshot};
+use milepost_kafka_admin::snapshot::{self, Header, NO_TOPIC, Snapshot};
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_positions::{Effort, Position, Problem, Saved, keeper};
 use milepost_systems::kafka;
@@ -22,18 +22,32 @@ pub use diff::{Diff, diff};
 pub use fingerprints::add_fingerprints;
 pub(crate) use forms::as_groups;
 
+/// What a file of offsets has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Contents {
+    /// Only the offsets.
+    Offsets,
+    /// Also the times of their records, and their deadlines.
+    Everything,
+}
+
 /// Captures the committed offsets of the selected groups: all of them or none, because an incomplete backup
 /// is noticed too late.
-pub fn capture_groups(session: &Session, selection: &Selection, header: Header) -> Result<Snapshot, Error> {
+pub fn capture_groups(
+    session: &Session,
+    selection: &Selection,
+    header: Header,
+    contents: Contents,
+) -> Result<Snapshot, Error> {
     let cluster = &mut session.connect()?;
+    cluster.locate(&Vec::from_iter(selection.names.iter().map(String::as_str)), &[NO_TOPIC])?;
     let (names, refused) = selection.names(session, cluster)?;
     if names.is_empty() && refused.is_empty() {
         return Err(Error::Failed(selection.why_empty().to_owned()));
     }
 
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let snapshot::Capture { mut snapshot, mut lacking, notes } =
-        snapshot::capture(cluster, header, &names, &Scope::default())?;
+    let snapshot::Capture { mut snapshot, mut lacking, notes } = snapshot::capture(cluster, header, &names)?;
     for note in &notes {
         session.note(&note.message);
     }
@@ -49,8 +63,17 @@ pub fn capture_groups(session: &Session, selection: &Selection, header: Header) 
     }
     session.fail(lacking)?;
 
-    milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
-    add_deadlines(session, cluster, &mut snapshot)?;
+    if contents == Contents::Offsets {
+        return Ok(snapshot);
+    }
+
+    let with_deadlines = deadlines::groups_with_deadlines(&snapshot);
+    let commits = std::thread::scope(|scope| {
+        let commits = cluster.spawn(scope, |cluster| read_commits(session, cluster, &with_deadlines));
+        milepost_kafka_admin::by_time::add_landmarks(cluster, &mut snapshot)?;
+        commits.join()
+    })?;
+    deadlines::set_deadlines(session, cluster, &mut snapshot, commits)?;
     Ok(snapshot)
 }
 

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{Gathered, Needs};
 use milepost_kafka_admin::plan::reset::{self, Destination, Facts, Metadata};
 use milepost_kafka_admin::plan::{OffsetPlan, Presence};
-use milepost_kafka_admin::{
-    GroupFacts, PartitionFacts, Position, Reason, Target, TopicFilter, gather, shown_name,
-};
+use milepost_kafka_admin::{GroupFacts, Reason, Target, TopicFilter, gather, shown_name};
 
 use super::offsets::{Offsets, Source};
+use crate::change::gathering;
 use crate::{Error, Session, similar};
 
 /// The target and the topics of a reset, which all its groups share.
@@ -33,6 +33,19 @@ pub(crate) struct Scope<'a> {
 }
 
 impl<'a> Wanted<'a> {
+    /// Gathers all that the plans for these groups need.
+    pub(crate) fn gather(self, cluster: &mut Cluster, names: &[String]) -> Result<Gathered, Error> {
+        let mut topics: BTreeSet<String> = self.topics.iter().map(|filter| filter.topic.clone()).collect();
+        if let Some(source) = self.source
+            && self.topics.is_empty()
+        {
+            topics = source.topics(names);
+        }
+        let time = if let Target::Since(time) = self.target { Some((*time, self.topics)) } else { None };
+        let groups: Vec<&str> = names.iter().map(String::as_str).collect();
+        gathering::gather(cluster, &Needs { groups: &groups, topics, time })
+    }
+
     /// Returns the scope of a group that was named: all topics of `--topic`.
     pub(crate) fn named(self) -> Scope<'a> {
         Scope { wanted: self, topics: self.topics.to_vec(), takes_share: false }
@@ -57,6 +70,7 @@ impl Scope<'_> {
     pub(crate) fn plan(
         &self,
         cluster: &mut Cluster,
+        gathered: &mut Gathered,
         group: &GroupFacts,
         metadata: Metadata,
     ) -> Result<Result<(OffsetPlan, Option<String>), Reason>, Error> {
@@ -68,7 +82,7 @@ impl Scope<'_> {
             return Ok(Err(no_offsets()));
         }
 
-        let (facts, destination) = match self.facts(cluster, group)? {
+        let (facts, destination) = match self.facts(cluster, gathered, group)? {
             Ok(found) => found,
             Err(why) => return Ok(Err(why)),
         };
@@ -129,6 +143,7 @@ impl Scope<'_> {
     pub(crate) fn facts(
         &self,
         cluster: &mut Cluster,
+        gathered: &mut Gathered,
         group: &GroupFacts,
     ) -> Result<Result<(Facts, Destination), Reason>, Error> {
         let unsuitable = if self.takes_share { group.keeps_no_positions() } else { group.keeps_no_offsets() };
@@ -138,12 +153,12 @@ impl Scope<'_> {
 
         let mut source_offsets = None;
         if let Some(source) = self.wanted.source {
-            match source.offsets(self.wanted.session, cluster, &group.group, &self.topics)? {
+            match source.offsets(self.wanted.session, cluster, gathered, group, &self.topics)? {
                 Ok(offsets) => source_offsets = Some(offsets),
                 Err(why) => return Ok(Err(why)),
             }
         }
-        let partitions = match self.partitions(cluster, group, source_offsets.as_ref())? {
+        let partitions = match self.partitions(gathered, group, source_offsets.as_ref()) {
             Ok(partitions) => partitions,
             Err(why) => return Ok(Err(why)),
         };
@@ -158,14 +173,16 @@ impl Scope<'_> {
             (None, Target::Latest) => Destination::End,
             (None, Target::At(offset)) => Destination::At(*offset),
             (None, Target::Shift(count)) => Destination::Shift(*count),
-            (None, Target::Since(time)) => gather::since(cluster, &partitions, *time)?,
+            (None, Target::Since(_)) => gather::since(gathered, &partitions),
             // Each of these targets has a source, so only a mistake of the caller leads here.
             (None, Target::Position(_) | Target::Group(_) | Target::File(_) | Target::Snapshot(_)) => {
                 return Ok(Err(Reason::other("the target was not read")));
             }
         };
 
-        let mut facts = gather::reset(cluster, group, partitions)?;
+        // The events of a history may add a topic in which it has no position.
+        gathered.add_topics(cluster, partitions.iter().map(|partition| &*partition.topic))?;
+        let mut facts = gather::reset(gathered, group, partitions);
         facts.left_out.extend(left_out);
         Ok(Ok((facts, destination)))
     }
@@ -174,29 +191,26 @@ impl Scope<'_> {
     /// those that the group uses.
     fn partitions(
         &self,
-        cluster: &mut Cluster,
+        gathered: &Gathered,
         group: &GroupFacts,
         source_offsets: Option<&Offsets>,
-    ) -> Result<Result<BTreeSet<TopicPartition>, Reason>, Error> {
+    ) -> Result<BTreeSet<TopicPartition>, Reason> {
         if self.topics.is_empty() {
-            return Ok(Ok(match source_offsets {
+            return Ok(match source_offsets {
                 Some(offsets) => offsets.partitions.clone(),
-                None => committed_scope(group),
-            }));
+                None => group.used_partitions().cloned().collect(),
+            });
         }
 
         // The result includes partitions that only the cluster has, or only the source. The plan reports
         // them.
-        let mut partitions: BTreeSet<TopicPartition> = match gather::scope(cluster, &self.topics)? {
-            Ok(named) => named,
-            Err(why) => return Ok(Err(why)),
-        };
+        let mut partitions = gather::scope_in(&gathered.metadata, &self.topics)?;
         if let Some(offsets) = source_offsets {
             let is_chosen =
                 |partition: &&TopicPartition| self.topics.iter().any(|topic| topic.takes(partition));
             partitions.extend(offsets.partitions.iter().filter(is_chosen).cloned());
         }
-        Ok(Ok(partitions))
+        Ok(partitions)
     }
 }
 
@@ -206,17 +220,6 @@ pub(crate) fn had_no_offsets(group: &str) -> Reason {
         "{}: there were no committed offsets at that time; use a later one",
         shown_name(group)
     ))
-}
-
-/// Returns the partitions with a committed offset, and those that members read.
-fn committed_scope(group: &GroupFacts) -> BTreeSet<TopicPartition> {
-    let meant = group.partitions.iter().filter(|facts| !is_uncommitted(facts));
-    meant.map(|facts| facts.partition.clone()).collect()
-}
-
-/// Whether the group has never committed in a partition, and no member reads it.
-fn is_uncommitted(facts: &PartitionFacts) -> bool {
-    facts.position == Position::Never && facts.member.is_none()
 }
 
 /// Returns a note if the target is a time after the last record of some partitions, where it means the end of

@@ -6,12 +6,15 @@ use std::path::Path;
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::formats::{OffsetFile, OffsetRow, Rows, any};
 use milepost_kafka_admin::plan::EpochSource;
 use milepost_kafka_admin::plan::reset::Destination;
 use milepost_kafka_admin::recorded::Earlier;
 use milepost_kafka_admin::snapshot::{Row, Snapshot};
-use milepost_kafka_admin::{Reason, Target, TopicFilter, counted, few, gather, same_topic, shown_name};
+use milepost_kafka_admin::{
+    GroupFacts, Reason, Target, TopicFilter, counted, few, gather, same_topic, shown_name,
+};
 
 use crate::recorded::past::Past;
 use crate::{Error, Session, snapshots};
@@ -83,21 +86,43 @@ impl Source {
         }))
     }
 
+    /// Returns the topics in which the source has offsets for these groups.
+    pub(crate) fn topics(&self, groups: &[String]) -> BTreeSet<String> {
+        let names: BTreeSet<&str> = groups.iter().map(String::as_str).collect();
+        let topics: BTreeSet<&str> = match self {
+            Self::Group(offsets) => offsets.partitions.iter().map(|partition| &*partition.topic).collect(),
+            Self::Rows(rows, _) => {
+                let meant =
+                    rows.iter().filter(|row| row.group.as_deref().is_none_or(|name| names.contains(name)));
+                meant.map(|row| &*row.partition.topic).collect()
+            }
+            Self::Snapshot(snapshot, _) => {
+                let meant =
+                    snapshot.rows.iter().filter(|row| has_offset(row) && names.contains(row.group.as_str()));
+                meant.filter_map(|row| Some(&*row.place.as_ref()?.partition.topic)).collect()
+            }
+            Self::Past(past) => past.topics(groups).collect(),
+        };
+        topics.into_iter().map(str::to_owned).collect()
+    }
+
     /// Returns the offsets for this group, or the reason if there are none.
     pub(crate) fn offsets(
         &self,
         session: &Session,
         cluster: &mut Cluster,
-        group: &str,
+        gathered: &Gathered,
+        facts: &GroupFacts,
         topics: &[TopicFilter],
     ) -> Result<Result<Offsets, Reason>, Error> {
+        let group = facts.group.as_str();
         let offsets = match self {
             Self::Group(offsets) => offsets.clone(),
             Self::Rows(rows, _) => {
                 Offsets::given(gather::offsets_in_rows(rows, group), EpochSource::Log, BTreeMap::new())
             }
             Self::Past(past) => {
-                return Ok(past.positions(session, cluster, group, topics)?.map(Offsets::from));
+                return Ok(past.positions(session, cluster, gathered, facts, topics)?.map(Offsets::from));
             }
             Self::Snapshot(snapshot, _) => offsets_in_snapshot(cluster, snapshot, group)?,
         };

@@ -25,6 +25,8 @@ use crate::topic_partition::TopicPartition;
 
 /// The number of groups in one request.
 const GROUPS_PER_REQUEST: usize = 50;
+/// So few groups are asked for as every kind at once.
+const EVERY_KIND_GROUPS_MAX: usize = 10;
 /// The protocol type of consumers, whose subscriptions and assignments have a known format.
 const CONSUMER: &str = "consumer";
 /// The protocol type of workers of Kafka Connect. Their group has no committed offsets.
@@ -158,9 +160,9 @@ impl GroupDescription {
 pub fn describe(cluster: &mut Cluster, groups: &[&str]) -> Result<PerGroup<GroupDescription>, ClientError> {
     each_group(cluster, groups, |connection, groups, deadline, found| {
         let mut described = PerGroup::new();
-        let sent = send_common(connection, groups, deadline)?;
-        receive_common(connection, sent, deadline, &mut described)?;
-        ask_newer(connection, deadline, &mut described)?;
+        let sent = send(connection, groups, deadline)?;
+        receive(connection, sent, deadline, &mut described)?;
+        ask_newer(connection, sent, deadline, &mut described)?;
         *found = described;
         Ok(())
     })
@@ -182,13 +184,13 @@ pub struct GroupState {
 /// If the cluster does not answer.
 pub fn states(cluster: &mut Cluster, groups: &[&str]) -> Result<BTreeMap<String, GroupState>, ClientError> {
     let answers = each_group(cluster, groups, |connection, groups, deadline, found| {
-        let sent = send_common(connection, groups, deadline)?;
+        let sent = send(connection, groups, deadline)?;
         let fetch_count = offset_fetch::send(connection, groups, Wanted::All, Pending::Passed, deadline)?;
         let mut described = PerGroup::new();
         let mut committed = PerGroup::new();
-        receive_common(connection, sent, deadline, &mut described)?;
+        receive(connection, sent, deadline, &mut described)?;
         offset_fetch::receive(connection, fetch_count, groups, Wanted::All, deadline, &mut committed)?;
-        ask_newer(connection, deadline, &mut described)?;
+        ask_newer(connection, sent, deadline, &mut described)?;
 
         for (group, description) in described {
             let Some(commits) = committed.remove(&group) else { continue };
@@ -214,60 +216,79 @@ pub fn describe_one(cluster: &mut Cluster, group: &str) -> Result<GroupDescripti
     describe(cluster, &[group])?.remove(group).ok_or_else(missing)?
 }
 
-/// The numbers of requests for the two common kinds of groups.
-#[derive(Clone, Copy)]
+/// The numbers of requests for each kind of group.
+#[derive(Clone, Copy, Default)]
 struct Sent {
     consumer: usize,
     classic: usize,
+    share: usize,
+    streams: usize,
 }
 
 /// Asks for each group as a consumer group and as a classic one. A needless request costs less than a second
 /// round trip.
-fn send_common(
-    connection: &mut Connection,
-    groups: &[&str],
-    deadline: Deadline,
-) -> Result<Sent, ClientError> {
+fn send(connection: &mut Connection, groups: &[&str], deadline: Deadline) -> Result<Sent, ClientError> {
     let parts = groups.chunks(GROUPS_PER_REQUEST);
-    let mut sent = Sent { consumer: 0, classic: 0 };
+    let mut sent = Sent::default();
     if connection.version(ApiKey::ConsumerGroupDescribe).is_ok() {
         sent.consumer = connection.send_each(parts.clone().map(consumer::request), deadline)?;
     }
     sent.classic = connection.send_each(parts.map(classic::request), deadline)?;
+    if groups.len() <= EVERY_KIND_GROUPS_MAX {
+        send_newer(connection, groups, deadline, &mut sent)?;
+    }
     Ok(sent)
 }
 
-fn receive_common(
+fn send_newer(
+    connection: &mut Connection,
+    groups: &[&str],
+    deadline: Deadline,
+    sent: &mut Sent,
+) -> Result<(), ClientError> {
+    let parts = groups.chunks(GROUPS_PER_REQUEST);
+    if connection.version(ApiKey::ShareGroupDescribe).is_ok() {
+        sent.share = connection.send_each(parts.clone().map(share::request), deadline)?;
+    }
+    if connection.version(ApiKey::StreamsGroupDescribe).is_ok() {
+        sent.streams = connection.send_each(parts.map(streams::request), deadline)?;
+    }
+    Ok(())
+}
+
+fn receive(
     connection: &mut Connection,
     sent: Sent,
     deadline: Deadline,
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
     connection.receive_each(sent.consumer, deadline, |answer| consumer::read(answer, found))?;
-    connection.receive_each(sent.classic, deadline, |answer| classic::read(answer, found))
+    connection.receive_each(sent.classic, deadline, |answer| classic::read(answer, found))?;
+
+    let mut newer = PerGroup::new();
+    connection.receive_each(sent.share, deadline, |answer| share::read(answer, &mut newer))?;
+    connection.receive_each(sent.streams, deadline, |answer| streams::read(answer, &mut newer))?;
+    for group in absent_groups(found) {
+        found.extend(newer.remove_entry(&group));
+    }
+    Ok(())
 }
 
-/// Asks for the groups that were not found yet as share and streams groups. A broker without the API has no
-/// such groups. If it supports only unknown versions of the API, it may have some, and nothing is known about
-/// them.
+/// Asks for the groups that were not found yet as share and streams groups, unless that is `sent` already. A
+/// broker without the API has no such groups. If it supports only unknown versions of the API, it may have
+/// some, and nothing is known about them.
 fn ask_newer(
     connection: &mut Connection,
+    sent: Sent,
     deadline: Deadline,
     found: &mut PerGroup<GroupDescription>,
 ) -> Result<(), ClientError> {
-    let absent = absent_groups(found);
-    let names: Vec<&str> = absent.iter().map(String::as_str).collect();
-    let parts = names.chunks(GROUPS_PER_REQUEST);
-    let mut share_count = 0;
-    if connection.version(ApiKey::ShareGroupDescribe).is_ok() {
-        share_count = connection.send_each(parts.clone().map(share::request), deadline)?;
+    if sent.share + sent.streams == 0 {
+        let absent = absent_groups(found);
+        let mut sent = Sent::default();
+        send_newer(connection, &Vec::from_iter(absent.iter().map(String::as_str)), deadline, &mut sent)?;
+        receive(connection, sent, deadline, found)?;
     }
-    let mut streams_count = 0;
-    if connection.version(ApiKey::StreamsGroupDescribe).is_ok() {
-        streams_count = connection.send_each(parts.map(streams::request), deadline)?;
-    }
-    connection.receive_each(share_count, deadline, |answer| share::read(answer, found))?;
-    connection.receive_each(streams_count, deadline, |answer| streams::read(answer, found))?;
 
     for api in [ApiKey::ShareGroupDescribe, ApiKey::StreamsGroupDescribe] {
         if connection.has(api)

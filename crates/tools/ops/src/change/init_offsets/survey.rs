@@ -6,6 +6,7 @@ use milepost_client::groups::{self, GroupDescription, GroupKind, Pending};
 use milepost_client::guest::{self, Protocol};
 use milepost_client::{Cluster, TopicPartition, topics};
 use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, counted, few, gather, shown_name};
@@ -348,14 +349,23 @@ impl Survey {
         groups: &[GroupFacts],
     ) -> Result<(), Error> {
         let names: Vec<&str> = self.starts.iter().map(GroupStart::name).collect();
-        let stopped = StoppedGroups::read(session, cluster, &names)?;
+        let stopped = StoppedGroups::among(groups).with_commits(session, cluster, None)?;
+        let retentions = offsets_log::retentions_within_log(cluster, &names);
 
         // The remarks of these two steps are about moves. This change brings no expiry nearer.
         let (silent, _) = session.with_notes();
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         let committing = outside::warn(&silent, cluster_id.as_deref(), &stopped);
         let mut plans: Vec<_> = self.starts.iter().map(|start| start.plan.clone()).collect();
-        expiry::settle(&silent, cluster, &stopped, &mut plans, groups, expiry::Choice::Automatic)?;
+        expiry::settle(
+            &silent,
+            cluster,
+            &stopped,
+            &retentions,
+            &mut plans,
+            groups,
+            expiry::Choice::Automatic,
+        )?;
 
         for (start, plan) in self.starts.iter_mut().zip(plans) {
             start.plan = plan;

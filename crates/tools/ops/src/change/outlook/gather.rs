@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::Retention;
 use milepost_client::{ClientError, Cluster, topics, transactions};
 use milepost_doctor::{NEAR_PART, expires};
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, Position, checkup, shown_name};
@@ -21,49 +20,10 @@ pub(in crate::change) fn topics_of(plan: &OffsetPlan) -> BTreeSet<String> {
     plan.all_partitions().iter().map(|partition| partition.topic.to_string()).collect()
 }
 
-/// Collects the group of each plan.
-pub(in crate::change) fn groups(
-    session: &Session,
-    cluster: &mut Cluster,
-    plans: &[OffsetPlan],
-) -> Result<Vec<GroupFacts>, Error> {
-    // Only the next record shows how long it has waited, and whether a lag is just the marker of a
-    // transaction.
-    let needs_records = plans.iter().any(|plan| plan.is_renewal() || !plan.forgets.is_empty());
-    let detail = if needs_records { Detail::Times(session.clock.now()) } else { Detail::Members };
-
-    let mut groups = Vec::new();
-    for chunk in plans.chunks(GROUPS_AT_ONCE) {
-        let names: Vec<&str> = chunk.iter().map(|plan| plan.group.as_str()).collect();
-        groups.extend(collect::groups(cluster, &names, detail)?);
-    }
-    Ok(groups)
-}
-
-/// Gives a group every partition that it reads in the `topics` of a change. With `takes_all_topics`, the
-/// subscribed topics without any offset join those.
-pub(in crate::change) fn add_partitions(
-    cluster: &mut Cluster,
-    group: &mut GroupFacts,
-    reading: &Reading,
-    topics: &mut BTreeSet<String>,
-    takes_all_topics: bool,
-) -> Result<(), Error> {
-    if takes_all_topics {
-        let with_offset = group.partitions.iter().filter(|facts| facts.position != Position::Never);
-        topics.extend(reading.quiet_topics(with_offset.map(|facts| &*facts.partition.topic)));
-    }
-    let mut missing = topics.clone();
-    for facts in &group.partitions {
-        missing.remove(&*facts.partition.topic);
-    }
-
-    // The plan itself reports a topic that cannot be described.
-    if group.unknown.is_none() {
-        group.partitions.extend(collect::without_offsets(cluster, &missing)?);
-        group.partitions.sort_by(|left, right| left.partition.cmp(&right.partition));
-    }
-    Ok(())
+/// Returns the subscribed topics in which a group has no offset at all.
+pub(in crate::change) fn quiet_topics(group: &GroupFacts, reading: &Reading) -> BTreeSet<String> {
+    let with_offset = group.partitions.iter().filter(|facts| facts.position != Position::Never);
+    reading.quiet_topics(with_offset.map(|facts| &*facts.partition.topic)).into_iter().collect()
 }
 
 /// Returns `retention.ms` of the topics that delete records by age.

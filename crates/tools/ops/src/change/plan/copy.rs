@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{Gathered, Needs};
 use milepost_kafka_admin::gather::{self, Origin, Places};
 use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
-use milepost_kafka_admin::reading::Reading;
-use milepost_kafka_admin::snapshot::may_hide_topics;
+use milepost_kafka_admin::snapshot::{NO_TOPIC, may_hide_topics};
 use milepost_kafka_admin::{GroupFacts, NameMap, Reason, TopicFilter, counted, shown_name};
 use milepost_model::Timestamp;
 use milepost_positions::{Activity, Effort, Known};
@@ -17,7 +17,9 @@ use milepost_systems::kafka::{self, logs};
 
 use super::{by_record, check_new_name, copy_reader};
 use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
+use crate::change::review::Reads;
 use crate::change::{Mapping, Options, Prepared, condition, kept};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller, check_groups, kafka_groups};
@@ -32,8 +34,8 @@ struct SourceOffsets {
     unknown: BTreeMap<TopicPartition, Reason>,
     /// Until when a retention of its own keeps the source.
     kept_until: Option<Timestamp>,
-    /// What the source reads, if it is a Kafka group.
-    reading: Option<Reading>,
+    /// The source, if it is a Kafka group.
+    group: Option<GroupFacts>,
 }
 
 /// Plans `group copy`. `names` has the source and then the target.
@@ -74,19 +76,39 @@ pub(super) fn plan(
     let [from, to] = names;
     let reader_offsets = source_reader.as_ref().map(read_reader_offsets).transpose()?;
 
-    let mut cluster = session.connect()?;
-    let mut other_cluster = source_session.as_ref().map(Session::connect).transpose()?;
+    let takes_all_topics = reader_offsets.is_none() && options.topics.is_empty();
+    let is_source_here = reader_offsets.is_none() && source_session.is_none();
+    let groups_here: &[&str] = if is_source_here { &[&from, &to] } else { &[&to] };
+    let probe = (takes_all_topics && is_source_here).then_some(NO_TOPIC);
+    let mut cluster = gathering::connect(session, groups_here, probe)?;
+    let mut other_cluster = match source_session {
+        Some(source_session) => {
+            Some(gathering::connect(source_session, &[&from], takes_all_topics.then_some(NO_TOPIC))?)
+        }
+        None => None,
+    };
     let origin = match &mut other_cluster {
         Some(other) => origin(other, &mut cluster)?,
         None => Origin::SameCluster,
     };
+
+    // The logs of the target are asked for after the offsets of the source, which would otherwise pass their ends.
+    let mut gathered = Gathered::default();
+    if is_source_here {
+        gathered = gathering::gather(&mut cluster, &Needs { groups: groups_here, ..Needs::default() })?;
+    }
+    let source_session = source_session.as_ref().unwrap_or(session);
     let source_cluster = other_cluster.as_mut().unwrap_or(&mut cluster);
-    if reader_offsets.is_none() && options.topics.is_empty() && may_hide_topics(source_cluster)? {
+    if takes_all_topics && may_hide_topics(source_cluster)? {
         session.note("only the offsets of topics that this user may describe are copied");
     }
-    let SourceOffsets { mut committed, mut unknown, kept_until, reading } = match reader_offsets {
+    let SourceOffsets { mut committed, mut unknown, kept_until, group: source_group } = match reader_offsets {
         Some(offsets) => offsets,
-        None => read_group_offsets(source_session.as_ref().unwrap_or(session), source_cluster, &from)?,
+        None if is_source_here => group_offsets(session, source_cluster, gathered.group(&from).clone())?,
+        None => {
+            let group = gather::group(source_cluster, &from)?;
+            group_offsets(source_session, source_cluster, group)?
+        }
     };
 
     TopicFilter::check_used(&options.topics, &committed.keys().chain(unknown.keys()).collect())
@@ -103,6 +125,14 @@ pub(super) fn plan(
     let sources = gather::sources(source_cluster, committed, mapping.places)?;
     let mut groups = BTreeMap::from([(to.clone(), sources)]);
     let map = mapping.topic_map(groups.values())?;
+    let reads = match source_group {
+        None => Reads::Own,
+        Some(group) if is_source_here => Reads::Like(Box::new(group), map.clone()),
+        Some(group) => {
+            let readings = reading::find(source_session, source_cluster, &[group], true)?;
+            Reads::Known(readings[0].clone().renamed(&map))
+        }
+    };
     if let Places::ByRecord(limits) = mapping.places {
         // The search reads the source and the target together, so it needs two connections even within one
         // cluster.
@@ -111,10 +141,14 @@ pub(super) fn plan(
             None => cluster.another(session.stop.clone())?,
         };
         by_record::locate(session, Some(&mut source_cluster), &mut cluster, &mut groups, &map, limits)?;
+        // The search may have taken minutes, and found records beyond the earlier ends.
+        gathered = Gathered::default();
     }
 
-    let group = gather::group_to_write(&mut cluster, &to)??;
-    let mut plan = plan_for_target(session, &mut cluster, &group, &groups[&to], &map, mapping, origin)?;
+    gathered.add_groups(&mut cluster, &[&to])?;
+    gathered.add_topics(&mut cluster, target_topics(groups.values(), &map).iter().map(String::as_str))?;
+    let target = Target { session, gathered: &gathered, map: &map, mapping, origin };
+    let mut plan = target.plan(&mut cluster, &to, &groups[&to])?;
     if let Some(plan) = &mut plan {
         let unmet = condition::apply(session, &options.if_at, plan);
         condition::note_possible_skips(session, &unmet);
@@ -123,8 +157,8 @@ pub(super) fn plan(
             plan.left_out.push(LeftOut { partition: map.apply(&partition), why });
         }
     }
-    let mut change = GroupChange::new(session, cluster, plan.into_iter().collect())?;
-    change.source_reading = reading.map(|reading| reading.renamed(&map));
+    let mut change = GroupChange::new(session, cluster, gathered, plan.into_iter().collect())?;
+    change.reads = reads;
     Ok(Prepared::new(session, options, Kind::Copy, change))
 }
 
@@ -201,8 +235,11 @@ fn origin(source: &mut Cluster, target: &mut Cluster) -> Result<Origin, Error> {
     })
 }
 
-fn read_group_offsets(session: &Session, cluster: &mut Cluster, name: &str) -> Result<SourceOffsets, Error> {
-    let group = gather::group(cluster, name)?;
+fn group_offsets(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: GroupFacts,
+) -> Result<SourceOffsets, Error> {
     if let Some(reason) = group.unknown.clone().or_else(|| group.absence()) {
         return Err(reason.into());
     }
@@ -210,7 +247,7 @@ fn read_group_offsets(session: &Session, cluster: &mut Cluster, name: &str) -> R
         committed: gather::committed(&group),
         unknown: gather::unknown(&group, []),
         kept_until: kept::until(session, cluster, &group)?,
-        reading: reading::find(session, cluster, std::slice::from_ref(&group), true)?.pop(),
+        group: Some(group),
     })
 }
 
@@ -272,30 +309,50 @@ fn read_reader_offsets(pipeline: &Pipeline) -> Result<SourceOffsets, Error> {
     Ok(offsets)
 }
 
-/// Plans the copy of these offsets into the group `to`. Returns `None` if the group has members, and the user
-/// skips such groups.
-pub(super) fn plan_for_target(
-    session: &Session,
-    cluster: &mut Cluster,
-    to: &GroupFacts,
-    sources: &BTreeMap<TopicPartition, gather::Source>,
+/// Returns the topics that get the copied offsets.
+pub(super) fn target_topics<'a>(
+    groups: impl Iterator<Item = &'a BTreeMap<TopicPartition, gather::Source>>,
     map: &NameMap,
-    mapping: &Mapping,
-    origin: Origin,
-) -> Result<Option<OffsetPlan>, Error> {
-    let facts = gather::copy(cluster, to, sources, map, (mapping.places, origin))?;
-    if facts.presence == Presence::Absent && facts.committed.is_empty() {
-        check_new_name(&to.group)?;
+) -> BTreeSet<String> {
+    let topics: BTreeSet<&str> = groups.flat_map(BTreeMap::keys).map(|partition| &*partition.topic).collect();
+    topics.into_iter().map(|topic| map.name(topic).into_owned()).collect()
+}
+
+/// Where the offsets of a copy or an import go.
+pub(super) struct Target<'a> {
+    pub(super) session: &'a Session,
+    /// The groups that get offsets, and the logs of the [`target_topics`].
+    pub(super) gathered: &'a Gathered,
+    pub(super) map: &'a NameMap,
+    pub(super) mapping: &'a Mapping,
+    pub(super) origin: Origin,
+}
+
+impl Target<'_> {
+    /// Plans the copy of these offsets into a group. Returns `None` if the group has members, and the user
+    /// skips such groups.
+    pub(super) fn plan(
+        &self,
+        cluster: &mut Cluster,
+        name: &str,
+        sources: &BTreeMap<TopicPartition, gather::Source>,
+    ) -> Result<Option<OffsetPlan>, Error> {
+        let Self { session, gathered, map, mapping, origin } = *self;
+        let group = gathered.group(name);
+        gather::check_writable(group)?;
+        let facts = gather::copy(cluster, gathered, group, sources, map, (mapping.places, origin))?;
+        if facts.presence == Presence::Absent && facts.committed.is_empty() {
+            check_new_name(name)?;
+        }
+        if mapping.skip_non_empty
+            && let Presence::Members { count, state } = &facts.presence
+        {
+            let members = counted(*count, "member");
+            session.note(&format!("{}: skipped, because it has {members} and is {state}", shown_name(name)));
+            return Ok(None);
+        }
+        Ok(Some(copy::plan(&facts)))
     }
-    if mapping.skip_non_empty
-        && let Presence::Members { count, state } = &facts.presence
-    {
-        let group = shown_name(&to.group);
-        let members = counted(*count, "member");
-        session.note(&format!("{group}: skipped, because it has {members} and is {state}"));
-        return Ok(None);
-    }
-    Ok(Some(copy::plan(&facts)))
 }
 
 impl Mapping {

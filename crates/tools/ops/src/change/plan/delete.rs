@@ -11,6 +11,7 @@ use milepost_kafka_admin::{GroupFacts, Reason, TopicFilter, gather, shown_name};
 use super::filtered::{self, Wants};
 use crate::addresses::has_stored_offsets;
 use crate::change::deletion::{GroupDeletion, warn_of_hidden_offsets};
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::keepers::KeeperRelease;
 use crate::change::readers::ReaderChange;
@@ -66,30 +67,31 @@ pub(super) fn plan_offsets(
             "specify which offsets to delete: --topic, --unsubscribed or --gone".to_owned(),
         ));
     }
-    let mut cluster = session.connect_reusing_metadata()?;
-    let group = gather::group_to_write(&mut cluster, name)??;
+    let (mut cluster, gathered) = gathering::one_group(session, name, &[])?;
+    let group = gathered.group(name);
+    gather::check_writable(group)?;
     if let Some(absence) = group.absence() {
         return Err(absence.into());
     }
 
-    let plan = delete_offsets::plan(&group, choice, deletion)?;
+    let plan = delete_offsets::plan(group, choice, deletion)?;
     if plan.forgets.is_empty() && plan.left_out.is_empty() {
         return Err(Error::Failed(format!("{}: the group has no such committed offsets", shown_name(name))));
     }
     let partitions = group.partitions.iter().map(|facts| &facts.partition).collect();
     TopicFilter::check_used(&options.topics, &partitions).map_err(Error::Usage)?;
     if deletion == Deletion::ByPartition
-        && plan.forgets.iter().any(|(partition, _)| is_gone(&group, partition))
+        && plan.forgets.iter().any(|(partition, _)| is_gone(group, partition))
     {
         session.note(
             "brokers usually refuse to delete offsets of topics that do not exist; if this fails, use --rebuild",
         );
     }
     if deletion == Deletion::WithGroup {
-        warn_of_hidden_offsets(session, &mut cluster, &[(name, gather::committed(&group).len())].into())?;
+        warn_of_hidden_offsets(session, &mut cluster, &[group])?;
     }
 
-    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let change = GroupChange::new(session, cluster, gathered, vec![plan])?;
     Ok(Prepared::new(session, options, Kind::DeleteOffsets, change))
 }
 

@@ -10,6 +10,7 @@
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::offsets_topic::OffsetsTopic;
 use milepost_kafka_admin::{GroupFacts, shown_name};
 
 use crate::{Code, Error, Remark, Session, ledger};
@@ -58,12 +59,15 @@ fn just_created(
     cluster: &mut Cluster,
     groups: &[String],
 ) -> Result<Vec<String>, ClientError> {
-    let (checkup, _) = ledger::with_commits(session, cluster, groups)?;
+    let topic = OffsetsTopic::find(cluster)?;
+    let read =
+        ledger::read(session, cluster, &groups.iter().map(|group| topic.partition_of(group)).collect())?;
     let now = session.clock.now();
-    let is_new = |group: &milepost_doctor::GroupFacts| {
-        let commits = || group.partitions.iter().filter_map(|partition| partition.commits);
-        commits().all(|facts| facts.commits < COMMITS_MIN)
+    let is_new = |group: &&String| {
+        let commits = || read.ledger.commits(group);
+        read.whole.contains(&topic.partition_of(group))
+            && commits().all(|facts| facts.commits < COMMITS_MIN)
             && commits().any(|facts| now.0.saturating_sub(facts.last.0) < RECENT_MS)
     };
-    Ok(checkup.facts.groups.into_iter().filter(is_new).map(|group| group.group).collect())
+    Ok(groups.iter().filter(is_new).cloned().collect())
 }

@@ -62,13 +62,22 @@ impl Forward {
         self.arguments == Named::Loss
     }
 
+    /// Returns `None` for an undo, which has asked the history already.
+    pub(super) fn effort(&self, prepared: &Prepared) -> Option<Effort> {
+        if prepared.is_undo() {
+            return None;
+        }
+        Some(if self.names_loss() { Effort::Quick } else { Effort::Thorough })
+    }
+
     pub(super) fn warn(self, session: &Session, prepared: &mut Prepared) -> Result<(), Error> {
         if prepared.unread().is_none() {
             return Ok(());
         }
-        let effort = if self.names_loss() { Effort::Quick } else { Effort::Thorough };
-        // An undo has asked the history already.
-        let passed = if prepared.is_undo() { None } else { prepared.steps.count_passed(effort)? };
+        let passed = match self.effort(prepared) {
+            Some(effort) => prepared.steps.count_passed(effort)?,
+            None => None,
+        };
         if let Some(passed) = passed {
             prepared.read_count = passed.read_count;
             prepared.skips_nothing = passed.has_no_records;

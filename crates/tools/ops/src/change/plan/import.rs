@@ -9,13 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_kafka_admin::by_time::Landmark;
+use milepost_kafka_admin::collect::Needs;
 use milepost_kafka_admin::formats::{OffsetFile, Rows};
-use milepost_kafka_admin::gather::{self, Origin, Places, Source};
+use milepost_kafka_admin::gather::{Origin, Places, Source};
 use milepost_kafka_admin::{NameMap, TopicFilter, shown_name};
 use milepost_model::Timestamp;
 
 use super::by_record;
-use super::copy::plan_for_target;
+use super::copy::{Target, target_topics};
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::{Import, Options, Prepared};
 use crate::log::Kind;
@@ -36,7 +38,10 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
     let mut groups = filter_and_rename(groups, &import.groups, options)?;
     let topics = import.mapping.topic_map(groups.values())?;
 
-    let mut cluster = session.connect()?;
+    let names: Vec<String> = groups.keys().cloned().collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let target_topics = target_topics(groups.values(), &topics);
+    let mut cluster = gathering::connect(session, &names, target_topics.iter().map(String::as_str))?;
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let origin = if !is_snapshot {
         Origin::Unnamed
@@ -49,10 +54,12 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
         by_record::locate(session, None, &mut cluster, &mut groups, &topics, limits)?;
     }
 
+    let gathered =
+        gathering::gather(&mut cluster, &Needs { groups: &names, topics: target_topics, time: None })?;
+    let target = Target { session, gathered: &gathered, map: &topics, mapping: &import.mapping, origin };
     let mut plans = Vec::new();
     for (group, sources) in &groups {
-        let to = gather::group_to_write(&mut cluster, group)??;
-        plans.extend(plan_for_target(session, &mut cluster, &to, sources, &topics, &import.mapping, origin)?);
+        plans.extend(target.plan(&mut cluster, group, sources)?);
     }
     if plans.is_empty() {
         return Err(Error::Failed("the file contains no offsets to import".to_owned()));
@@ -60,7 +67,7 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
     for plan in &mut plans {
         plan.kept_until = deadlines.get(&plan.group).copied();
     }
-    let change = GroupChange::new(session, cluster, plans)?;
+    let change = GroupChange::new(session, cluster, gathered, plans)?;
     Ok(Prepared::new(session, options, Kind::Import, change))
 }
 

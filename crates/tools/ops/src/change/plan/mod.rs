@@ -103,7 +103,8 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         prepared.begin_like_undo();
     }
     if needs_review {
-        prepared.review(implied_begin, names_loss)?;
+        let effort = forward.as_ref().and_then(|forward| forward.effort(&prepared));
+        prepared.review(implied_begin, names_loss, effort)?;
     }
     prepared.allow_live()?;
     if let Some(forward) = forward {

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_history::is_repartition_topic;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{OffsetPlan, Shift, Unchanged, create};
-use milepost_kafka_admin::snapshot::may_hide_topics;
-use milepost_kafka_admin::{Cause, GroupFacts, Position, Target, TopicFilter, few, gather};
+use milepost_kafka_admin::snapshot::{NO_TOPIC, may_hide_topics};
+use milepost_kafka_admin::{Cause, GroupFacts, Position, Target, TopicFilter, few};
 use milepost_model::Timestamp;
 
 use super::filtered::{self, Wants};
 use super::{check_new_name, flink_copy};
 use crate::addresses::is_address;
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::unread::only_back_note;
@@ -110,7 +110,12 @@ fn plan_for_groups(
         ));
     }
 
-    let mut cluster = session.connect_reusing_metadata()?;
+    let mut topics: Vec<&str> = options.topics.iter().map(|filter| filter.topic.as_str()).collect();
+    if reset.all_topics {
+        topics.push(NO_TOPIC);
+    }
+    let mut cluster =
+        gathering::connect(session, &Vec::from_iter(selection.names.iter().map(String::as_str)), topics)?;
     let (names, unlisted) = selection.names_to_change(session, &mut cluster)?;
     let source = Source::for_target(session, &mut cluster, target, &names)?;
     if let Some(source) = &source
@@ -123,48 +128,48 @@ fn plan_for_groups(
     }
     let wanted = Wanted { session, target, source: source.as_ref(), topics: &options.topics };
 
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut gathered = wanted.gather(&mut cluster, &names)?;
+
     let deadlines = saved_deadlines(source.as_ref());
     let mut planned = Planned::default();
-    for chunk in names.chunks(GROUPS_AT_ONCE) {
-        for group in collect::groups(&mut cluster, chunk, Detail::Members)? {
-            let mut scope = if selection.is_by_name() { wanted.named() } else { wanted.known_to(&group) };
-            scope.takes_share = selection.is_by_name();
-            planned.used.extend(scope.topics.iter().map(|filter| filter.topic.clone()));
+    for name in &names {
+        let group = gathered.group(name).clone();
+        let mut scope = if selection.is_by_name() { wanted.named() } else { wanted.known_to(&group) };
+        scope.takes_share = selection.is_by_name();
+        planned.used.extend(scope.topics.iter().map(|filter| filter.topic.clone()));
 
-            let (mut plan, late) = match scope.plan(&mut cluster, &group, reset.metadata)? {
-                Ok(plan_and_note) => plan_and_note,
-                // An error for a named group ends the command. Groups that filters select may be unsuitable,
-                // and are skipped.
-                Err(why) if selection.is_by_name() || why.cause != Cause::Other => return Err(why.into()),
-                Err(why) => {
-                    planned.left_alone.entry(scope.left_alone(&group, why)).or_default().push(group.group);
-                    continue;
-                }
-            };
+        let (mut plan, late) = match scope.plan(&mut cluster, &mut gathered, &group, reset.metadata)? {
+            Ok(plan_and_note) => plan_and_note,
+            // An error for a named group ends the command. Groups that filters select may be unsuitable,
+            // and are skipped.
+            Err(why) if selection.is_by_name() || why.cause != Cause::Other => return Err(why.into()),
+            Err(why) => {
+                planned.left_alone.entry(scope.left_alone(&group, why)).or_default().push(group.group);
+                continue;
+            }
+        };
 
-            let unmet = condition::apply(session, &options.if_at, &mut plan);
-            // `--if-at invalid` only fills gaps, and expects valid offsets in the other partitions.
-            if options.if_at != [IfAt::Invalid] {
-                condition::note_possible_skips(session, &unmet);
-            }
-            plan.unchanged = reset.unchanged;
-            plan.kept_until = deadlines.get(&group.group).copied();
-            if plan.is_renewal() && plan.is_in_place {
-                keep_positions(&mut plan, &group);
-            }
-            if reset.all_topics && source.is_none() {
-                spare_repartition_topics(session, &mut plan);
-            }
-            if options.only_back {
-                planned.ahead_count += plan.keep_only_moves_back();
-            }
-            planned.late.extend(late);
-            if !plan.is_noop() && flink_copy::is_possible(&group) {
-                planned.possible_flink_copies.push(group.group.clone());
-            }
-            planned.plans.push(plan);
+        let unmet = condition::apply(session, &options.if_at, &mut plan);
+        // `--if-at invalid` only fills gaps, and expects valid offsets in the other partitions.
+        if options.if_at != [IfAt::Invalid] {
+            condition::note_possible_skips(session, &unmet);
         }
+        plan.unchanged = reset.unchanged;
+        plan.kept_until = deadlines.get(&group.group).copied();
+        if plan.is_renewal() && plan.is_in_place {
+            keep_positions(&mut plan, &group);
+        }
+        if reset.all_topics && source.is_none() {
+            spare_repartition_topics(session, &mut plan);
+        }
+        if options.only_back {
+            planned.ahead_count += plan.keep_only_moves_back();
+        }
+        planned.late.extend(late);
+        if !plan.is_noop() && flink_copy::is_possible(&group) {
+            planned.possible_flink_copies.push(group.group.clone());
+        }
+        planned.plans.push(plan);
     }
 
     if !names.is_empty() {
@@ -181,7 +186,7 @@ fn plan_for_groups(
     if let Some(since) = options.once_since {
         condition::apply_once(session, &mut cluster, since, &mut planned.plans)?;
     }
-    let mut change = GroupChange::new(session, cluster, planned.plans)?;
+    let mut change = GroupChange::new(session, cluster, gathered, planned.plans)?;
     change.unlisted = unlisted;
     Ok(change)
 }
@@ -272,11 +277,14 @@ pub(super) fn plan_create(
         return Err(Error::Usage("specify the topics with --topic".to_owned()));
     }
 
-    let mut cluster = session.connect_reusing_metadata()?;
-    let group = gather::group(&mut cluster, name)?;
-    let source = Source::for_target(session, &mut cluster, &target, &[name.to_owned()])?;
+    let mut cluster =
+        gathering::connect(session, &[name], options.topics.iter().map(|filter| filter.topic.as_str()))?;
+    let names = [name.to_owned()];
+    let source = Source::for_target(session, &mut cluster, &target, &names)?;
     let wanted = Wanted { session, target: &target, source: source.as_ref(), topics: &options.topics };
-    let (facts, destination) = wanted.named().facts(&mut cluster, &group)??;
+    let mut gathered = wanted.gather(&mut cluster, &names)?;
+    let group = gathered.group(name).clone();
+    let (facts, destination) = wanted.named().facts(&mut cluster, &mut gathered, &group)??;
     if let Some(late) = too_late(&group.group, &destination) {
         session.note(&late);
     }
@@ -286,6 +294,6 @@ pub(super) fn plan_create(
     if plan.all_partitions().is_empty() && matches!(target, Target::Position(_)) {
         return Err(had_no_offsets(&group.group).into());
     }
-    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let change = GroupChange::new(session, cluster, gathered, vec![plan])?;
     Ok(Prepared::new(session, options, Kind::Create, change))
 }

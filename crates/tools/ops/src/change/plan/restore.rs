@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::{Committed, GroupDescription};
-use milepost_client::{Cluster, TopicPartition};
+use milepost_client::{Cluster, Metadata, TopicPartition};
 use milepost_history::History;
+use milepost_kafka_admin::collect::{Gathered, Needs};
 use milepost_kafka_admin::plan::{OffsetPlan, restore};
 use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_kafka_admin::{GroupFacts, Position, Reason, TopicFilter, gather, shown_name};
@@ -18,6 +19,7 @@ use milepost_systems::kafka::logs::partition_lane_name;
 use super::later_change;
 use super::restore_choice::{Chosen, choose};
 use super::way_back::{self, Passes};
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
@@ -96,7 +98,16 @@ pub(super) fn plan_for_groups(
     options: &Options,
 ) -> Result<(GroupChange, Passes), Error> {
     options.check_for_groups()?;
-    let mut cluster = session.connect_reusing_metadata()?;
+    let saved_names: BTreeSet<&str> = snapshot.rows.iter().map(|row| row.group.as_str()).collect();
+    let mut cluster = gathering::connect(
+        session,
+        &Vec::from_iter(
+            saved_names
+                .into_iter()
+                .filter(|name| names.is_empty() || names.iter().any(|named| named == name)),
+        ),
+        [],
+    )?;
     let snapshot = snapshots::as_groups(&mut cluster, snapshot)?;
     let groups = chosen_offsets(&snapshot, names, options)?;
     let whole_groups = snapshot.whole_groups();
@@ -120,9 +131,13 @@ pub(super) fn plan_for_groups(
     let header = &snapshot.header;
     let log = log_since(session, header)?;
     let restored = restored_lanes(log.as_ref(), &header.name, header.cluster_id.as_deref());
+    let topics =
+        groups.values().flat_map(BTreeMap::keys).map(|partition| partition.topic.to_string()).collect();
+    let needs = Needs { groups: &Vec::from_iter(groups.keys().copied()), topics, time: None };
+    let gathered = gathering::gather(&mut cluster, &needs)?;
     let mut plans = Vec::new();
     for (group, mut partitions) in groups {
-        let now = gather::group(&mut cluster, group)?;
+        let now = gathered.group(group);
         let is_share = was_share.get(group).copied().unwrap_or_else(|| now.is_share());
         if is_share && !takes_shares && !partitions.is_empty() {
             session.note(&format!(
@@ -131,7 +146,7 @@ pub(super) fn plan_for_groups(
             ));
             continue;
         }
-        if let Some(reason) = obstacle(&now, is_share, !partitions.is_empty()) {
+        if let Some(reason) = obstacle(now, is_share, !partitions.is_empty()) {
             // A group that nobody has named, and that has no offsets in the snapshot, must not prevent
             // restoring the others.
             if partitions.is_empty() && names.is_empty() {
@@ -157,14 +172,14 @@ pub(super) fn plan_for_groups(
         let is_deletion =
             operation_of(log.as_ref(), &header.name).is_some_and(|operation| operation.kind == Kind::Delete);
         if is_deletion && !is_share {
-            start_added_partitions(&mut cluster, &now, options, &mut partitions)?;
+            start_added_partitions(&gathered.metadata, now, options, &mut partitions);
         }
 
         let ids = topic_ids.remove(group).unwrap_or_default();
-        let facts = gather::restore(&mut cluster, &now, partitions, &ids)?;
+        let facts = gather::restore(&gathered, now, partitions, &ids);
         let mut plan = restore::plan(&facts);
         if is_share {
-            gather::as_share(&mut cluster, &now, &mut plan)?;
+            gather::as_share(&mut cluster, now, &mut plan)?;
         } else if let Some(lanes) = restored.get(group) {
             keep_progress(session, &mut plan, lanes, &snapshot.header.name);
         }
@@ -178,7 +193,7 @@ pub(super) fn plan_for_groups(
     if let Some(log) = &log
         && let Some(operation) = operation_of(Some(log), &header.name)
     {
-        take_back(session, &mut cluster, &mut plans, operation)?;
+        take_back(session, &mut cluster, &gathered, &mut plans, operation)?;
         let history = way_back::history_for(session, &mut cluster, &plans)?;
         passes = way_back::passes(session, history.as_ref(), &plans, operation);
         for plan in plans.iter().filter(|plan| !plan.is_noop()) {
@@ -188,21 +203,20 @@ pub(super) fn plan_for_groups(
             }
         }
     }
-    Ok((GroupChange::new(session, cluster, plans)?, passes))
+    Ok((GroupChange::new(session, cluster, gathered, plans)?, passes))
 }
 
 /// Adds the start of each partition that the topics have got while the group was deleted, because nobody
 /// could commit it then.
 fn start_added_partitions(
-    cluster: &mut Cluster,
+    metadata: &Metadata,
     now: &GroupFacts,
     options: &Options,
     saved: &mut BTreeMap<TopicPartition, Option<Committed>>,
-) -> Result<(), Error> {
-    let topics: BTreeSet<&str> = saved.keys().map(|partition| &*partition.topic).collect();
-    let metadata = cluster.metadata(Some(&Vec::from_iter(topics)))?;
+) {
+    let topics: BTreeSet<_> = saved.keys().map(|partition| partition.topic.clone()).collect();
     let committed = gather::committed(now);
-    for topic in &metadata.topics {
+    for topic in topics.iter().filter_map(|name| metadata.topic(name)) {
         for listed in &topic.partitions {
             let partition = TopicPartition::new(topic.name.as_str(), listed.index);
             if options.takes(&partition) && !committed.contains_key(&partition) {
@@ -211,7 +225,6 @@ fn start_added_partitions(
             }
         }
     }
-    Ok(())
 }
 
 /// Warns of a change after an operation that only the history has, such as one on another machine.
@@ -231,6 +244,7 @@ fn operation_of<'a>(log: Option<&'a Log>, snapshot: &str) -> Option<&'a Operatio
 fn take_back(
     session: &Session,
     cluster: &mut Cluster,
+    gathered: &Gathered,
     plans: &mut [OffsetPlan],
     operation: &Operation,
 ) -> Result<(), Error> {
@@ -241,12 +255,13 @@ fn take_back(
         let firsts = firsts.filter_map(|(partition, [_, to])| Some((partition, to?))).collect();
         by_group.insert(plan.group.clone(), firsts);
     }
-    let mut read_topics = way_back::topics_read_before(session, cluster, operation.kind, &by_group)?;
+    let mut read_topics =
+        way_back::topics_read_before(session, cluster, gathered, operation.kind, &by_group)?;
 
     for plan in plans.iter_mut().filter(|plan| plan.share.is_none()) {
         let topics = read_topics.remove(&plan.group).unwrap_or_default();
         let firsts = &by_group[&plan.group];
-        way_back::spare_first_offsets(session, cluster, plan, firsts, Some(operation.kind), &topics)?;
+        way_back::spare_first_offsets(session, gathered, plan, firsts, Some(operation.kind), &topics);
         if let Some(warning) = later_change::in_first_offsets(plan, firsts) {
             session.warn(warning);
         }
@@ -255,7 +270,7 @@ fn take_back(
             plan.forgets.clear();
             way_back::warn_of_ended_replay(
                 session,
-                &gather::group(cluster, &plan.group)?,
+                gathered.group(&plan.group),
                 plan,
                 operation.kind == Kind::Delete,
             );

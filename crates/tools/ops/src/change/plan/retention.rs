@@ -4,6 +4,7 @@
 use milepost_client::groups::{GroupRetention, Retention};
 use milepost_client::{Cluster, history};
 use milepost_doctor::KAFKAS_DEFAULT_MS;
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::{EpochSource, Expiry, Move, OffsetPlan, Presence, Span, Unchanged};
 use milepost_kafka_admin::{Position, Reason, gather, shown_name};
@@ -75,7 +76,8 @@ pub(super) fn plan(
     }
 
     let retention = GroupRetention { own, default, is_protected: false };
-    let change = GroupChange::for_retention(session, cluster, plan, retention)?;
+    let mut change = GroupChange::new(session, cluster, Gathered::default(), vec![plan])?;
+    change.retention = Some(retention);
     Ok(Prepared::new(session, options, Kind::Retention, change))
 }
 

@@ -17,6 +17,7 @@ use milepost_model::Offset;
 
 use super::stuck_partition;
 use crate::addresses::is_kafka;
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::passed::PassedRecords;
 use crate::change::prepared::Prepared;
@@ -71,14 +72,16 @@ fn plan_for_group(
     options.check_for_groups()?;
     let named = offset.map(parse_offset).transpose()?;
     check_groups(session, &[name])?;
-    let mut cluster = session.connect_reusing_metadata()?;
-    let group = gather::group_to_write(&mut cluster, name)??;
+    let topics: Vec<&str> = options.topics.iter().map(|filter| filter.topic.as_str()).collect();
+    let (mut cluster, gathered) = gathering::one_group(session, name, &topics)?;
+    let group = gathered.group(name);
+    gather::check_writable(group)?;
     if let Some(absence) = group.absence() {
         return Err(absence.into());
     }
 
     let partition = stuck_partition::choose(session, &mut cluster, name, named, options)?;
-    let facts = gather::reset(&mut cluster, &group, [partition.clone()].into())?;
+    let facts = gather::reset(&gathered, group, [partition.clone()].into());
     if let Some(why) = facts.left_out.get(&partition) {
         return Err(why.clone().into());
     }
@@ -133,7 +136,7 @@ fn plan_for_group(
     plan.is_forward_only = true;
     // The records that the consumer has finished beyond the bad one should not repeat.
     plan.keeps_finished = true;
-    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let change = GroupChange::new(session, cluster, gathered, vec![plan])?;
     let mut prepared = Prepared::new(session, options, Kind::Skip, change);
     prepared.passed = Some(passed);
     Ok(prepared)

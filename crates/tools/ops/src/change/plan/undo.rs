@@ -24,6 +24,7 @@ use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Certainty, Event, EventId, EventKind, Step};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
+use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::recorded::choice;
 use milepost_kafka_admin::recorded::scope::{Scope, is_same_change};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
@@ -37,8 +38,10 @@ use super::reset::spare_repartition_topics;
 use super::undo_doubt::{GroupPast, check_dropped_removals, refuse_after_unfinished_change};
 use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
 use crate::addresses::{check_one, is_kafka};
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
+use crate::change::review::Reads;
 use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
@@ -117,8 +120,8 @@ fn plan_for_group(
     id: Option<EventId>,
     options: &Options,
 ) -> Result<Prepared, Error> {
-    let mut cluster = session.connect_reusing_metadata()?;
-    let group = gather::group(&mut cluster, name)?;
+    let (mut cluster, mut gathered) = gathering::one_group(session, name, &[])?;
+    let group = gathered.group(name).clone();
     if let Some(prepared) = super::undo_share::plan(session, &mut cluster, &group, id, options)? {
         return Ok(prepared);
     }
@@ -152,8 +155,13 @@ fn plan_for_group(
         earlier.positions.retain(|partition, _| changed.contains_key(partition));
     }
     TopicFilter::check_used(&options.topics, &earlier.partitions().collect()).map_err(Error::Usage)?;
+    let firsts = scope.first_offsets();
+    gathered.add_topics(
+        &mut cluster,
+        earlier.partitions().chain(firsts.keys()).map(|partition| &*partition.topic),
+    )?;
     earlier.check_topics(&mut cluster)?;
-    let mut facts = gather::reset(&mut cluster, &group, earlier.partitions().cloned().collect())?;
+    let mut facts = gather::reset(&gathered, &group, earlier.partitions().cloned().collect());
     facts.left_out.extend(scope.recreated(&mut cluster, &facts.logs)?);
     facts.left_out.extend(earlier.left_out);
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
@@ -165,15 +173,19 @@ fn plan_for_group(
     let to_retry = last_attempt.map(|attempt| partitions_in_doubt(attempt, name)).unwrap_or_default();
     let settled_count = scope.leave_settled(&mut plan, &to_retry);
     let kind = cause.map(|cause| cause.kind);
-    let firsts = scope.first_offsets();
     let mut read_topics = BTreeSet::new();
     if kind.is_some() || event.kind == EventKind::Reset {
         let by_group = [(name.to_owned(), firsts.clone())].into();
-        let read =
-            way_back::topics_read_before(session, &mut cluster, kind.unwrap_or(Kind::Reset), &by_group)?;
+        let read = way_back::topics_read_before(
+            session,
+            &mut cluster,
+            &gathered,
+            kind.unwrap_or(Kind::Reset),
+            &by_group,
+        )?;
         read_topics.extend(read.into_values().flatten());
     }
-    way_back::spare_first_offsets(session, &mut cluster, &mut plan, &firsts, kind, &read_topics)?;
+    way_back::spare_first_offsets(session, &gathered, &mut plan, &firsts, kind, &read_topics);
     // Without an offset, Kafka Streams skips nothing in a repartition topic. A reset or a skip does, and no
     // rewind of the input brings those records back, so their undo must cover that topic.
     if event.kind.is_removal() && options.topics.is_empty() {
@@ -207,7 +219,9 @@ fn plan_for_group(
         refuse_repeated_skip(event, &effects, id.is_some())?;
     }
 
-    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let mut change = GroupChange::new(session, cluster, gathered, vec![plan])?;
+    change.reads =
+        Reads::Known(Reading::of_members(&group).unwrap_or_else(|| Reading::of_stopped(history, &group)));
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.open_skip = open_skip;
     prepared.shortfall = shortfall;
@@ -438,8 +452,9 @@ pub(super) fn plan_undelete(
     options: &Options,
 ) -> Result<Prepared, Error> {
     check_groups(session, &[name])?;
-    let mut cluster = session.connect_reusing_metadata()?;
-    let group = gather::group_to_write(&mut cluster, name)??;
+    let (mut cluster, mut gathered) = gathering::one_group(session, name, &[])?;
+    let group = gathered.group(name).clone();
+    gather::check_writable(&group)?;
     polls::poll_again(session, &mut cluster, &group)?;
     let found = past::load_events(session, &mut cluster, name, None)?;
     past::require_last_event(&found, name)?;
@@ -461,7 +476,7 @@ pub(super) fn plan_undelete(
             unchanged == Unchanged::Skipped && removed.to_undo.is_none() && shortfall.is_none();
         if may_do_nothing && removed::is_restored(&found.history, &group, &options.topics) {
             session.note(&format!("{name}: nothing to restore, because that is done already"));
-            let change = GroupChange::new(session, cluster, Vec::new())?;
+            let change = GroupChange::new(session, cluster, gathered, Vec::new())?;
             return Ok(Prepared::new(session, options, Kind::Undelete, change));
         }
         return Err(Error::Failed(match removed.to_undo {
@@ -474,10 +489,11 @@ pub(super) fn plan_undelete(
 
     TopicFilter::check_used(&options.topics, &removed.earlier.partitions().collect())
         .map_err(Error::Usage)?;
+    gathered.add_topics(&mut cluster, removed.earlier.partitions().map(|partition| &*partition.topic))?;
     removed.earlier.check_topics(&mut cluster)?;
     session.note_few(&removed.times);
 
-    let mut facts = gather::reset(&mut cluster, &group, removed.earlier.partitions().cloned().collect())?;
+    let mut facts = gather::reset(&gathered, &group, removed.earlier.partitions().cloned().collect());
     let mut lacking = found.history.removed_offsets();
     lacking.retain(|removed| *removed.event.group == *group.group);
     facts.left_out.extend(removed::find_recreated(&mut cluster, lacking.iter().copied(), &facts.logs)?);
@@ -499,7 +515,7 @@ pub(super) fn plan_undelete(
         way_back::warn_of_ended_replay(session, &group, &plan, deletion.is_group_gone);
     }
 
-    let change = GroupChange::new(session, cluster, vec![plan])?;
+    let change = GroupChange::new(session, cluster, gathered, vec![plan])?;
     let mut prepared = Prepared::new(session, options, Kind::Undelete, change);
     prepared.shortfall = shortfall;
     Ok(prepared)

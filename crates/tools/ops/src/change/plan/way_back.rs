@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{EventId, Fate, History};
-use milepost_kafka_admin::collect::{Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Shift, Span};
 use milepost_kafka_admin::recorded::undo::{self, Risks};
-use milepost_kafka_admin::{GroupFacts, collect, counted, few, shown_name};
+use milepost_kafka_admin::{GroupFacts, counted, few, shown_name};
 use milepost_model::Offset;
 
 use crate::log::events;
@@ -32,21 +32,21 @@ pub(super) fn moves_of(operation: &Operation, group: &str) -> Moves {
 /// records in one of the `read_topics` goes to the start of the log, from where its plan has counted.
 pub(super) fn spare_first_offsets(
     session: &Session,
-    cluster: &mut Cluster,
+    gathered: &Gathered,
     plan: &mut OffsetPlan,
     first_offsets: &FirstOffsets,
     kind: Option<Kind>,
     read_topics: &BTreeSet<String>,
-) -> Result<(), Error> {
+) {
     // The undo of a creation must remove the group.
     let is_creation = plan.moves.is_empty()
         && read_topics.is_empty()
         && !matches!(kind, None | Some(Kind::Reset | Kind::Skip));
     if first_offsets.is_empty() || is_creation {
-        return Ok(());
+        return;
     }
     let mut kept = Vec::new();
-    for (partition, log) in collect::logs(cluster, first_offsets.keys().cloned())? {
+    for (partition, log) in gathered.logs_of(first_offsets.keys()) {
         // The plan itself reports a log that cannot be read.
         let Ok(log) = log else { continue };
         let is_this = |forgotten: &mut (TopicPartition, Committed)| forgotten.0 == partition;
@@ -74,7 +74,6 @@ pub(super) fn spare_first_offsets(
         session.note(&format!("{}: {kept}; `group delete-offsets` removes it", shown_name(&plan.group)));
     }
     plan.moves.sort_by(|left, right| left.partition.cmp(&right.partition));
-    Ok(())
 }
 
 /// The offsets that a change has set in partitions that had none.
@@ -84,6 +83,7 @@ pub(super) type FirstOffsets = BTreeMap<TopicPartition, Offset>;
 pub(super) fn topics_read_before(
     session: &Session,
     cluster: &mut Cluster,
+    gathered: &Gathered,
     kind: Kind,
     by_group: &BTreeMap<String, FirstOffsets>,
 ) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
@@ -91,10 +91,7 @@ pub(super) fn topics_read_before(
         return Ok(BTreeMap::new());
     }
     let names = by_group.iter().filter(|(_, firsts)| !firsts.is_empty()).map(|(name, _)| name.as_str());
-    let mut groups = Vec::new();
-    for part in names.collect::<Vec<_>>().chunks(GROUPS_AT_ONCE) {
-        groups.extend(collect::groups(cluster, part, Detail::Members)?);
-    }
+    let groups: Vec<GroupFacts> = names.map(|name| gathered.group(name).clone()).collect();
 
     let readings = reading::find(session, cluster, &groups, true)?;
     let mut topics = BTreeMap::new();

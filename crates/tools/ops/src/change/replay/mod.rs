@@ -17,6 +17,7 @@ use std::time::Duration;
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::EventId;
+use milepost_kafka_admin::collect::{self, Gathered, Needs};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
 use milepost_kafka_admin::snapshot::Header;
@@ -109,7 +110,7 @@ impl Replay {
             ));
         }
         Ok(Self {
-            rewind: GroupChange::new(session, cluster, vec![plan])?,
+            rewind: GroupChange::new(session, cluster, Gathered::default(), vec![plan])?,
             options: options.clone(),
             skipped,
             end: None,
@@ -123,8 +124,10 @@ fn plan_move(
     group: &str,
     targets: BTreeMap<TopicPartition, Committed>,
 ) -> Result<OffsetPlan, Error> {
-    let group = gather::group_to_write(cluster, group)??;
-    let facts = gather::reset(cluster, &group, targets.keys().cloned().collect())?;
+    let topics = targets.keys().map(|partition| partition.topic.to_string()).collect();
+    let gathered = collect::gather(cluster, &Needs { groups: &[group], topics, time: None })?;
+    gather::check_writable(gathered.group(group))?;
+    let facts = gather::reset(&gathered, gathered.group(group), targets.keys().cloned().collect());
     Ok(reset::plan(&facts, &Destination::Given(targets, EpochSource::Log), Metadata::Cleared))
 }
 

@@ -1,0 +1,49 @@
+//! The first round trips of every change of Kafka's groups.
+
+use std::thread;
+
+use milepost_client::{Cluster, topics};
+use milepost_kafka_admin::collect::{self, Gathered, Needs};
+use milepost_kafka_admin::history::kept::DEFAULT_TOPIC;
+use milepost_kafka_admin::offsets_topic::TOPIC;
+
+use crate::{Error, Session};
+
+/// The topics with the past of groups, which the check of a plan reads.
+pub(super) const HISTORY_TOPICS: [&str; 2] = [TOPIC, DEFAULT_TOPIC];
+
+/// Connects, and finds the coordinators and leaders of what the request names.
+pub(super) fn connect<'a>(
+    session: &Session,
+    groups: &[&str],
+    topics: impl IntoIterator<Item = &'a str>,
+) -> Result<Cluster, Error> {
+    let mut cluster = session.connect()?;
+    let topics: Vec<&str> = topics.into_iter().chain(HISTORY_TOPICS).collect();
+    cluster.locate(groups, &topics)?;
+    Ok(cluster)
+}
+
+/// Gathers the facts for the plans. The check that follows needs the broker's settings, so they come along.
+pub(crate) fn gather(cluster: &mut Cluster, needs: &Needs<'_>) -> Result<Gathered, Error> {
+    let brokers = cluster.metadata(Some(&[]))?.brokers;
+    thread::scope(|scope| {
+        let settings = cluster.spawn(scope, |cluster| topics::settings_of_a_broker(cluster, &brokers));
+        let gathered = collect::gather(cluster, needs)?;
+        // The cluster keeps the answer for this plan, and the step that needs it reports a refusal.
+        drop(settings.join());
+        Ok(gathered)
+    })
+}
+
+/// Connects, and gathers one group with the logs of its own topics and of these.
+pub(super) fn one_group(
+    session: &Session,
+    name: &str,
+    topics: &[&str],
+) -> Result<(Cluster, Gathered), Error> {
+    let mut cluster = connect(session, &[name], topics.iter().copied())?;
+    let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
+    let gathered = gather(&mut cluster, &Needs { groups: &[name], topics, time: None })?;
+    Ok((cluster, gathered))
+}

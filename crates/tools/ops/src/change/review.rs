@@ -1,0 +1,335 @@
+//! Checks what the consumers get after a change of Kafka's groups.
+//!
+//! One wave asks for everything around the plans, for all groups together. The rest needs the cluster only in
+//! rare cases, such as a subscribed topic in which no group has an offset.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
+
+use milepost_client::groups::{Hold, Retention, holds};
+use milepost_client::{Branch, ClientError, Cluster};
+use milepost_kafka_admin::completion::{self, Completion};
+use milepost_kafka_admin::history::offsets_log;
+use milepost_kafka_admin::plan::{OffsetPlan, Unchanged};
+use milepost_kafka_admin::reading::Reading;
+use milepost_kafka_admin::{GroupFacts, NameMap};
+use milepost_model::Timestamp;
+
+use super::cover::{self, Cover};
+use super::groups::{GroupChange, changed};
+use super::outlook::{self, Expiries, Facts};
+use super::read_before::Counted;
+use super::steps::Intent;
+use super::stopped::StoppedGroups;
+use super::{expiry, kept, outside};
+use crate::log::Kind;
+use crate::recorded::reading;
+use crate::{Code, Error, Session};
+
+/// Says which partitions the groups of a change read.
+#[derive(Default)]
+pub(super) enum Reads {
+    /// Each group reads what its members or its history show.
+    #[default]
+    Own,
+    /// The plan has found that out for its single group.
+    Known(Reading),
+    /// A copy reads what its source in the same cluster does, under these names.
+    Like(Box<GroupFacts>, NameMap),
+}
+
+/// What the cluster says beyond the groups and their logs.
+struct Surroundings {
+    /// For each plan.
+    readings: Vec<Reading>,
+    stopped: Stopped,
+    holds: Result<BTreeMap<String, Hold>, ClientError>,
+    completion: Completion,
+    expiring_until: Option<BTreeMap<String, Timestamp>>,
+    counted: Option<Counted>,
+}
+
+/// The changed groups that have no members, and the retention of their offsets.
+struct Stopped {
+    groups: StoppedGroups,
+    retentions: BTreeMap<String, Retention>,
+}
+
+/// What the wave is about.
+struct Question<'a> {
+    session: &'a Session,
+    intent: &'a Intent<'a>,
+    plans: &'a [OffsetPlan],
+    /// The group of each plan.
+    groups: &'a [GroupFacts],
+    reads: &'a Reads,
+}
+
+impl Question<'_> {
+    fn ask(&self, cluster: &mut Cluster) -> Result<Surroundings, Error> {
+        let Self { session, intent, plans, .. } = *self;
+        thread::scope(|scope| {
+            let holds = cluster.spawn(scope, holds);
+            let completion = cluster.spawn(scope, |cluster| Completion::ask(cluster, &Vec::from_iter(plans)));
+            let expiring_until = (intent.kind == Kind::Reset).then(|| {
+                cluster.spawn(scope, |cluster| outlook::gather::expiring_until(session, cluster, plans))
+            });
+            let counted = intent.effort.map(|effort| {
+                cluster.spawn(scope, move |cluster| Counted::new(session, cluster, plans, effort))
+            });
+            let (readings, stopped) = self.ask_about_past(cluster)?;
+            Ok(Surroundings {
+                readings,
+                stopped,
+                holds: holds.join(),
+                completion: completion.join()?,
+                expiring_until: expiring_until.map(Branch::join).transpose()?,
+                counted: counted.map(Branch::join).transpose()?,
+            })
+        })
+    }
+
+    /// Finds out what the groups read, and how those without members have committed lately.
+    fn ask_about_past(&self, cluster: &mut Cluster) -> Result<(Vec<Reading>, Stopped), Error> {
+        let Self { session, plans, groups, .. } = *self;
+        let likely_changed = plans.iter().zip(groups).filter(|(plan, _)| is_likely_change(plan));
+        let stopped = StoppedGroups::among(likely_changed.map(|(_, group)| group));
+        let names: Vec<String> = stopped.descriptions.keys().cloned().collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+
+        thread::scope(|scope| {
+            let retentions = cluster.spawn(scope, |cluster| retentions(cluster, &names));
+            // An urgent plan reads only the end of `__consumer_offsets`. Any other reads it once for both.
+            let (readings, groups) = if session.is_urgent {
+                let readings = cluster.spawn(scope, |cluster| self.readings(cluster, &[]));
+                let groups = stopped.with_commits(session, cluster, None)?;
+                (readings.join()?.readings, groups)
+            } else {
+                let found = self.readings(cluster, &names)?;
+                (found.readings, stopped.with_commits(session, cluster, found.log)?)
+            };
+            Ok((readings, Stopped { groups, retentions: retentions.join() }))
+        })
+    }
+
+    fn readings(&self, cluster: &mut Cluster, also_read: &[&str]) -> Result<reading::Readings, Error> {
+        let Self { session, intent, groups, .. } = *self;
+        match self.reads {
+            Reads::Own => {
+                reading::find_with_log(session, cluster, groups, takes_all_topics(intent), also_read)
+            }
+            Reads::Known(reading) => {
+                Ok(reading::Readings { readings: vec![reading.clone(); groups.len()], log: None })
+            }
+            Reads::Like(source, names) => {
+                let source = std::slice::from_ref(&**source);
+                let found = reading::find_with_log(session, cluster, source, true, also_read)?;
+                let renamed = found.readings[0].clone().renamed(names);
+                Ok(reading::Readings { readings: vec![renamed; groups.len()], log: found.log })
+            }
+        }
+    }
+}
+
+fn retentions(cluster: &mut Cluster, names: &[&str]) -> BTreeMap<String, Retention> {
+    if names.is_empty() { BTreeMap::new() } else { offsets_log::retentions_within_log(cluster, names) }
+}
+
+/// Whether a plan will write something, as far as that shows before it has its leader epochs.
+fn is_likely_change(plan: &OffsetPlan) -> bool {
+    let mut moves = plan.moves.iter();
+    let moves_offset =
+        moves.any(|planned| planned.old.as_ref().is_none_or(|old| old.offset != planned.new.offset));
+    moves_offset || !plan.forgets.is_empty() || plan.unchanged == Unchanged::Renewed
+}
+
+/// Whether a change is meant for all that a group reads.
+fn takes_all_topics(intent: &Intent<'_>) -> bool {
+    use Kind::{Copy, Import, Reset, Restore, Retention, Undelete, Undo};
+    intent.options.topics.is_empty()
+        && matches!(intent.kind, Reset | Copy | Import | Restore | Undo | Undelete | Retention)
+}
+
+impl GroupChange {
+    /// Completes each plan, and reports the result of its check.
+    pub(super) fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+        let mut groups = self.groups_of_plans()?;
+        let question = Question {
+            session: &self.session,
+            intent,
+            plans: &self.plans,
+            groups: &groups,
+            reads: &self.reads,
+        };
+        let Surroundings { readings, stopped, holds, completion, expiring_until, counted } =
+            question.ask(&mut self.cluster)?;
+        let holds = holds.unwrap_or_else(|error| {
+            self.session.note(&format!("cannot tell which groups are protected: {error}"));
+            BTreeMap::new()
+        });
+        for plan in &mut self.plans {
+            completion.apply(plan);
+        }
+        self.record_times.note_records(completion.stamps());
+        self.counted = counted;
+
+        let topics_by_plan = self.add_partitions(intent, &mut groups, &readings)?;
+        let undecided = self.cover(intent, &groups, &readings, &topics_by_plan, &holds)?;
+        if !intent.options.is_like_kafka {
+            self.refusals.extend(cover::missing_targets(&self.plans, intent));
+        }
+        let mut expiries = self.settle(&groups, stopped)?;
+        super::unfinished::note(&self.session, self.cluster_id.as_deref(), intent.kind, &self.plans);
+
+        let mut record_retentions_ms = None;
+        let mut notes = Vec::new();
+        for (index, (plan, topics)) in self.plans.iter().zip(&topics_by_plan).enumerate() {
+            let mut facts = Facts::new(intent.kind, &groups[index], self.session.cluster_flags());
+            facts.plan = Some(plan);
+            facts.reading = &readings[index];
+            facts.takes_all_topics = takes_all_topics(intent);
+            facts.names_loss = intent.names_loss;
+            facts.topics.clone_from(topics);
+            facts.topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
+            facts.expiring_until = expiring_until.as_ref();
+            facts.hold = holds.get(&plan.group);
+            facts.expiries = expiries.remove(&plan.group).unwrap_or_default();
+
+            if let Some(retention) = self.retention {
+                facts.promised_ms = retention.own.map(kept::to_ms);
+            } else if plan.is_renewal() {
+                facts.promised_ms = facts.expiries.retention_ms;
+            }
+            if facts.promised_ms.is_some() {
+                if record_retentions_ms.is_none() {
+                    let topics = topics_by_plan.iter().flatten().chain(&facts.topics).cloned().collect();
+                    record_retentions_ms = Some(outlook::gather::record_retentions_ms(
+                        &self.session,
+                        &mut self.cluster,
+                        &topics,
+                    )?);
+                }
+                facts.record_retentions_ms = record_retentions_ms.clone().unwrap_or_default();
+                facts.record_retentions_ms.retain(|topic, _| facts.topics.contains(topic));
+            }
+            if let (Kind::Skip, [planned]) = (intent.kind, &plan.moves[..]) {
+                facts.producer = outlook::gather::producer(&mut self.cluster, planned);
+            }
+
+            let mut outlook = outlook::check(&facts);
+            if undecided.contains(&index) {
+                // The refusal has named these partitions.
+                outlook.warnings.retain(|warning| warning.code != Code::NoOffset);
+            }
+            notes.append(&mut outlook.notes);
+            outlook.report(&self.session);
+            self.refusals.extend(outlook.refusals);
+        }
+        self.session.note_few(&notes);
+        Ok(())
+    }
+
+    /// Returns the group of each plan.
+    fn groups_of_plans(&mut self) -> Result<Vec<GroupFacts>, Error> {
+        let names: Vec<&str> = self.plans.iter().map(|plan| plan.group.as_str()).collect();
+        self.gathered.add_groups(&mut self.cluster, &names)?;
+        let mut groups: Vec<GroupFacts> =
+            names.iter().map(|name| self.gathered.group(name).clone()).collect();
+
+        // Only the next record shows how long it has waited, and whether a lag is just the marker of a
+        // transaction.
+        if self.plans.iter().any(|plan| plan.is_renewal() || !plan.forgets.is_empty()) {
+            self.record_times.add_to(&mut self.cluster, &mut groups, self.session.clock.now())?;
+        }
+        Ok(groups)
+    }
+
+    /// Gives each group every partition that it reads in the topics of its change, and returns those topics.
+    fn add_partitions(
+        &mut self,
+        intent: &Intent<'_>,
+        groups: &mut [GroupFacts],
+        readings: &[Reading],
+    ) -> Result<Vec<BTreeSet<String>>, Error> {
+        let mut topics_by_plan = Vec::new();
+        for ((plan, group), reading) in self.plans.iter_mut().zip(&*groups).zip(readings) {
+            // Other changes give first offsets in order to bring positions back.
+            if intent.kind == Kind::Reset && plan.share.is_none() {
+                plan.read_topics = reading.topics(group);
+            }
+            let mut topics = outlook::gather::topics_of(plan);
+            if takes_all_topics(intent) {
+                topics.extend(outlook::gather::quiet_topics(group, reading));
+            }
+            topics_by_plan.push(topics);
+        }
+
+        self.gathered.add_topics(&mut self.cluster, topics_by_plan.iter().flatten().map(String::as_str))?;
+        for (group, topics) in groups.iter_mut().zip(&topics_by_plan) {
+            self.gathered.add_partitions_to(group, topics);
+        }
+        Ok(topics_by_plan)
+    }
+
+    /// Gives the plans their missing offsets. Returns the indexes of those for which the user must choose some.
+    fn cover(
+        &mut self,
+        intent: &Intent<'_>,
+        groups: &[GroupFacts],
+        readings: &[Reading],
+        topics_by_plan: &[BTreeSet<String>],
+        holds: &BTreeMap<String, Hold>,
+    ) -> Result<BTreeSet<usize>, Error> {
+        let Intent { begin, names_loss, .. } = *intent;
+        let mut undecided = BTreeSet::new();
+        let mut extended = Vec::new();
+        for (index, plan) in self.plans.iter_mut().enumerate() {
+            let group = &groups[index];
+            let topics =
+                cover::whole_topics(intent, plan, group, &topics_by_plan[index], holds.get(&plan.group));
+            let moves_before = plan.moves.clone();
+            let gaps = Cover { group, reading: &readings[index], topics, begin, names_loss }.apply(plan);
+            gaps.report(&self.session, &plan.group, begin);
+            if begin.is_none() && !gaps.is_empty() {
+                undecided.insert(index);
+            }
+            if plan.moves != moves_before {
+                extended.push(plan);
+            }
+        }
+        completion::complete(&mut self.cluster, &mut extended)?;
+        Ok(undecided)
+    }
+
+    /// Completes each plan: whether a consumer without membership commits, and which retention time the
+    /// commit needs. Returns when the offsets of each group expire afterwards.
+    fn settle(
+        &mut self,
+        groups: &[GroupFacts],
+        mut stopped: Stopped,
+    ) -> Result<BTreeMap<String, Expiries>, Error> {
+        let Self { session, cluster, plans, .. } = self;
+        for (plan, group) in plans.iter_mut().zip(groups) {
+            expiry::spare_far_deadlines(session, cluster, plan, group)?;
+        }
+
+        let names: BTreeSet<&str> = changed(plans).map(|plan| plan.group.as_str()).collect();
+        let final_groups =
+            StoppedGroups::among(groups.iter().filter(|group| names.contains(group.group.as_str())));
+        if final_groups.descriptions.keys().all(|name| stopped.groups.descriptions.contains_key(name)) {
+            stopped.groups.descriptions = final_groups.descriptions;
+        } else {
+            // A plan has turned out to write something only with its epochs, or with its missing offsets.
+            stopped.retentions = retentions(cluster, &Vec::from_iter(names));
+            stopped.groups = final_groups.with_commits(session, cluster, None)?;
+        }
+
+        let committing = outside::warn(session, self.cluster_id.as_deref(), &stopped.groups);
+        for plan in &mut *plans {
+            plan.outside = committing.get(&plan.group).copied().unwrap_or_default();
+        }
+        let choice =
+            if self.retention.is_some() { expiry::Choice::ByUser } else { expiry::Choice::Automatic };
+        expiry::settle(session, cluster, &stopped.groups, &stopped.retentions, plans, groups, choice)
+    }
+}
