@@ -12,6 +12,7 @@
 //! ```
 
 use std::panic;
+use std::sync::atomic::Ordering;
 use std::thread::{self, Scope, ScopedJoinHandle};
 
 use crate::cluster::Cluster;
@@ -78,7 +79,7 @@ impl Cluster {
     /// # Errors
     /// If the cluster does not answer. The operation that needs a group or a topic reports its error.
     pub fn locate(&mut self, groups: &[&str], topics: &[&str]) -> Result<(), ClientError> {
-        self.reuses_metadata.set(true);
+        self.reuses_metadata.store(true, Ordering::Relaxed);
         thread::scope(|scope| {
             let coordinators = self.spawn(scope, |cluster| cluster.coordinators(groups, cluster.deadline()));
             // Only a cluster of milepost names other brokers in an answer about topics.

@@ -1,7 +1,7 @@
 //! A connection to a cluster: its addresses, one connection to each broker in use, and repeated attempts.
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ pub struct Cluster {
     known: Arc<Mutex<Known>>,
     batch_cache: BatchCache,
     /// Whether callers get cached metadata too.
-    pub(crate) reuses_metadata: Cell<bool>,
+    pub(crate) reuses_metadata: AtomicBool,
     /// When all operations of the present work must have ended.
     pub(crate) end_of_work: Option<Deadline>,
 }
@@ -84,7 +84,7 @@ impl Cluster {
             connections: BTreeMap::new(),
             known: Arc::default(),
             batch_cache: BatchCache::default(),
-            reuses_metadata: Cell::new(false),
+            reuses_metadata: AtomicBool::new(false),
             end_of_work: None,
         };
         let deadline = cluster.deadline();
@@ -135,7 +135,7 @@ impl Cluster {
             connections: BTreeMap::new(),
             known: Arc::clone(&self.known),
             batch_cache: self.batch_cache.clone(),
-            reuses_metadata: self.reuses_metadata.clone(),
+            reuses_metadata: AtomicBool::new(self.is_reusing_metadata()),
             end_of_work: self.end_of_work,
         }
     }
@@ -194,7 +194,7 @@ impl Cluster {
     /// [`ClientError::Stopped`].
     pub fn pause(&self, pause: Duration) -> Result<(), ClientError> {
         // A caller that waits wants to see what has changed.
-        self.reuses_metadata.set(false);
+        self.reuses_metadata.store(false, Ordering::Relaxed);
         if self.clock().pause(pause, &self.options.stop) { Ok(()) } else { Err(ClientError::Stopped) }
     }
 
@@ -249,12 +249,16 @@ impl Cluster {
     /// This lasts until [`Cluster::stop_reusing_metadata`], [`Cluster::pause`] or [`Cluster::reconnect`].
     pub fn reuse_metadata(&mut self) {
         self.known().metadata_cache.clear();
-        self.reuses_metadata.set(true);
+        self.reuses_metadata.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_reusing_metadata(&self) -> bool {
+        self.reuses_metadata.load(Ordering::Relaxed)
     }
 
     /// Makes each later call of [`Cluster::metadata`] ask the cluster, as it does by default.
     pub fn stop_reusing_metadata(&mut self) {
-        self.reuses_metadata.set(false);
+        self.reuses_metadata.store(false, Ordering::Relaxed);
     }
 
     /// Requests the brokers of the cluster and these topics; `None` means all topics.
@@ -263,7 +267,7 @@ impl Cluster {
     /// If the cluster does not answer. Errors of topics are in the topics.
     pub fn metadata(&mut self, topics: Option<&[&str]>) -> Result<Metadata, ClientError> {
         match topics {
-            Some(names) if self.reuses_metadata.get() => self.recent_metadata(names),
+            Some(names) if self.is_reusing_metadata() => self.recent_metadata(names),
             _ => self.fresh_metadata(topics),
         }
     }
@@ -274,10 +278,10 @@ impl Cluster {
     /// # Errors
     /// If the cluster does not answer.
     pub fn recent_metadata(&mut self, topics: &[&str]) -> Result<Metadata, ClientError> {
-        let age_max = if self.reuses_metadata.get() { PLAN_AGE_MAX } else { AGE_MAX };
+        let age_max = if self.is_reusing_metadata() { PLAN_AGE_MAX } else { AGE_MAX };
         let cached = self.known().metadata_cache.get(topics, self.clock().instant(), age_max);
         if let Some(cached) = cached
-            && (self.reuses_metadata.get()
+            && (self.is_reusing_metadata()
                 || cached.topics.iter().all(|topic| topic.error == ErrorCode::None))
         {
             return Ok(cached);

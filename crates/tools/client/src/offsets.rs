@@ -20,9 +20,6 @@ use crate::topic_partition::{TopicPartition, by_topic};
 
 /// The number of partitions in one request.
 const PARTITIONS_PER_REQUEST: usize = 2000;
-/// The number of searches by time that share one timeout. A broker may have to download old records for each
-/// of them.
-const SEARCHES_PER_TIMEOUT: usize = 200;
 /// The number of searches by time in one request. With tiered storage, each becomes a task of the broker's
 /// remote readers, whose queue has 100 places by default and is shared with consumers. A broker handles one
 /// request of a connection at a time, so small requests stay within that queue without more round trips.
@@ -97,18 +94,10 @@ pub fn look_up(
     let (searches, ends): (Vec<_>, Vec<_>) =
         asked.clone().into_iter().partition(|(_, moment)| matches!(moment, Moment::Time(_)));
     let mut found = look_up_at_once(cluster, &ends.into_iter().collect())?;
-
-    let mut unasked = searches.into_iter();
-    let mut count = SEARCHES_PER_TIMEOUT;
-    while unasked.len() > 0 {
-        let results = repeat_rejected(cluster, &unasked.by_ref().take(count).collect(), look_up_at_once)?;
-        // A broker that does not answer must not cost a timeout for each further portion. The wait for an
-        // offline partition is short.
-        let mut errors = results.values().filter_map(|result| result.as_ref().err());
-        if errors.any(|error| error.is_transient() && !error.is_offline()) {
-            count = usize::MAX;
-        }
-        found.extend(results);
+    let times =
+        searches.into_iter().map(|(partition, moment)| (partition, vec![Timestamp(moment.on_the_wire())]));
+    for (partition, results) in look_up_times(cluster, &times.collect())? {
+        found.insert(partition, results.map(|mut results| results.pop().flatten()));
     }
     Ok(found)
 }
@@ -182,6 +171,7 @@ fn search_times(
 
         let version = connection.version(ApiKey::ListOffsets)?;
         let mut results: BTreeMap<TopicPartition, Vec<_>> = BTreeMap::new();
+        // A broker may have to download old records for each search, so each answer gets its own time.
         let next_deadline = || Deadline::no_later_than(end_of_work, deadline.whole());
         connection.pipeline_with_deadlines(requests, version, next_deadline, |answer| {
             let mut answers = PerPartition::new();
@@ -328,9 +318,8 @@ fn ask(
         let what = format!("{} cannot return the last stable offset", connection.address());
         return Err(ClientError::refused(what, ErrorCode::UnsupportedVersion, None));
     }
-    let has_searches = asked.iter().any(|(_, moment)| matches!(moment, Moment::Time(_)));
     let requests = asked
-        .chunks(if has_searches { SEARCHES_PER_REQUEST } else { PARTITIONS_PER_REQUEST })
+        .chunks(PARTITIONS_PER_REQUEST)
         .map(|part| request(part.iter().map(|(partition, moment)| (*partition, **moment)), isolation));
     connection.pipeline(requests, version, deadline, |answer| read(answer, found))
 }

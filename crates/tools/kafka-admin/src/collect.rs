@@ -26,6 +26,10 @@ pub const GROUPS_AT_ONCE: usize = 500;
 /// How many parts of that size are being collected at a time.
 const PARTS_AT_ONCE: usize = 4;
 
+/// The most partitions whose records are looked up beside other requests. A broker answers in order, so more
+/// could keep those waiting until they time out.
+pub const LOOKUPS_BESIDE_MAX: usize = 64;
+
 /// The facts to collect about a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detail {
@@ -156,13 +160,16 @@ pub fn gather(cluster: &mut Cluster, needs: &Needs<'_>) -> Result<Gathered, Clie
         metadata.topics.iter().flat_map(|topic| metadata.partitions_of(&topic.name).unwrap_or_default()),
     );
 
+    let timed =
+        needs.time.map(|(_, chosen)| timed_partitions(&groups, &partitions, chosen)).unwrap_or_default();
+    let search = |cluster: &mut Cluster| match needs.time {
+        Some((time, _)) => offsets::look_up_all(cluster, timed.iter().cloned(), Moment::Time(time)),
+        None => Ok(BTreeMap::new()),
+    };
     let (logs, found) = thread::scope(|scope| {
-        let search = needs.time.map(|(time, chosen)| {
-            let timed = timed_partitions(&groups, &partitions, chosen);
-            cluster.spawn(scope, move |cluster| offsets::look_up_all(cluster, timed, Moment::Time(time)))
-        });
-        let logs = logs(cluster, partitions.iter().cloned())?;
-        Ok::<_, ClientError>((logs, search.map(Branch::join).transpose()?.unwrap_or_default()))
+        let beside = (1..=LOOKUPS_BESIDE_MAX).contains(&timed.len()).then(|| cluster.spawn(scope, search));
+        let logs = logs(cluster, partitions)?;
+        Ok::<_, ClientError>((logs, beside.map_or_else(|| search(cluster), Branch::join)?))
     })?;
     set_logs(cluster, &mut groups, &logs)?;
 

@@ -63,7 +63,7 @@ pub fn settings_of_a_broker(
     brokers: &[Broker],
 ) -> Option<Result<Settings, ClientError>> {
     let now = cluster.clock().instant();
-    if cluster.reuses_metadata.get()
+    if cluster.is_reusing_metadata()
         && let Some(settings) = cluster.known().metadata_cache.broker_settings(now)
     {
         return Some(settings.clone());

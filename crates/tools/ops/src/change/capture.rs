@@ -52,6 +52,13 @@ impl Present {
             saved.push(in_scope);
         }
 
+        // The snapshot looks up whatever is still missing.
+        let partitions: BTreeSet<_> =
+            saved.iter().flat_map(|group| &group.partitions).map(|facts| &facts.partition).collect();
+        if partitions.len() > collect::LOOKUPS_BESIDE_MAX {
+            saved.clear();
+        }
+
         let (groups, times) = thread::scope(|scope| {
             let times = cluster.spawn(scope, |cluster| {
                 let Some(mut times) = earlier.times else { return Ok(RecordTimes::new(true)) };

@@ -8,6 +8,7 @@ use std::thread;
 
 use milepost_client::groups::{Hold, Retention, holds};
 use milepost_client::{Branch, ClientError, Cluster};
+use milepost_kafka_admin::collect::LOOKUPS_BESIDE_MAX;
 use milepost_kafka_admin::completion::{self, Completion};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::{OffsetPlan, Unchanged};
@@ -68,24 +69,32 @@ struct Question<'a> {
 impl Question<'_> {
     fn ask(&self, cluster: &mut Cluster) -> Result<Surroundings, Error> {
         let Self { session, intent, plans, .. } = *self;
+        let moved: BTreeSet<_> =
+            plans.iter().flat_map(|plan| &plan.moves).map(|planned| &planned.partition).collect();
         thread::scope(|scope| {
             let holds = cluster.spawn(scope, holds);
-            let completion = cluster.spawn(scope, |cluster| Completion::ask(cluster, &Vec::from_iter(plans)));
             let expiring_until = (intent.kind == Kind::Reset).then(|| {
                 cluster.spawn(scope, |cluster| outlook::gather::expiring_until(session, cluster, plans))
             });
-            let counted = intent.effort.map(|effort| {
-                cluster.spawn(scope, move |cluster| Counted::new(session, cluster, plans, effort))
-            });
+            let records = (moved.len() <= LOOKUPS_BESIDE_MAX)
+                .then(|| cluster.spawn(scope, |cluster| self.ask_about_records(cluster)));
             let (readings, stopped) = self.ask_about_past(cluster)?;
-            Ok(Surroundings {
-                readings,
-                stopped,
-                holds: holds.join(),
-                completion: completion.join()?,
-                expiring_until: expiring_until.map(Branch::join).transpose()?,
-                counted: counted.map(Branch::join).transpose()?,
-            })
+            let holds = holds.join();
+            let expiring_until = expiring_until.map(Branch::join).transpose()?;
+            let (completion, counted) =
+                records.map_or_else(|| self.ask_about_records(cluster), Branch::join)?;
+            Ok(Surroundings { readings, stopped, holds, completion, expiring_until, counted })
+        })
+    }
+
+    /// Looks up the records at the ends of each move, and counts those that the plans pass.
+    fn ask_about_records(&self, cluster: &mut Cluster) -> Result<(Completion, Option<Counted>), Error> {
+        let Self { session, intent, plans, .. } = *self;
+        thread::scope(|scope| {
+            let completion = cluster.spawn(scope, |cluster| Completion::ask(cluster, &Vec::from_iter(plans)));
+            let counted =
+                intent.effort.map(|effort| Counted::new(session, cluster, plans, effort)).transpose()?;
+            Ok((completion.join()?, counted))
         })
     }
 

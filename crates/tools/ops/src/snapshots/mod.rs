@@ -8,6 +8,7 @@ mod diff;
 mod fingerprints;
 mod forms;
 
+use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_kafka_admin::snapshot::{self, Header, NO_TOPIC, Snapshot};
 use milepost_kafka_admin::{Reason, shown_name};
 use milepost_positions::{Effort, Position, Problem, Saved, keeper};
@@ -40,7 +41,8 @@ pub fn capture_groups(
     contents: Contents,
 ) -> Result<Snapshot, Error> {
     let cluster = &mut session.connect()?;
-    cluster.locate(&Vec::from_iter(selection.names.iter().map(String::as_str)), &[NO_TOPIC])?;
+    let topics: &[&str] = if contents == Contents::Offsets { &[NO_TOPIC] } else { &[NO_TOPIC, TOPIC] };
+    cluster.locate(&Vec::from_iter(selection.names.iter().map(String::as_str)), topics)?;
     let (names, refused) = selection.names(session, cluster)?;
     if names.is_empty() && refused.is_empty() {
         return Err(Error::Failed(selection.why_empty().to_owned()));

@@ -52,7 +52,7 @@ pub(crate) enum Source {
     Group(Offsets),
     /// Rows of a file of another program, and its path.
     Rows(Vec<OffsetRow>, String),
-    /// A snapshot, and its name or path.
+    /// A snapshot with its rows sorted by group, and its name or path.
     Snapshot(Snapshot, String),
     Past(Box<Past>),
 }
@@ -70,7 +70,7 @@ impl Source {
             Target::Position(past) => Self::Past(Box::new(Past::load(session, cluster, past, groups)?)),
             Target::Group(other) => Self::Group(read_group(cluster, other)?),
             Target::File(path) => match read_file(session, path)? {
-                OffsetFile::Snapshot(snapshot) => Self::Snapshot(snapshot, path.display().to_string()),
+                OffsetFile::Snapshot(snapshot) => Self::from_snapshot(snapshot, path.display().to_string()),
                 OffsetFile::Rows(read) => {
                     warn_of_similar_names(session, &read.rows, groups, path);
                     Self::Rows(read.rows, path.display().to_string())
@@ -78,12 +78,17 @@ impl Source {
             },
             Target::Snapshot(name) => {
                 let snapshot = snapshots::as_groups(cluster, &session.store()?.load(name)?)?;
-                Self::Snapshot(snapshot, format!("snapshot {name}"))
+                Self::from_snapshot(snapshot, format!("snapshot {name}"))
             }
             Target::Earliest | Target::Latest | Target::At(_) | Target::Shift(_) | Target::Since(_) => {
                 return Ok(None);
             }
         }))
+    }
+
+    fn from_snapshot(mut snapshot: Snapshot, name: String) -> Self {
+        snapshot.rows.sort_by(|left, right| left.group.cmp(&right.group));
+        Self::Snapshot(snapshot, name)
     }
 
     /// Returns the topics in which the source has offsets for these groups.
@@ -124,7 +129,7 @@ impl Source {
             Self::Past(past) => {
                 return Ok(past.positions(session, cluster, gathered, facts, topics)?.map(Offsets::from));
             }
-            Self::Snapshot(snapshot, _) => offsets_in_snapshot(cluster, snapshot, group)?,
+            Self::Snapshot(snapshot, _) => offsets_in_snapshot(cluster, &part_of(snapshot, group), group)?,
         };
         if offsets.partitions.is_empty() {
             return Ok(Err(self.no_offsets_error(group)));
@@ -177,6 +182,13 @@ impl Source {
             Self::Group(_) | Self::Rows(..) | Self::Snapshot(..) | Self::Past(_) => Ok(()),
         }
     }
+}
+
+/// Returns the part of a sorted snapshot that is about one group.
+fn part_of(snapshot: &Snapshot, group: &str) -> Snapshot {
+    let first = snapshot.rows.partition_point(|row| row.group.as_str() < group);
+    let rows = snapshot.rows[first..].iter().take_while(|row| row.group == group).cloned().collect();
+    Snapshot { header: snapshot.header.clone(), rows, readers: Vec::new() }
 }
 
 fn has_offset(row: &Row) -> bool {

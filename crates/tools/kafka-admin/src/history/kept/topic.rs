@@ -7,8 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
+use std::thread;
 use std::time::Duration;
 
+use milepost_client::Branch;
 use milepost_client::offsets::{self, Moment};
 use milepost_client::topics::{self, NewTopic};
 use milepost_client::{
@@ -67,7 +69,7 @@ impl TopicLogs {
             )));
         }
         let mut logs = Self {
-            cluster: cluster.another(cluster.options().stop.clone())?,
+            cluster: cluster.share(cluster.options().stop.clone()),
             name: name.to_owned(),
             offsets: Default::default(),
             newest: [None; 3],
@@ -75,27 +77,46 @@ impl TopicLogs {
         };
 
         // The events come last, so that they include all that a cursor among the samples promises.
-        for tier in Tier::ALL.into_iter().rev() {
-            let found = offsets::ends(cluster, &[partition(name, tier)])?;
-            let (start, end) = found.into_values().next().unwrap_or_default();
-            logs.offsets[tier as usize] = start..end;
-
-            // Usually the last record tells the time. If it is damaged, the whole log is read to find the
-            // last intact one.
-            let last_cached = logs.cache.resume_at(&partition(name, tier), &(start..end));
-            let mut newest = logs.newest_from(tier, last_cached.unwrap_or(start.max(end.plus(-1))))?;
-            if newest.is_none() {
-                newest = logs.newest_from(tier, start)?;
+        for tiers in [&[Tier::Fine, Tier::Coarse][..], &[Tier::Events]] {
+            let found =
+                offsets::ends(cluster, &Vec::from_iter(tiers.iter().map(|tier| partition(name, *tier))))?;
+            for &tier in tiers {
+                let (start, end) = found.get(&partition(name, tier)).copied().unwrap_or_default();
+                logs.offsets[tier as usize] = start..end;
             }
-            logs.newest[tier as usize] = newest;
+        }
+
+        let unchecked = &logs;
+        let newest = thread::scope(|scope| {
+            let find = |tier| cluster.spawn(scope, move |cluster| unchecked.find_newest(cluster, tier));
+            Tier::ALL.map(find).map(Branch::join)
+        });
+        for (tier, newest) in Tier::ALL.into_iter().zip(newest) {
+            logs.newest[tier as usize] = newest?;
         }
         Ok(Some(logs))
     }
 
+    /// Usually the last record tells the time. If it is damaged, the whole log is read to find the last intact
+    /// one.
+    fn find_newest(&self, cluster: &mut Cluster, tier: Tier) -> Result<Option<Timestamp>, HistoryError> {
+        let Range { start, end } = self.offsets[tier as usize];
+        let last_cached = self.cache.resume_at(&partition(&self.name, tier), &(start..end));
+        match self.newest_from(cluster, tier, last_cached.unwrap_or(start.max(end.plus(-1))))? {
+            Some(newest) => Ok(Some(newest)),
+            None => self.newest_from(cluster, tier, start),
+        }
+    }
+
     /// Returns when the last intact chunk at or after an offset was written.
-    fn newest_from(&mut self, tier: Tier, from: Offset) -> Result<Option<Timestamp>, HistoryError> {
+    fn newest_from(
+        &self,
+        cluster: &mut Cluster,
+        tier: Tier,
+        from: Offset,
+    ) -> Result<Option<Timestamp>, HistoryError> {
         let mut newest = None;
-        self.read_from(tier, from, &mut |header, chunk| {
+        self.read_from(cluster, tier, from, &mut |header, chunk| {
             // A stand-in chunk, which replaces a damaged part of the log, was never written and so does not
             // count.
             if Damage::from_stand_in(chunk).is_none() {
@@ -107,11 +128,17 @@ impl TopicLogs {
     }
 
     /// Visits the chunks of a log, from the offset `next` to the end that the log had when it was opened.
-    fn read_from(&mut self, tier: Tier, mut next: Offset, visit: Visit<'_>) -> Result<(), HistoryError> {
+    fn read_from(
+        &self,
+        cluster: &mut Cluster,
+        tier: Tier,
+        mut next: Offset,
+        visit: Visit<'_>,
+    ) -> Result<(), HistoryError> {
         let log = partition(&self.name, tier);
         let end = self.offsets[tier as usize].end;
         let ends = BTreeMap::from([(log.clone(), end)]);
-        let mut reader = Reader::new(self.cluster.options(), Isolation::ReadUncommitted);
+        let mut reader = Reader::new(cluster.options(), Isolation::ReadUncommitted);
         reader.assign([(log.clone(), next)]);
 
         let mut forwarder = ChunkForwarder::new(tier, visit);
@@ -123,7 +150,7 @@ impl TopicLogs {
                 reader.assign([(log.clone(), cached.next_offset())]);
                 Ok(vec![cached])
             } else {
-                reader.poll(&mut self.cluster, WAIT).map(|polled| polled.fetched)
+                reader.poll(cluster, WAIT).map(|polled| polled.fetched)
             };
             let batches = match outcome {
                 // A batch cannot be decoded. The writer sends one chunk in each batch, so the next offset may
@@ -173,16 +200,17 @@ impl Logs for TopicLogs {
     }
 
     fn read(&mut self, tier: Tier, from: Option<Timestamp>, visit: Visit<'_>) -> Result<(), HistoryError> {
+        let cluster = &mut self.cluster.share(self.cluster.options().stop.clone());
         let Range { start, end } = self.offsets[tier as usize];
         // ListOffsets gives negative times special meanings, and no chunk is from before 1970 anyway.
         let Some(time) = from.filter(|time| *time > Timestamp(0)) else {
-            return self.read_from(tier, start, visit);
+            return self.read_from(cluster, tier, start, visit);
         };
-        let found = offset_at(&mut self.cluster, partition(&self.name, tier), Moment::Time(time))?;
+        let found = offset_at(cluster, partition(&self.name, tier), Moment::Time(time))?;
 
         // The search by time passes over a chunk whose time is damaged, so reading begins one record earlier.
         let first_in_time = found.unwrap_or(end).min(end);
-        self.read_from(tier, first_in_time.plus(-1).max(start), visit)
+        self.read_from(cluster, tier, first_in_time.plus(-1).max(start), visit)
     }
 }
 

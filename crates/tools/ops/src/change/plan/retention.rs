@@ -4,13 +4,15 @@
 use milepost_client::groups::{GroupRetention, Retention};
 use milepost_client::{Cluster, history};
 use milepost_doctor::KAFKAS_DEFAULT_MS;
-use milepost_kafka_admin::collect::Gathered;
+use milepost_kafka_admin::GroupFacts;
+use milepost_kafka_admin::collect::Needs;
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::{EpochSource, Expiry, Move, OffsetPlan, Presence, Span, Unchanged};
 use milepost_kafka_admin::{Position, Reason, gather, shown_name};
 use milepost_model::Timestamp;
 use milepost_model::words::format_ms;
 
+use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::kept::{FOREVER_MS, to_ms};
 use crate::change::retention::RetentionChange;
@@ -35,7 +37,7 @@ pub(super) fn plan(
             "the name of the group is empty; only a group with a name can have settings".to_owned(),
         ));
     }
-    let mut cluster = session.connect()?;
+    let mut cluster = gathering::connect(session, &[name], [])?;
     if history::is_milepost(&mut cluster)? {
         let change = RetentionChange::plan(session, cluster, group, own)?;
         return Ok(Prepared::new(session, options, Kind::Retention, change));
@@ -63,7 +65,8 @@ pub(super) fn plan(
         )));
     }
 
-    let mut plan = same_offsets(&mut cluster, &group)?;
+    let gathered = gathering::gather(&mut cluster, &Needs { groups: &[name], ..Needs::default() })?;
+    let mut plan = same_offsets(gathered.group(name))?;
     if let Some(own) = own {
         // On Kafka, only a commit with a retention time keeps offsets for longer than the cluster's
         // retention.
@@ -76,7 +79,7 @@ pub(super) fn plan(
     }
 
     let retention = GroupRetention { own, default, is_protected: false };
-    let mut change = GroupChange::new(session, cluster, Gathered::default(), vec![plan])?;
+    let mut change = GroupChange::new(session, cluster, gathered, vec![plan])?;
     change.retention = Some(retention);
     Ok(Prepared::new(session, options, Kind::Retention, change))
 }
@@ -90,7 +93,7 @@ pub(super) fn plan_renewal(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let mut cluster = session.connect()?;
-    let mut plan = same_offsets(&mut cluster, group)?;
+    let mut plan = same_offsets(&gather::group(&mut cluster, group)?)?;
     keep_for(&mut plan, lifetime_ms, needs_retention_time, session.clock.now());
     if needs_retention_time {
         expiry::check_version(&mut cluster, group)?;
@@ -110,8 +113,9 @@ fn keep_for(plan: &mut OffsetPlan, lifetime_ms: i64, needs_retention_time: bool,
 }
 
 /// Makes the plan that commits each offset of a stopped group again as it is, even an offset outside its log.
-fn same_offsets(cluster: &mut Cluster, name: &str) -> Result<OffsetPlan, Error> {
-    let group = gather::group_to_write(cluster, name)??;
+fn same_offsets(group: &GroupFacts) -> Result<OffsetPlan, Error> {
+    let name = group.group.as_str();
+    gather::check_writable(group)?;
     if let Some(reason) = group.unknown.clone().or(group.absence()) {
         return Err(reason.into());
     }
