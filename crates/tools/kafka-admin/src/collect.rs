@@ -92,20 +92,37 @@ impl Gathered {
         cluster: &mut Cluster,
         topics: impl IntoIterator<Item = &'a str>,
     ) -> Result<(), ClientError> {
-        let missing = topics.into_iter().filter(|topic| self.metadata.topic(topic).is_none());
-        self.extend(gather(
-            cluster,
-            &Needs { topics: missing.map(str::to_owned).collect(), ..Needs::default() },
-        )?);
+        let missing: Vec<&str> =
+            topics.into_iter().filter(|topic| self.metadata.topic(topic).is_none()).collect();
+        self.renew_topics(cluster, missing)
+    }
+
+    /// Gathers the logs of these topics again, as a plan must after a step that may have taken minutes.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn renew_topics<'a>(
+        &mut self,
+        cluster: &mut Cluster,
+        topics: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), ClientError> {
+        let topics = topics.into_iter().map(str::to_owned).collect();
+        self.extend(gather(cluster, &Needs { topics, ..Needs::default() })?);
         Ok(())
     }
 
     fn extend(&mut self, later: Self) {
         self.groups.extend(later.groups);
-        self.logs.extend(later.logs);
         if later.metadata.topics.is_empty() {
             return;
         }
+        for facts in self.groups.values_mut().flat_map(|group| &mut group.partitions) {
+            if let Some(log) = later.logs.get(&facts.partition) {
+                facts.log.clone_from(log);
+            }
+        }
+        self.logs.extend(later.logs);
+
         let mut earlier = std::mem::replace(&mut self.metadata, later.metadata).topics;
         earlier.retain(|topic| self.metadata.topic(&topic.name).is_none());
         self.metadata.topics.extend(earlier);
@@ -154,7 +171,8 @@ impl Gathered {
 /// # Errors
 /// If the cluster does not answer.
 pub fn gather(cluster: &mut Cluster, needs: &Needs<'_>) -> Result<Gathered, ClientError> {
-    let (mut groups, metadata) = groups_without_logs(cluster, needs.groups, &needs.topics)?;
+    let names = Vec::from_iter(BTreeSet::from_iter(needs.groups.iter().copied()));
+    let (mut groups, metadata) = groups_without_logs(cluster, &names, &needs.topics)?;
     let mut partitions = partitions_of_groups(&groups);
     partitions.extend(
         metadata.topics.iter().flat_map(|topic| metadata.partitions_of(&topic.name).unwrap_or_default()),

@@ -156,7 +156,7 @@ fn plan_for_group(
     }
     TopicFilter::check_used(&options.topics, &earlier.partitions().collect()).map_err(Error::Usage)?;
     let firsts = scope.first_offsets();
-    gathered.add_topics(
+    gathered.renew_topics(
         &mut cluster,
         earlier.partitions().chain(firsts.keys()).map(|partition| &*partition.topic),
     )?;
@@ -489,7 +489,7 @@ pub(super) fn plan_undelete(
 
     TopicFilter::check_used(&options.topics, &removed.earlier.partitions().collect())
         .map_err(Error::Usage)?;
-    gathered.add_topics(&mut cluster, removed.earlier.partitions().map(|partition| &*partition.topic))?;
+    gathered.renew_topics(&mut cluster, removed.earlier.partitions().map(|partition| &*partition.topic))?;
     removed.earlier.check_topics(&mut cluster)?;
     session.note_few(&removed.times);
 
