@@ -93,7 +93,7 @@ impl Cluster {
 
     /// Begins to connect to the brokers in the last metadata, so that the handshakes with leaders do not
     /// follow those with coordinators. Nobody waits for a broker that is not needed.
-    fn connect_ahead(&self) {
+    pub(crate) fn connect_ahead(&self) {
         let brokers = self.known().brokers.clone();
         // In a cluster of milepost, one server is the leader and the coordinator of everything.
         if self.is_simulated() || self.has_store() || brokers.len() > BROKERS_CONNECTED_AHEAD_MAX {

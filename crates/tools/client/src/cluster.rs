@@ -419,12 +419,6 @@ impl Cluster {
         self.pool.close_unusable();
     }
 
-    /// Returns the open connection to a broker, even if it has an unanswered request. The caller can then
-    /// receive the answer.
-    pub(crate) fn existing_connection(&mut self, address: &Address) -> Option<&mut Connection> {
-        self.connections.get_mut(address)
-    }
-
     /// Returns an idle connection to a broker. A connection that is broken or still waits for an answer is
     /// replaced.
     fn connection_to(

@@ -41,14 +41,14 @@ impl Lines {
         Self { chunks, chunk: Vec::new().into_iter(), number: 0 }
     }
 
-    /// The next line, waiting up to `wait` for it.
-    pub(super) fn next(&mut self, wait: Duration) -> Next {
+    /// The next line. If it has not been read yet, `wait` tells how long to wait for it.
+    pub(super) fn next(&mut self, wait: impl Fn() -> Duration) -> Next {
         loop {
             if let Some(bytes) = self.chunk.next() {
                 self.number += 1;
                 return Next::Line { number: self.number, bytes };
             }
-            match self.chunks.recv_timeout(wait) {
+            match self.chunks.recv_timeout(wait()) {
                 Ok(Ok(lines)) => self.chunk = lines.into_iter(),
                 Ok(Err(why)) => return Next::Failed(why),
                 Err(RecvTimeoutError::Timeout) => return Next::Nothing,

@@ -6,7 +6,7 @@ mod line;
 mod lines;
 mod retention;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use milepost_batch::Codec;
@@ -25,8 +25,12 @@ use line::{LineFormat, LineRules};
 use lines::{Lines, Next};
 use retention::RetentionCheck;
 
-/// How long a record waits for others before it is sent.
+/// After a pause of this length in the input, batches are sent although they are not full.
 const LINGER: Duration = Duration::from_millis(5);
+/// After this time, a shorter pause is enough, so that a steady trickle of lines is sent too.
+const LINGER_MAX: Duration = Duration::from_millis(100);
+/// How often an idle command looks for Ctrl-C.
+const IDLE_WAIT: Duration = Duration::from_millis(100);
 /// How long to wait for acknowledgements after Ctrl-C.
 const FINISH: Duration = Duration::from_secs(5);
 
@@ -150,12 +154,13 @@ fn write_all(
     retention: &mut RetentionCheck<'_>,
 ) -> Result<(), Failure> {
     let mut lines = Lines::from_stdin();
-    let mut unsent = false;
+    // When the records that wait are sent at the latest, unless further lines are there already.
+    let mut due: Option<Instant> = None;
     loop {
         if cluster.options().stop.is_set() {
             return Err(Failure::Stopped);
         }
-        let wait = if unsent { LINGER } else { Duration::from_millis(100) };
+        let wait = || due.map_or(IDLE_WAIT, |due| due.saturating_duration_since(Instant::now()).min(LINGER));
         match lines.next(wait) {
             Next::Line { number, bytes } => {
                 if let Err(failure) = send_line(cluster, producer, rules, number, &bytes, retention) {
@@ -165,13 +170,12 @@ fn write_all(
                     }
                     return Err(failure);
                 }
-                unsent = true;
+                due.get_or_insert_with(|| Instant::now() + LINGER_MAX);
             }
-            Next::Nothing if unsent => {
-                producer.flush(cluster)?;
-                unsent = false;
+            Next::Nothing => {
+                producer.send_waiting(cluster)?;
+                due = (producer.waiting() > 0).then(|| Instant::now() + LINGER_MAX);
             }
-            Next::Nothing => {}
             Next::End => return Ok(producer.flush(cluster)?),
             Next::Failed(why) => {
                 producer.flush(cluster)?;

@@ -151,6 +151,11 @@ impl Connection {
         &self.stop
     }
 
+    /// Lets another flag end its waits.
+    pub(crate) fn set_stop(&mut self, stop: &Stop) {
+        self.stop = stop.clone();
+    }
+
     /// The address of the broker.
     #[must_use]
     pub fn address(&self) -> &Address {

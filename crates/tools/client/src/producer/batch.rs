@@ -1,6 +1,6 @@
 //! Records for one partition that are not acknowledged yet, as one batch.
 
-use milepost_batch::{BatchBuilder, BatchOptions, BuilderFull, Codec, Header};
+use milepost_batch::{BatchBuilder, BatchOptions, BatchView, Codec, Header, sequence_plus};
 use milepost_model::{Offset, ProducerIdentity, Timestamp};
 
 /// The maximum size of a record in a batch besides its key, value and headers.
@@ -31,54 +31,122 @@ impl OutgoingRecord {
     }
 }
 
-/// Records for one partition, in order. They are kept until they are acknowledged, so that they can be sent
-/// again, or as two smaller batches.
-#[derive(Debug, Default)]
-pub(super) struct PendingBatch {
-    pub(super) records: Vec<OutgoingRecord>,
-    pub(super) bytes: usize,
-    /// Whether the batch was sent. The broker may have stored it and recognises it by its sequence numbers,
-    /// so it must not grow.
-    pub(super) is_sealed: bool,
+/// The numbers by which a leader recognises a record of an idempotent producer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Numbering {
+    pub(super) producer: ProducerIdentity,
+    pub(super) sequence: i32,
 }
 
-impl PendingBatch {
-    pub(super) fn push(&mut self, record: OutgoingRecord) {
-        self.bytes += record.size_bytes();
-        self.records.push(record);
+impl Numbering {
+    /// Returns the numbers of the record that comes this many records later.
+    pub(super) fn plus(self, records: usize) -> Self {
+        let records = i32::try_from(records).expect("the buffer holds far fewer records");
+        Self { sequence: sequence_plus(self.sequence, records), ..self }
     }
+}
 
-    /// Encodes the batch.
-    pub(super) fn encode(
-        &self,
-        codec: Codec,
-        producer: Option<ProducerIdentity>,
-        base_sequence: i32,
-    ) -> Result<Vec<u8>, BuilderFull> {
-        let mut builder = BatchBuilder::new(BatchOptions {
+/// How a producer builds its batches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Packing {
+    pub(super) codec: Codec,
+    /// The maximum size of a batch with several records, before compression.
+    pub(super) bytes_max: usize,
+}
+
+/// A batch that still takes records.
+#[derive(Debug)]
+pub(super) struct OpenBatch {
+    builder: BatchBuilder,
+    numbering: Option<Numbering>,
+}
+
+impl OpenBatch {
+    pub(super) fn new(codec: Codec, numbering: Option<Numbering>) -> Self {
+        let options = BatchOptions {
             codec,
-            producer,
-            base_sequence: if producer.is_some() { Some(base_sequence) } else { None },
+            producer: numbering.map(|numbering| numbering.producer),
+            base_sequence: numbering.map(|numbering| numbering.sequence),
             ..BatchOptions::default()
-        });
-        for record in &self.records {
-            let headers: Vec<Header<'_>> =
-                record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
-            builder.append(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers)?;
-        }
-        Ok(builder.build(Offset::ZERO))
+        };
+        Self { builder: BatchBuilder::new(options), numbering }
     }
 
-    /// Splits a batch with several records into two.
-    pub(super) fn split(mut self) -> (Self, Self) {
-        let second = self.records.split_off(self.records.len() / 2);
-        (self.records.into(), second.into())
+    pub(super) fn records(&self) -> usize {
+        self.builder.len()
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        self.builder.size_bytes()
+    }
+
+    /// Adds a record, and returns whether it fits. The first record always does.
+    pub(super) fn add(&mut self, record: &OutgoingRecord, bytes_max: usize) -> bool {
+        let headers: Vec<Header<'_>> =
+            record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+        self.add_fields(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers, bytes_max)
+    }
+
+    fn add_fields(
+        &mut self,
+        timestamp: Timestamp,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[Header<'_>],
+        bytes_max: usize,
+    ) -> bool {
+        if !self.builder.is_empty()
+            && self.builder.size_bytes_with(timestamp, key, value, headers) > bytes_max
+        {
+            return false;
+        }
+        self.builder.append(timestamp, key, value, headers).expect("a builder holds the largest record");
+        true
+    }
+
+    /// Compresses the records.
+    pub(super) fn close(self) -> ClosedBatch {
+        let records = self.records();
+        let plain_bytes = self.size_bytes();
+        let mut bytes = self.builder.build(Offset::ZERO);
+        bytes.shrink_to_fit();
+        ClosedBatch { bytes, records, plain_bytes, numbering: self.numbering, is_in_doubt: false }
     }
 }
 
-impl From<Vec<OutgoingRecord>> for PendingBatch {
-    fn from(records: Vec<OutgoingRecord>) -> Self {
-        let bytes = records.iter().map(OutgoingRecord::size_bytes).sum();
-        Self { records, bytes, is_sealed: false }
+/// A batch as it is sent. It is kept until it is acknowledged, so that it can be sent again.
+#[derive(Debug)]
+pub(super) struct ClosedBatch {
+    pub(super) bytes: Vec<u8>,
+    pub(super) records: usize,
+    /// Its size before compression.
+    pub(super) plain_bytes: usize,
+    /// The numbers of its first record.
+    pub(super) numbering: Option<Numbering>,
+    /// Whether an earlier attempt may have stored it, or may still do so. A leader recognises only a batch with
+    /// the same first and last sequence number.
+    pub(super) is_in_doubt: bool,
+}
+
+impl ClosedBatch {
+    /// Builds the records anew with these numbers, as batches of the allowed size.
+    pub(super) fn repack(&self, packing: Packing, mut numbering: Option<Numbering>) -> Vec<Self> {
+        const OWN: &str = "this producer has built the batch";
+        let (view, _) = BatchView::parse(&self.bytes).expect(OWN);
+        let records = view.records().expect(OWN);
+
+        let mut batches = Vec::new();
+        let mut open = OpenBatch::new(packing.codec, numbering);
+        for record in records.iter() {
+            let record = record.expect(OWN);
+            let headers: Vec<Header<'_>> = record.headers.into_iter().collect();
+            while !open.add_fields(record.timestamp, record.key, record.value, &headers, packing.bytes_max) {
+                numbering = numbering.map(|numbering| numbering.plus(open.records()));
+                batches.push(open.close());
+                open = OpenBatch::new(packing.codec, numbering);
+            }
+        }
+        batches.push(open.close());
+        batches
     }
 }

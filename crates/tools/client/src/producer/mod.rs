@@ -1,14 +1,16 @@
 //! Writes records to one topic. All in-sync replicas acknowledge each of them.
 //!
 //! The producer is idempotent: a batch that is sent again because its answer was lost is stored once. The
-//! records of a partition keep their order, because each partition has only one unanswered batch. At most
-//! [`BUFFERED_BYTES_MAX`] of records are waiting.
+//! records of a partition keep their order, although several of its batches are in flight; `queue` explains how.
+//! The caller goes on adding records meanwhile, until [`BUFFERED_BYTES_MAX`] are waiting.
 
 mod batch;
 mod partitioner;
+mod queue;
 mod send;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::thread;
 
 use milepost_batch::Codec;
 use milepost_model::{PartitionIndex, ProducerEpoch, ProducerId, ProducerIdentity};
@@ -23,12 +25,20 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::metadata::Metadata;
-use batch::PendingBatch;
+use batch::Packing;
+use queue::{PartitionQueue, WINDOW};
+use send::Traffic;
 
-/// The size at which a batch is full, before compression: half of the default limit of a topic.
-const BATCH_BYTES: usize = 512 << 10;
-/// The size of waiting records at which all are sent.
-const BUFFERED_BYTES_MAX: usize = 16 << 20;
+/// The size of a full batch, before compression. It is a little below the default limit of a topic, because
+/// compression can enlarge records.
+const BATCH_BYTES: usize = 1_000_000;
+/// The most closed batches of a partition: its window, and one that is ready to follow.
+const CLOSED_BATCHES_MAX: usize = WINDOW + 1;
+/// The size of all waiting batches above which the caller must wait for answers. It is checked whenever a batch
+/// closes, so the open batches can add [`OPEN_BYTES_MAX`] and one record.
+const BUFFERED_BYTES_MAX: usize = 12 << 20;
+/// The size of all open batches at which they are sent although they are not full, as with many partitions.
+const OPEN_BYTES_MAX: usize = BUFFERED_BYTES_MAX / 2;
 /// The maximum size of a record. By default brokers accept requests of up to 100 MiB.
 const RECORD_BYTES_MAX: usize = 64 << 20;
 
@@ -52,36 +62,36 @@ pub struct Delivery {
     pub first_failure: Option<String>,
 }
 
-/// The batches of one partition.
-#[derive(Debug, Default)]
-struct PartitionQueue {
-    /// The batches, oldest first. Only the first one may be sent.
-    batches: VecDeque<PendingBatch>,
-    next_sequence: i32,
-}
-
 /// Writes records to one topic.
 #[derive(Debug)]
 pub struct Producer {
     topic: String,
-    options: ProducerOptions,
+    partitioning: Partitioning,
+    packing: Packing,
     identity: Option<ProducerIdentity>,
     metadata: Metadata,
     queues: BTreeMap<PartitionIndex, PartitionQueue>,
     partition_count: i32,
     /// The next partition for records without a key.
     next_keyless_partition: i32,
-    buffered_bytes: usize,
+    /// The size of the open batches in all queues.
+    open_bytes: usize,
+    traffic: Traffic,
     delivery: Delivery,
 }
 
 impl Producer {
-    /// Looks the topic up and requests a producer id.
+    /// Looks the topic up and requests a producer id, in one round trip.
     ///
     /// # Errors
     /// If the topic or the partition does not exist, or the cluster does not answer.
     pub fn open(cluster: &mut Cluster, topic: &str, options: ProducerOptions) -> Result<Self, ClientError> {
-        let metadata = cluster.topics_with_leaders(&[topic])?;
+        let (metadata, identity) = thread::scope(|scope| {
+            let metadata = cluster.spawn(scope, |cluster| cluster.topics_with_leaders(&[topic]));
+            let identity = identity(cluster);
+            (metadata.join(), identity)
+        });
+        let metadata = metadata?;
         // An offline partition may be available again before the records are sent.
         if let Partitioning::Fixed(partition) = options.partitioning
             && let Err(error) = metadata.leader(topic, partition)
@@ -91,7 +101,9 @@ impl Producer {
         }
         let count = metadata.topic(topic).map_or(0, |topic| topic.partitions.len());
         let partition_count = i32::try_from(count).unwrap_or(i32::MAX);
-        let identity = identity(cluster)?;
+        let identity = identity?;
+        cluster.connect_ahead();
+
         // Each producer begins with another partition, so that many short runs also use all of them.
         let next_keyless_partition = match identity {
             Some(identity) => identity.id.0.rem_euclid(i64::from(partition_count.max(1))) as i32,
@@ -99,18 +111,20 @@ impl Producer {
         };
         Ok(Self {
             topic: topic.to_owned(),
-            options,
+            partitioning: options.partitioning,
+            packing: Packing { codec: options.codec, bytes_max: BATCH_BYTES },
             identity,
             metadata,
             queues: BTreeMap::new(),
             partition_count,
             next_keyless_partition,
-            buffered_bytes: 0,
+            open_bytes: 0,
+            traffic: Traffic::default(),
             delivery: Delivery::default(),
         })
     }
 
-    /// Adds a record. If enough records are waiting, sends them and waits for their acknowledgements.
+    /// Adds a record. Sends its partition's batch if that is full, and waits only if too many are unanswered.
     ///
     /// # Errors
     /// [`ClientError::RecordTooLarge`]: the record was not added. Other errors come from [`Producer::flush`].
@@ -122,6 +136,7 @@ impl Producer {
     ///
     /// # Errors
     /// Any error of [`Producer::send`], and an error if the partition does not exist.
+    #[expect(clippy::needless_pass_by_value, reason = "callers build a record only to send it")]
     pub fn send_to(
         &mut self,
         cluster: &mut Cluster,
@@ -133,20 +148,37 @@ impl Producer {
             return Err(ClientError::RecordTooLarge { bytes, max: RECORD_BYTES_MAX });
         }
         let partition = self.choose_partition(partition, &record)?;
-        let queue = self.queues.entry(partition).or_default();
+        let queue = self
+            .queues
+            .entry(partition)
+            .or_insert_with(|| PartitionQueue::new(format!("{}:{partition}", self.topic), self.identity));
 
-        let open_batch = queue.batches.back_mut().filter(|batch| !batch.is_sealed);
-        let is_full = open_batch.as_ref().is_some_and(|batch| batch.bytes + bytes > BATCH_BYTES);
-        match open_batch {
-            Some(batch) if !is_full => batch.push(record),
-            _ => queue.batches.push_back(PendingBatch::from(vec![record])),
+        self.open_bytes -= queue.open_bytes();
+        let has_closed_batch = queue.add(&record, self.packing);
+        self.open_bytes += queue.open_bytes();
+        if self.open_bytes >= OPEN_BYTES_MAX {
+            self.close_batches(|_| true);
+        } else if !has_closed_batch {
+            return Ok(());
         }
-        self.buffered_bytes += bytes;
+        self.advance(cluster, |producer| producer.has_room(partition))
+    }
 
-        if is_full || self.buffered_bytes >= BUFFERED_BYTES_MAX {
-            self.flush(cluster)?;
+    /// Whether the caller may add records after one for this partition has closed a batch.
+    fn has_room(&self, partition: PartitionIndex) -> bool {
+        self.queues[&partition].closed_batches() <= CLOSED_BATCHES_MAX
+            && self.buffered_bytes() <= BUFFERED_BYTES_MAX
+    }
+
+    fn buffered_bytes(&self) -> usize {
+        self.open_bytes + self.queues.values().map(PartitionQueue::closed_bytes).sum::<usize>()
+    }
+
+    fn close_batches(&mut self, is_due: impl Fn(&PartitionQueue) -> bool) {
+        for queue in self.queues.values_mut().filter(|queue| is_due(queue)) {
+            self.open_bytes -= queue.open_bytes();
+            queue.close();
         }
-        Ok(())
     }
 
     fn choose_partition(
@@ -161,7 +193,7 @@ impl Producer {
             }
             return Ok(partition);
         }
-        Ok(match (self.options.partitioning, &record.key) {
+        Ok(match (self.partitioning, &record.key) {
             (Partitioning::Fixed(partition), _) => partition,
             (Partitioning::ByKey, Some(key)) => partitioner::partition_for_key(key, self.partition_count),
             (Partitioning::ByKey, None) => {
@@ -178,7 +210,19 @@ impl Producer {
     /// If some records are neither acknowledged nor refused within the time of an operation. Refused records
     /// are not an error here. [`Producer::delivery`] counts them.
     pub fn flush(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        send::flush(self, cluster)
+        self.close_batches(|_| true);
+        self.advance(cluster, |producer| producer.queues.values().all(|queue| queue.closed_batches() == 0))
+    }
+
+    /// Takes the answers that have arrived, and sends the records of each partition that then waits for none. A
+    /// caller whose input has paused repeats this while records are [waiting](Producer::waiting).
+    ///
+    /// # Errors
+    /// Those of [`Producer::flush`].
+    pub fn send_waiting(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        self.advance(cluster, |_| true)?;
+        self.close_batches(|queue| queue.closed_batches() == 0);
+        self.advance(cluster, |producer| producer.buffered_bytes() <= BUFFERED_BYTES_MAX)
     }
 
     /// The results of all records so far.
@@ -190,8 +234,7 @@ impl Producer {
     /// The number of records that are neither acknowledged nor refused.
     #[must_use]
     pub fn waiting(&self) -> u64 {
-        let records = self.queues.values().flat_map(|queue| &queue.batches).map(|batch| batch.records.len());
-        records.sum::<usize>() as u64
+        self.queues.values().map(PartitionQueue::records).sum::<usize>() as u64
     }
 }
 
