@@ -1,7 +1,8 @@
 //! ReadHistory (32002), version 0: a page of the history of positions.
 //!
 //! The first page of events waits until the history has everything from before the request, and any page may
-//! wait for a download. The request waits as a fetch does, and shares the budget of fetches.
+//! wait for a download. The request waits as a fetch does, and shares the budget of fetches. Until its
+//! deadline, it reads one part of its page in each turn.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +28,8 @@ use crate::schedule::fetches::{Awaited, FetchWait, UnfinishedFetch, WaitPolicy};
 const WAIT_MS_MAX: u64 = 30_000;
 /// To filter a byte of the history takes as long as to fetch this many.
 const COST_FACTOR: usize = 8;
+/// A larger page is sent at once if the rest must be downloaded, because no limit counts a wait's memory.
+const HELD_DURING_DOWNLOAD_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ReadHistoryRequest<'_>) -> Handled {
     match parse_query(request) {
@@ -34,7 +37,8 @@ pub(crate) fn handle(node: &mut Node, context: Context<'_>, request: &ReadHistor
             let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(WAIT_MS_MAX);
             let policy = if wait_ms == 0 { WaitPolicy::ReadAvailable } else { WaitPolicy::UntilDeadline };
             let deadline = context.now.monotonic.plus_ms(wait_ms);
-            Box::new(Reading { query }).read_again(node, context.key.clone(), deadline, policy);
+            let reading = Reading { is_first_page: query.offset.is_none(), query, page: None };
+            Box::new(reading).read_again(node, context.key.clone(), deadline, policy);
         }
         Err(why) => refuse(node, context.key, &Refusal::with_message(ErrorCode::InvalidRequest, why)),
     }
@@ -68,6 +72,27 @@ fn parse_names(names: Option<&[&str]>) -> Result<Option<BTreeSet<String>>, Strin
 /// A request that has no answer yet.
 struct Reading {
     query: HistoryQuery,
+    is_first_page: bool,
+    /// The parts of earlier turns.
+    page: Option<HistoryPage>,
+}
+
+impl Reading {
+    fn park(self: Box<Self>, node: &mut Node, key: RequestKey, deadline: Instant, awaited: Awaited) {
+        let partitions = match awaited {
+            Awaited::Download { .. } => vec![history_logs::partition(self.query.tier)],
+            _ => Vec::new(),
+        };
+        node.park_fetch(FetchWait {
+            key,
+            deadline,
+            end: deadline,
+            awaited,
+            partitions,
+            session: None,
+            fetch: self,
+        });
+    }
 }
 
 impl UnfinishedFetch<Node> for Reading {
@@ -85,48 +110,50 @@ impl UnfinishedFetch<Node> for Reading {
     ) {
         // The fetches of this step have used their budget, so the request waits for its turn.
         if policy != WaitPolicy::RespondNow && node.is_fetch_budget_spent() {
-            let awaited = Awaited::FirstTurn;
-            node.park_fetch(FetchWait {
-                key,
-                deadline,
-                end: deadline,
-                awaited,
-                partitions: Vec::new(),
-                session: None,
-                fetch: self,
-            });
-            return;
+            return self.park(node, key, deadline, Awaited::FirstTurn);
         }
 
         let may_wait = policy == WaitPolicy::UntilDeadline && node.called_at() < deadline;
-        match node.read_history(&key, &mut self.query, may_wait) {
-            Ok(page) if may_wait && page.is_worth_waiting => {
-                let awaited = Awaited::Download { since: node.fetch_waits().last_wake() };
-                let partitions = vec![history_logs::partition(self.query.tier)];
-                node.park_fetch(FetchWait {
-                    key,
-                    deadline,
-                    end: deadline,
-                    awaited,
-                    partitions,
-                    session: None,
-                    fetch: self,
-                });
-            }
-            Ok(page) => respond(node, &key, &self.query, &page),
-            Err(refusal) => refuse(node, &key, &refusal),
+        let part = match (node.read_history(&key, &mut self.query, may_wait), &self.page) {
+            (Ok(part), _) => part,
+            // The client gets the parts before the error, and the error for its next request.
+            (Err(_), Some(page)) => return respond(node, &key, &self, page),
+            (Err(refusal), None) => return refuse(node, &key, &refusal),
+        };
+        node.spend_fetch_budget(part.cost_bytes * COST_FACTOR);
+
+        let is_stalled = part.is_worth_waiting;
+        let held_bytes = self.page.as_ref().map_or(0, HistoryPage::size_bytes);
+        if is_stalled && may_wait && held_bytes <= HELD_DURING_DOWNLOAD_BYTES_MAX {
+            let awaited = Awaited::Download { since: node.fetch_waits().last_wake() };
+            return self.park(node, key, deadline, awaited);
         }
+
+        let page = match self.page.take() {
+            Some(mut page) => {
+                page.extend(part);
+                page
+            }
+            None => part,
+        };
+        if is_stalled || !may_wait || !page.takes_more(self.query.tier) {
+            return respond(node, &key, &self, &page);
+        }
+
+        // Each turn counts as a new beginning, so that paused fetches need not wait for the end of a long log.
+        let awaited = Awaited::NextTurn { begun: node.called_at(), read_bytes: page.size_bytes() };
+        self.query.offset = page.next;
+        self.page = Some(page);
+        self.park(node, key, deadline, awaited);
     }
 }
 
-fn respond(node: &mut Node, key: &RequestKey, query: &HistoryQuery, page: &HistoryPage) {
-    node.spend_fetch_budget(page.cost_bytes * COST_FACTOR);
-
+fn respond(node: &Node, key: &RequestKey, reading: &Reading, page: &HistoryPage) {
     // Only the first page names the groups that the client has asked for, but may not describe.
     let mut refused_groups = Vec::new();
-    if query.offset.is_none() {
+    if reading.is_first_page {
         let access = node.access(key);
-        for group_id in query.groups.iter().flatten() {
+        for group_id in reading.query.groups.iter().flatten() {
             if let Err(error_code) = access.group(group_id) {
                 refused_groups.push(RefusedGroup { group_id, error_code });
             }

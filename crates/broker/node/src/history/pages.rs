@@ -3,6 +3,9 @@
 //! A page has *chunks*, the stored pieces of one of the history's logs. A *sweep* is one reading of all of
 //! `__consumer_offsets` by the recorder. Once a sweep is durable, the history has each event from before that
 //! sweep began.
+//!
+//! A page is read in *parts*, one in each turn of its request. The entries of other groups leave nothing in it, so
+//! the page of a quiet group can cover a whole log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,8 +20,13 @@ use super::deliveries::Doubt;
 use super::follower::{History, State};
 use crate::access::Access;
 
-/// A page ends when its chunks have this many bytes of entries: about a millisecond.
-const PAGE_BYTES: usize = 256 << 10;
+/// A part ends when its chunks have this many bytes of entries: about a millisecond.
+const PART_BYTES: usize = 256 << 10;
+/// A page takes no further part when the chunks that it keeps have this size.
+const PAGE_BYTES: usize = 512 << 10;
+/// A page of samples takes no further part after this many bytes of entries, about the time of a distant round
+/// trip. Its client may want samples only up to some time, which the request does not name.
+const SAMPLES_READ_BYTES: usize = 32 << 20;
 /// What a chunk costs beside its entries, in bytes.
 const CHUNK_BYTES: usize = 512;
 
@@ -27,7 +35,7 @@ pub(crate) struct HistoryQuery {
     pub(crate) tier: Tier,
     /// The client wants the chunks that were written from this time on.
     pub(crate) from: Timestamp,
-    /// Where the last page has ended; `None` for the first page.
+    /// Where the last page or part has ended; `None` at the start of the first page.
     pub(crate) offset: Option<Offset>,
     /// The groups to read; `None` for all.
     pub(crate) groups: Option<BTreeSet<String>>,
@@ -59,8 +67,29 @@ pub(crate) struct HistoryPage {
     pub(crate) cost_bytes: usize,
 }
 
+impl HistoryPage {
+    /// Appends the part that follows.
+    pub(crate) fn extend(&mut self, part: Self) {
+        self.chunks.extend(part.chunks);
+        self.next = part.next;
+        self.has_more = part.has_more;
+        self.is_disk_full = part.is_disk_full;
+        self.cost_bytes += part.cost_bytes;
+    }
+
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.chunks.iter().map(Vec::len).sum()
+    }
+
+    /// Whether the log goes on, and the page has room for more of it.
+    pub(crate) fn takes_more(&self, tier: Tier) -> bool {
+        let may_read_on = tier == Tier::Events || self.cost_bytes < SAMPLES_READ_BYTES;
+        self.has_more && may_read_on && self.size_bytes() < PAGE_BYTES
+    }
+}
+
 impl History {
-    /// Reads a page, without filtering its names. With `may_wait`, the first page of events has no chunks
+    /// Reads one part of a page, without filtering its names. With `may_wait`, the first page of events has no chunks
     /// until the history has everything from before the request.
     pub(super) fn read(
         &mut self,
@@ -136,7 +165,7 @@ fn read_chunks(logs: &mut LogSet, query: &HistoryQuery, page: &mut HistoryPage) 
     let has_ended = history_logs::read(logs, query.tier, next, |chunk| {
         page.cost_bytes += ChunkHeader::parse(chunk)?.entries_bytes + CHUNK_BYTES;
         page.chunks.push(chunk.to_vec());
-        Ok(page.cost_bytes < PAGE_BYTES)
+        Ok(page.cost_bytes < PART_BYTES)
     })?;
     page.has_more = !has_ended;
     Ok(())

@@ -27,7 +27,7 @@ use crate::topics;
 const READS_FROM: &str = "reads from";
 
 impl History {
-    /// A page of the history, with what the client may see.
+    /// One part of a page of the history, with what the client may see.
     ///
     /// # Errors
     /// INVALID_RECORD if a whole log is unusable; a code that clients retry if it cannot be read now.

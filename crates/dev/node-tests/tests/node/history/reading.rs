@@ -6,7 +6,7 @@ use milepost_wire::ErrorCode;
 use milepost_wire::messages::create_acls::AclCreation;
 use milepost_wire::messages::read_history::{NAMES_MAX, ReadHistoryRequest, ReadHistoryResponse};
 
-use super::{first_page, history, set, started};
+use super::{first_page, history, moves, set, started};
 use crate::node::acls;
 use crate::node::clocks::pass_minutes;
 use crate::node::ownership::commit;
@@ -51,7 +51,7 @@ fn a_client_sees_only_the_groups_and_topics_that_it_may_describe() {
 }
 
 #[test]
-fn a_page_has_bounded_work_and_begins_at_a_time() {
+fn a_page_without_a_wait_has_the_work_of_one_turn_and_begins_at_a_time() {
     let mut broker = started(&[]);
     let start = broker.now().wall;
     for group in 0..1_000 {
@@ -59,7 +59,7 @@ fn a_page_has_bounded_work_and_begins_at_a_time() {
         broker.pass_ms(100);
     }
     let mut read = |request: ReadHistoryRequest<'_>| {
-        let frame = broker.ask(0, &request);
+        let frame = broker.ask(0, &ReadHistoryRequest { max_wait_ms: 0, ..request });
         let page: ReadHistoryResponse<'_> = frame.read();
         (page.chunks.len(), page.has_more)
     };
@@ -74,6 +74,35 @@ fn a_page_has_bounded_work_and_begins_at_a_time() {
     );
     assert_eq!(read(ReadHistoryRequest { offset: i64::MAX, ..first_page(Tier::Events) }), (0, false));
     assert_eq!(history(&mut broker).events.len(), 1_000);
+}
+
+#[test]
+fn a_quiet_group_takes_one_request_and_a_page_of_all_groups_is_bounded() {
+    const GROUPS: usize = 4_000;
+    let mut broker = started(&[]);
+    set(&mut broker, "quiet", 5);
+    for group in 0..GROUPS {
+        set(&mut broker, &format!("a-group-with-a-name-of-some-length-{group}"), 1);
+        broker.pass_ms(100);
+    }
+    set(&mut broker, "quiet", 1);
+
+    let frame =
+        broker.ask(0, &ReadHistoryRequest { groups: Some(vec!["quiet"]), ..first_page(Tier::Events) });
+    let page: ReadHistoryResponse<'_> = frame.read();
+    assert_eq!((page.has_more, page.is_current), (false, true));
+    let mut reader = Reader::new(Query::default());
+    for chunk in &page.chunks {
+        reader.take(chunk).unwrap();
+    }
+    let whole = history(&mut broker);
+    assert_eq!(whole.events.len(), GROUPS + 2);
+    assert_eq!(moves(&reader.finish(), "quiet"), moves(&whole, "quiet"));
+
+    let frame = broker.ask(0, &first_page(Tier::Events));
+    let page: ReadHistoryResponse<'_> = frame.read();
+    let page_bytes: usize = page.chunks.iter().map(|chunk| chunk.len()).sum();
+    assert!(page.has_more && page_bytes < (512 + 256) << 10, "{page_bytes}");
 }
 
 #[test]
