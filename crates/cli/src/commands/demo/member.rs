@@ -13,8 +13,10 @@ use milepost_model::{LeaderEpoch, Offset};
 use super::account::Read;
 use crate::failure::Failure;
 
-/// The session timeout.
-pub(super) const SESSION: Duration = Duration::from_secs(6);
+/// The session timeout, which the demo waits for once. It has room for ten heartbeats on a busy machine.
+pub(super) const SESSION: Duration = Duration::from_secs(2);
+/// How long a rebalance waits for a member that is alive.
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(6);
 const WAIT: Duration = Duration::from_millis(200);
 
 /// A member with its own connection.
@@ -35,7 +37,7 @@ impl Member {
     pub(super) fn join(mut cluster: Cluster, group: &str, topic: &str) -> Result<Self, Failure> {
         let options = GroupOptions {
             session_timeout: SESSION,
-            rebalance_timeout: SESSION,
+            rebalance_timeout: REBALANCE_TIMEOUT,
             heartbeat_interval: WAIT,
             ..GroupOptions::new(group)
         };

@@ -101,7 +101,8 @@ fn bug(what: &str) -> Failure {
 }
 
 fn start_at_the_end(cluster: &mut Cluster) -> Result<GroupMember, Failure> {
-    let options = GroupOptions { reset: ResetPolicy::Latest, ..GroupOptions::new(GROUP) };
+    let options =
+        GroupOptions { reset: ResetPolicy::Latest, heartbeat_interval: WAIT, ..GroupOptions::new(GROUP) };
     let mut member = GroupMember::new(cluster, options, &[TOPIC.to_owned()])?;
     let positions = loop {
         if let GroupEvent::Assigned(positions) = member.poll(cluster, WAIT)? {
