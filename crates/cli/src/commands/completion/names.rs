@@ -73,8 +73,7 @@ fn group_names() -> Vec<String> {
 }
 
 fn snapshot_names() -> Vec<String> {
-    let kept = line::read().and_then(|line| line.store.store().ok()?.list().ok());
-    kept.unwrap_or_default().into_iter().map(|(name, _)| name).collect()
+    line::read().and_then(|line| line.store.store().ok()?.names().ok()).unwrap_or_default()
 }
 
 fn connect() -> Option<Cluster> {

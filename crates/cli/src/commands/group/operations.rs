@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use milepost_kafka_admin::few;
 use milepost_model::Timestamp;
-use milepost_ops::log::{Log, Operation, State};
+use milepost_ops::log::{Detail, Log, Operation, State, concerning};
 
 use super::words;
 use crate::cluster_flags::StoreFlags;
@@ -13,7 +13,7 @@ use crate::commands::offsets::history_time;
 use crate::documents::{VERSION, group_operations};
 use crate::failure::Failure;
 use crate::palette::Tone;
-use crate::report::{IfEmpty, ReportFlags};
+use crate::report::{IfEmpty, ReportFlags, ReportFormat};
 use crate::table::{Cell, Column};
 
 const HELP: &str = "\
@@ -63,10 +63,15 @@ const COLUMNS: &[Column<Operation>] = &[
 ];
 
 pub(super) fn run(flags: &Operations) -> Result<(), Failure> {
-    let mut log = Log::read_folder(&flags.store.store()?, flags.since)?;
-    if let Some(name) = &flags.group {
-        log.keep(name)?;
-    }
+    let store = flags.store.store()?;
+    let is_wanted = flags.group.as_deref().map(concerning).transpose()?;
+    let detail = match flags.report.format {
+        ReportFormat::Json | ReportFormat::Yaml => Detail::Whole,
+        ReportFormat::Table | ReportFormat::Wide | ReportFormat::Csv => Detail::Outline,
+    };
+    let mut log = Log::select(&store, flags.since, &|operation| {
+        if is_wanted.as_ref().is_none_or(|is_wanted| is_wanted(operation)) { detail } else { Detail::Nothing }
+    })?;
 
     // These fields belong only in the files of the log, and are no part of the output.
     for subject in log.operations.iter_mut().flat_map(|operation| &mut operation.subjects) {

@@ -2,7 +2,7 @@
 //! each line has a reader of another system instead. Fields are only ever added.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 
 use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
@@ -33,6 +33,8 @@ const LINE_BYTES_MAX: u64 = 1 << 20;
 pub(crate) const FILE_BYTES_MAX: u64 = 4 << 30;
 /// The maximum number of rows.
 const ROWS_MAX: usize = 10_000_000;
+/// How much of a file is read for its header. Only a long label needs more.
+const USUAL_HEADER_BYTES: usize = 1 << 10;
 
 #[derive(Serialize, Deserialize)]
 struct HeaderLine {
@@ -44,6 +46,17 @@ struct HeaderLine {
     cluster_id: Option<String>,
     /// The number of lines that follow. Some stored files lack it.
     rows: Option<usize>,
+}
+
+impl HeaderLine {
+    fn is_supported(&self) -> bool {
+        self.format == FORMAT && (VERSION..=RETENTION_VERSION).contains(&self.version)
+    }
+
+    fn into_header(self) -> Header {
+        let Self { name, label, created_ms, cluster_id, .. } = self;
+        Header { name, label, created: Timestamp(created_ms), cluster_id }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -173,10 +186,27 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
     read_from_header(&mut values)
 }
 
+/// Returns the header and the number of rows that it states, without reading the rows. Returns `None` unless the
+/// file begins and ends as [`write`] makes it.
+pub(super) fn read_summary(file: &mut (impl Read + Seek)) -> Option<(Header, usize)> {
+    let mut line = Vec::new();
+    let mut start = BufReader::with_capacity(USUAL_HEADER_BYTES, file.by_ref().take(LINE_BYTES_MAX));
+    start.read_until(b'\n', &mut line).ok()?;
+    let header: HeaderLine = serde_json::from_slice(&line).ok()?;
+    let rows = header.rows?;
+
+    let mut end = [0; 2];
+    file.seek(SeekFrom::End(-2)).and_then(|_| file.read_exact(&mut end)).ok()?;
+    if !header.is_supported() || end != *b"}\n" {
+        return None;
+    }
+    Some((header.into_header(), rows))
+}
+
 /// Reads a snapshot whose header is the current value.
 pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, String> {
     let header: HeaderLine = values.parse("invalid snapshot header: ")?;
-    if header.format != FORMAT || !(VERSION..=RETENTION_VERSION).contains(&header.version) {
+    if !header.is_supported() {
         let line = values.first_line();
         let HeaderLine { format, version, .. } = header;
         return Err(format!(
@@ -184,9 +214,8 @@ pub(crate) fn read_from_header(values: &mut Values<'_>) -> Result<Snapshot, Stri
         ));
     }
     let has_readers = header.version == READERS_VERSION;
-    let HeaderLine { name, label, created_ms, cluster_id, rows, .. } = header;
-    let header = Header { name, label, created: Timestamp(created_ms), cluster_id };
-    let mut snapshot = Snapshot { header, ..Snapshot::default() };
+    let rows = header.rows;
+    let mut snapshot = Snapshot { header: header.into_header(), ..Snapshot::default() };
 
     let comments_above = values.comments;
     let line_bytes_max = if has_readers { READER_BYTES_MAX } else { LINE_BYTES_MAX };

@@ -15,7 +15,7 @@ pub use capture::{Capture, Capturing, NO_TOPIC, Scope, capture, checksum, may_hi
 pub use diff::{Difference, diff};
 pub(crate) use lines::{FILE_BYTES_MAX, read_from_header};
 pub use lines::{FORMAT, VERSION, read, write};
-pub use store::{Kept, NAME_MAX, Store, StoreError, is_name};
+pub use store::{EXTENSION, Kept, NAME_MAX, Store, StoreError, is_name};
 
 use std::collections::{BTreeMap, BTreeSet};
 

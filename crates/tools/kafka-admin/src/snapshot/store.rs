@@ -9,7 +9,8 @@ use super::{Header, Snapshot, lines};
 
 /// The longest name.
 pub const NAME_MAX: usize = 200;
-const EXTENSION: &str = "jsonl";
+/// The extension of a snapshot's file.
+pub const EXTENSION: &str = "jsonl";
 
 /// A folder of snapshots.
 #[derive(Clone, Debug)]
@@ -159,22 +160,32 @@ impl Store {
         }
     }
 
-    /// Lists all snapshots, sorted by name. One that cannot be read is listed with its error. A folder that
-    /// does not exist has none.
+    /// Lists all snapshots, sorted by name. One whose header cannot be read, or that ends within a row, is listed
+    /// with its error. A folder that does not exist has none.
     ///
     /// # Errors
     /// If the folder cannot be read.
     pub fn list(&self) -> Result<Vec<Kept>, StoreError> {
         let mut kept = Vec::new();
         for name in self.names()? {
-            let summary = self.load(&name).map(|snapshot| {
-                // A snapshot holds either the rows of groups, or readers that were named by addresses.
-                let row_count = snapshot.rows.len() + snapshot.readers.len();
-                (snapshot.header, row_count)
-            });
+            let summary = self.summary(&name);
             kept.push((name, summary));
         }
         Ok(kept)
+    }
+
+    /// Returns the header of a snapshot and its number of rows.
+    fn summary(&self, name: &str) -> Result<(Header, usize), StoreError> {
+        // A whole read explains any error.
+        if let Ok(mut file) = File::open(self.path(name)?)
+            && let Some(summary) = lines::read_summary(&mut file)
+        {
+            return Ok(summary);
+        }
+        let snapshot = self.load(name)?;
+        // A snapshot holds either the rows of groups, or readers that were named by addresses.
+        let row_count = snapshot.rows.len() + snapshot.readers.len();
+        Ok((snapshot.header, row_count))
     }
 
     /// The names of all snapshots, in order. This reads none of them.
@@ -190,22 +201,38 @@ impl Store {
     /// # Errors
     /// If the folder cannot be read.
     pub fn names_with(&self, wanted: &str) -> Result<Vec<String>, StoreError> {
+        let [names] = self.names_by_extension([wanted])?;
+        Ok(names)
+    }
+
+    /// As [`Store::names_with`] for each of these extensions, with one look into the folder.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub fn names_by_extension<const N: usize>(
+        &self,
+        extensions: [&str; N],
+    ) -> Result<[Vec<String>; N], StoreError> {
+        let mut names = extensions.map(|_| Vec::new());
         let io = |source| StoreError::Io { path: self.folder.clone(), source };
         let entries = match fs::read_dir(&self.folder) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(names),
             other => other.map_err(io)?,
         };
-        let mut names = Vec::new();
         for entry in entries {
-            let path = entry.map_err(io)?.path();
-            let name = path.file_stem().and_then(|name| name.to_str()).filter(|name| is_name(name));
-            if let Some(name) = name
-                && path.extension().is_some_and(|extension| extension == wanted)
+            let file_name = entry.map_err(io)?.file_name();
+            let Some((name, extension)) = file_name.to_str().and_then(|text| text.rsplit_once('.')) else {
+                continue;
+            };
+            if let Some(index) = extensions.iter().position(|wanted| *wanted == extension)
+                && is_name(name)
             {
-                names.push(name.to_owned());
+                names[index].push(name.to_owned());
             }
         }
-        names.sort();
+        for list in &mut names {
+            list.sort_unstable();
+        }
         Ok(names)
     }
 
@@ -255,6 +282,26 @@ mod tests {
         assert!(matches!(store.check("a"), Err(StoreError::Missing(_))));
         assert!(matches!(store.delete("a"), Err(StoreError::Missing(_))));
         assert_eq!(store.list().unwrap().len(), 1, "no temporary file is left");
+    }
+
+    #[test]
+    fn a_list_takes_the_stated_number_of_rows_or_else_counts_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let header = r#"{"format":"milepost-offsets","version":1,"name":"n","created_ms":1"#;
+        let row = r#"{"group":"g"}"#;
+        let files = [
+            ("counted", format!("{header}}}\n{row}\n{row}\n")),
+            ("cut", format!("{header},\"rows\":2}}\n{row}\n{}", &row[..5])),
+            ("newer", format!("{},\"rows\":0}}\n", header.replace(":1,", ":9,"))),
+            ("stated", format!("{header},\"rows\":2}}\nnot parsed\n{row}\n")),
+        ];
+        for (name, text) in files {
+            fs::write(folder.path().join(format!("{name}.jsonl")), text).unwrap();
+        }
+        let listed = Store::at(folder.path()).list().unwrap();
+        let rows: Vec<_> =
+            listed.iter().map(|(_, found)| found.as_ref().ok().map(|(_, rows)| *rows)).collect();
+        assert_eq!(rows, [Some(2), None, None, Some(2)]);
     }
 
     #[test]

@@ -81,7 +81,7 @@ pub(super) fn apply_once(
     let wanted = Wanted { groups, offsets_log: OffsetsLog::IfNeeded, ..Wanted::default() };
     let found = recorded::load(session, cluster, &wanted)?;
     session.note_few(&found.notes);
-    let rewinds = Rewinds::read(session, cluster, since)?;
+    let rewinds = Rewinds::read(session, cluster, since, plans.iter().map(|plan| &plan.group))?;
 
     let mut notes = Vec::new();
     for OffsetPlan { group, moves, .. } in plans {

@@ -111,7 +111,11 @@ pub(super) fn settle(
         None => snapshots::read_commits(session, cluster, &with_old_records)?,
     };
 
-    let own_commits = if whole_log.is_err() { Some(OwnCommits::read(session, cluster)?) } else { None };
+    let own_commits = if whole_log.is_err() {
+        Some(OwnCommits::read(session, cluster, concerned.iter().map(|(plan, ..)| &plan.group))?)
+    } else {
+        None
+    };
 
     let mut polled_stops = BTreeMap::new();
     if whole_log.is_err() && !with_old_records.is_empty() {

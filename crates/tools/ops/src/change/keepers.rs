@@ -30,7 +30,7 @@ pub(super) fn command_that_asks(address: &Address, pipeline: &Pipeline) -> Strin
 /// Reads the log of operations from the oldest of these keepers on.
 pub(super) fn read_log<'a>(session: &Session, keepers: impl Iterator<Item = &'a str>) -> Log {
     match keepers.filter_map(keeper::time_and_index).map(|(time, _)| time).min() {
-        Some(oldest) => Log::read_or_note(session, Some(oldest)),
+        Some(oldest) => Log::read_or_note(session, Some(oldest), |_| true),
         None => Log::default(),
     }
 }

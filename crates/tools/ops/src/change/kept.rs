@@ -44,7 +44,8 @@ pub(super) fn find(
         Ok(ledger) => ledger,
         Err(reason) if must_know => return Err(reason.into()),
         Err(reason) => {
-            let own_commits = OwnCommits::read(session, cluster)?;
+            let own_commits =
+                OwnCommits::read(session, cluster, candidates.iter().map(|group| &group.group))?;
             let kept_by_us = candidates.iter().filter(|group| own_commits.last_deadline(group).is_some());
             kept.extend(kept_by_us.map(|group| group.group.clone()));
             if !names.is_subset(&kept) {
@@ -80,7 +81,7 @@ pub(super) fn until(
     match snapshots::read_commits(session, cluster, &[group.group.clone()].into())? {
         Ok(ledger) => Ok(ledger.commits(&group.group).filter_map(|commit| commit.expires).max()),
         Err(reason) => {
-            let deadline = OwnCommits::read(session, cluster)?.last_deadline(group);
+            let deadline = OwnCommits::read(session, cluster, [&group.group])?.last_deadline(group);
             if deadline.is_none() {
                 note_unknown(session, &reason);
             }

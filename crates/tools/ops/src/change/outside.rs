@@ -80,7 +80,9 @@ pub(super) fn warn(
 /// Counts the logged operations that have added a commit to a group's series, so that a few changes in a row
 /// do not look like a consumer. A move back adds none.
 fn count_own_commits(session: &Session, cluster_id: Option<&str>, group: &str, since: Timestamp) -> usize {
-    let log = Log::read_or_note(session, Some(since.plus_ms(-OPERATION_LEAD_MS)));
+    let log = Log::read_or_note(session, Some(since.plus_ms(-OPERATION_LEAD_MS)), |operation| {
+        operation.names(|name| name == group)
+    });
     let adds_commit = |[from, to]: [Option<Offset>; 2]| to.is_some() && to >= from;
     events::changed(&log, cluster_id)
         .filter(|(_, subject)| subject.name == group)

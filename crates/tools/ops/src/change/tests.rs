@@ -230,7 +230,7 @@ impl Bench {
     }
 
     fn operations(&self) -> Vec<Operation> {
-        Log::read(&self.session(), None).unwrap().operations
+        Log::read(&self.session(), None, |_| true).unwrap().operations
     }
 }
 

@@ -16,8 +16,13 @@ pub(super) fn note(session: &Session, cluster_id: Option<&str>, kind: Kind, plan
     if session.identity.login.is_some() {
         return;
     }
+    let planned: BTreeSet<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
     // The change itself reports a folder that it cannot use.
-    let log = Log::read_or_note(&session.with_notes().0, Some(session.clock.now().plus_ms(-AGE_MS_MAX)));
+    let log = Log::read_or_note(
+        &session.with_notes().0,
+        Some(session.clock.now().plus_ms(-AGE_MS_MAX)),
+        |operation| operation.names(|name| planned.contains(name)),
+    );
     let last_by_group: BTreeMap<_, _> =
         events::changed(&log, cluster_id).map(|(operation, subject)| (&subject.name, operation)).collect();
 

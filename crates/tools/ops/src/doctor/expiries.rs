@@ -71,7 +71,7 @@ fn add_polled_commits(
     let names = stopped.iter().map(|group| group.group.clone()).collect();
     let wanted = stops::wanted(names, outlived, now);
     let history = recorded::load(session, cluster, &wanted)?.history;
-    let own_commits = OwnCommits::read(session, cluster)?;
+    let own_commits = OwnCommits::read(session, cluster, stopped.iter().map(|group| &group.group))?;
 
     let mut undated = Vec::new();
     let mut cut_off = Vec::new();

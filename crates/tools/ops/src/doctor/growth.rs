@@ -35,7 +35,7 @@ pub(super) fn judge(
     history: &History,
 ) -> Result<Judged, Error> {
     let Some(since) = added.iter().map(|added| added.added_after).min() else { return Ok(Judged::default()) };
-    let rewinds = Rewinds::read(scope.session, cluster, since)?;
+    let rewinds = Rewinds::read(scope.session, cluster, since, added.iter().map(|added| &added.group))?;
     let groups: BTreeMap<_, _> = facts.groups.iter().map(|group| (&group.group, group)).collect();
     let mut timelines_by_group = timelines_by_group(history);
 

@@ -1,6 +1,6 @@
 //! The last commit that this machine has made for each partition. It stands in for `__consumer_offsets`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, TopicPartition};
@@ -15,13 +15,23 @@ use crate::Session;
 pub(crate) struct OwnCommits(BTreeMap<String, BTreeMap<TopicPartition, CommitFacts>>);
 
 impl OwnCommits {
-    pub(crate) fn read(session: &Session, cluster: &mut Cluster) -> Result<Self, ClientError> {
+    /// Reads the commits in these groups.
+    pub(crate) fn read<'a>(
+        session: &Session,
+        cluster: &mut Cluster,
+        groups: impl IntoIterator<Item = &'a String>,
+    ) -> Result<Self, ClientError> {
+        let wanted: BTreeSet<&str> = groups.into_iter().map(String::as_str).collect();
+        let is_wanted = |name: &str| wanted.contains(name);
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
         // An unreadable file leaves a commit unknown, which all callers expect.
-        let log = Log::read_or_note(&session.with_notes().0, None);
+        let log = Log::read_or_note(&session.with_notes().0, None, |operation| operation.names(is_wanted));
 
         let mut groups: BTreeMap<String, BTreeMap<_, _>> = BTreeMap::new();
         for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
+            if !is_wanted(&subject.name) {
+                continue;
+            }
             let commits = groups.entry(subject.name.clone()).or_default();
             for lane in &subject.lanes {
                 let Some((place, [_, target])) = events::offsets(lane) else { continue };

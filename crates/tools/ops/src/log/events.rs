@@ -32,12 +32,12 @@ impl Causes {
             history.events.iter().chain(stops).filter_map(|event| event.operation).collect();
 
         // The log is read even without such times, so that the user hears of files that cannot be read.
-        let log = Log::read_or_note(session, Some(times.first().map_or(first, |time| first.min(*time))));
+        let since = times.first().map_or(first, |time| first.min(*time));
+        let log = Log::read_or_note(session, Some(since), |operation| {
+            times.contains(&Timestamp(operation.time_ms))
+        });
         for operation in log.operations.into_iter().map(Arc::new) {
             let time = Timestamp(operation.time_ms);
-            if !times.contains(&time) {
-                continue;
-            }
             for subject in
                 operation.subjects.iter().filter(|subject| may_have_changed(subject, cluster_id.as_deref()))
             {

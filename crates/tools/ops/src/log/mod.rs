@@ -7,12 +7,15 @@ mod commits;
 pub mod events;
 mod legacy;
 mod operation;
+mod outline;
 pub(crate) mod recorded;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::fs;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 
-use milepost_kafka_admin::snapshot::{Store, StoreError, automatic_time};
+use milepost_kafka_admin::snapshot::{EXTENSION as SNAPSHOT_EXTENSION, Store, StoreError, automatic_time};
 use milepost_model::Timestamp;
 use milepost_positions::{Address, mask_passwords};
 use serde::{Deserialize, Serialize};
@@ -43,6 +46,17 @@ struct File<T> {
     operation: T,
 }
 
+/// How much of an operation a reader of the log needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    /// The operation is left out.
+    Nothing,
+    /// Its subjects may lack their lanes.
+    Outline,
+    /// All of it.
+    Whole,
+}
+
 /// The operations that a folder of snapshots has.
 #[derive(Debug, Default)]
 pub struct Log {
@@ -53,33 +67,54 @@ pub struct Log {
 }
 
 impl Log {
-    /// Reads the operations in the session's folder since a time. A session without a folder of snapshots has
-    /// none.
-    pub(crate) fn read(session: &Session, since: Option<Timestamp>) -> Result<Self, Error> {
-        match session.store() {
-            Ok(store) => Self::read_folder(&store, since),
-            Err(_) => Ok(Self::default()),
-        }
+    /// Reads the wanted operations in the session's folder since a time. A session without a folder of
+    /// snapshots has none. `is_wanted` sees no lanes.
+    pub(crate) fn read(
+        session: &Session,
+        since: Option<Timestamp>,
+        is_wanted: impl Fn(&Operation) -> bool,
+    ) -> Result<Self, Error> {
+        let Ok(store) = session.store() else { return Ok(Self::default()) };
+        Self::select(&store, since, &|operation| {
+            if is_wanted(operation) { Detail::Whole } else { Detail::Nothing }
+        })
     }
 
     /// Reads the operations in a folder since a time, or all of them.
     pub fn read_folder(store: &Store, since: Option<Timestamp>) -> Result<Self, Error> {
+        Self::select(store, since, &|_| Detail::Whole)
+    }
+
+    /// As [`Log::read_folder`], but `choose` says how much of each operation is needed. It sees no lanes.
+    pub fn select(
+        store: &Store,
+        since: Option<Timestamp>,
+        choose: &dyn Fn(&Operation) -> Detail,
+    ) -> Result<Self, Error> {
         // An id ends with its time, so much older files need not be opened.
         let oldest_id_time = since.map(|since| since.plus_ms(-WAIT_MAX_MS));
         let is_wanted = |id: &&String| {
             let Some(time) = automatic_time(id) else { return false };
             oldest_id_time.is_none_or(|oldest| time >= oldest)
         };
-        let mut ids = store.names_with(EXTENSION)?;
-        ids.extend(store.names_with(GROWTH_EXTENSION)?);
-        let snapshots = store.names()?;
+        let [mut ids, growth_ids, snapshots] =
+            store.names_by_extension([EXTENSION, GROWTH_EXTENSION, SNAPSHOT_EXTENSION])?;
+        ids.extend(growth_ids);
+        let choose = |operation: &Operation| {
+            if since.is_some_and(|since| operation.time_ms < since.0) {
+                Detail::Nothing
+            } else {
+                choose(operation)
+            }
+        };
 
         let mut log = Self::default();
-        let mut unlogged_snapshots: BTreeSet<&String> = snapshots.iter().filter(is_wanted).collect();
+        let mut unlogged_snapshots: BTreeSet<&String> = snapshots.iter().collect();
+        let mut buffer = Vec::new();
         for id in ids.iter().filter(is_wanted) {
-            match load(store, id) {
+            match load(store, id, &choose, &mut buffer) {
                 Ok(operation) => {
-                    log.operations.push(operation);
+                    log.operations.extend(operation);
                     unlogged_snapshots.remove(id);
                 }
                 Err(error) => log.unreadable.push(error.into()),
@@ -89,25 +124,28 @@ impl Log {
         // A snapshot without an operation is from an earlier version, or the file of its operation is
         // damaged. It stands in for the operation, because an undo would otherwise take back the change
         // before.
-        for name in unlogged_snapshots {
+        for name in unlogged_snapshots.into_iter().filter(is_wanted) {
             match legacy::operation(store, name) {
-                Some(Ok(operation)) => log.operations.push(operation),
+                Some(Ok(operation)) if choose(&operation) != Detail::Nothing => {
+                    log.operations.push(operation)
+                }
                 Some(Err(error)) => log.unreadable.push(error.into()),
-                None => {}
+                Some(Ok(_)) | None => {}
             }
         }
 
-        if let Some(since) = since {
-            log.operations.retain(|operation| operation.time_ms >= since.0);
-        }
         log.operations.sort_by_key(|operation| operation.time_ms);
         Ok(log)
     }
 
     /// As [`Log::read`], for a caller that can do without the log. Whatever cannot be read becomes a note,
     /// unless the session has a login.
-    pub(crate) fn read_or_note(session: &Session, since: Option<Timestamp>) -> Self {
-        let log = Self::read(session, since)
+    pub(crate) fn read_or_note(
+        session: &Session,
+        since: Option<Timestamp>,
+        is_wanted: impl Fn(&Operation) -> bool,
+    ) -> Self {
+        let log = Self::read(session, since, is_wanted)
             .unwrap_or_else(|error| Self { operations: Vec::new(), unreadable: vec![error] });
         // The names of files would tell a person with a login of other people's groups.
         if session.identity.login.is_none() {
@@ -121,26 +159,25 @@ impl Log {
             self.unreadable.iter().map(|error| format!("cannot read an operation: {error}")).collect();
         session.note_few(&notes);
     }
+}
 
-    /// Keeps the operations on a group of this name, or on readers at or below this address. Only a cluster
-    /// can tell which hosts are its own, so a `kafka://` address stands for its group in any cluster.
-    pub fn keep(&mut self, name: &str) -> Result<(), Error> {
-        let wanted = if is_address(name) { Some(addresses::parse(name)?) } else { None };
-        let is_meant = |subject: &Subject| {
-            let address = subject.address.as_ref().and_then(|address| Address::parse(address).ok());
-            match &wanted {
-                None => subject.name == name,
-                Some(wanted) if is_kafka(wanted) => {
-                    let is_group = address.as_ref().is_none_or(is_kafka);
-                    // An address without a path means all groups.
-                    is_group && wanted.path.iter().all(|group| *group == subject.name)
-                }
-                Some(wanted) => address.is_some_and(|address| address.is_within(wanted)),
+/// Returns a test for the operations on a group of this name, or on readers at or below this address. Only a
+/// cluster can tell which hosts are its own, so a `kafka://` address stands for its group in any cluster.
+pub fn concerning(name: &str) -> Result<impl Fn(&Operation) -> bool, Error> {
+    let wanted = if is_address(name) { Some(addresses::parse(name)?) } else { None };
+    let is_meant = move |subject: &Subject| {
+        let address = subject.address.as_ref().and_then(|address| Address::parse(address).ok());
+        match &wanted {
+            None => subject.name == name,
+            Some(wanted) if is_kafka(wanted) => {
+                let is_group = address.as_ref().is_none_or(is_kafka);
+                // An address without a path means all groups.
+                is_group && wanted.path.iter().all(|group| *group == subject.name)
             }
-        };
-        self.operations.retain(|operation| operation.subjects.iter().any(is_meant));
-        Ok(())
-    }
+            Some(wanted) => address.is_some_and(|address| address.is_within(wanted)),
+        }
+    };
+    Ok(move |operation: &Operation| operation.subjects.iter().any(&is_meant))
 }
 
 /// Returns the name of the snapshot with the targets of a move. That snapshot exists until the move has
@@ -189,18 +226,52 @@ fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), Sto
     written.map_err(|source| StoreError::Io { path, source })
 }
 
-fn load(store: &Store, id: &str) -> Result<Operation, StoreError> {
+/// Reads as much of an operation as `choose` says. `buffer` is memory that the next file can use again.
+fn load(
+    store: &Store,
+    id: &str,
+    choose: &dyn Fn(&Operation) -> Detail,
+    buffer: &mut Vec<u8>,
+) -> Result<Option<Operation>, StoreError> {
     let path = path(store, id)?;
-    let read = || -> Result<Operation, Box<dyn std::error::Error>> {
-        let bytes = milepost_properties::input::read(&path, FILE_BYTES_MAX)?;
-        // The version is read alone first, because the operation may have another form in another version.
-        match serde_json::from_slice::<File<serde::de::IgnoredAny>>(&bytes)?.version {
-            1..=FORMAT_VERSION => Ok(serde_json::from_slice::<File<Operation>>(&bytes)?.operation),
-            version => Err(format!("the file has version {version}; use a newer milepost").into()),
+    let unreadable = |why: String| StoreError::Unreadable { path: path.clone(), why };
+    read_file(&path, buffer).map_err(unreadable)?;
+
+    if let Some(outline) = outline::parse(buffer) {
+        match choose(&outline) {
+            Detail::Nothing => return Ok(None),
+            Detail::Outline => return Ok(Some(outline)),
+            Detail::Whole => {}
+        }
+    }
+    let operation = parse(buffer).map_err(unreadable)?;
+    Ok((choose(&operation) != Detail::Nothing).then_some(operation))
+}
+
+fn read_file(path: &Path, buffer: &mut Vec<u8>) -> Result<(), String> {
+    buffer.clear();
+    let read = fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(buffer));
+    if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
+        return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
+    }
+    Ok(())
+}
+
+fn parse(bytes: &[u8]) -> Result<Operation, String> {
+    let parsed = serde_json::from_slice::<File<Operation>>(bytes);
+    let version = match &parsed {
+        Ok(file) => file.version,
+        // The operation may have another form in another version.
+        Err(_) => {
+            serde_json::from_slice::<File<serde::de::IgnoredAny>>(bytes)
+                .map_err(|error| error.to_string())?
+                .version
         }
     };
-    let mut operation =
-        read().map_err(|why| StoreError::Unreadable { path: path.clone(), why: why.to_string() })?;
+    if !(1..=FORMAT_VERSION).contains(&version) {
+        return Err(format!("the file has version {version}; use a newer milepost"));
+    }
+    let mut operation = parsed.map_err(|error| error.to_string())?.operation;
 
     // Release 0.1.7 has logged the lanes and positions of readers with their passwords.
     for subject in operation.subjects.iter_mut().filter(|subject| subject.address.is_some()) {

@@ -203,6 +203,11 @@ impl State {
 }
 
 impl Operation {
+    /// Whether it was to change a group or reader with a wanted name.
+    pub(crate) fn names(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        self.subjects.iter().any(|subject| is_wanted(&subject.name))
+    }
+
     /// Whether its lanes say where it has moved positions. A snapshot alone has no targets.
     pub(crate) fn has_moves(&self) -> bool {
         self.origin.is_some() && !matches!(self.kind, Kind::Retention | Kind::Protect)

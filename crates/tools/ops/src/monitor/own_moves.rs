@@ -58,7 +58,7 @@ impl OwnMoves {
             !moves.is_empty()
         });
 
-        let log = Log::read_or_note(&self.session, Some(Timestamp(since_ms)));
+        let log = Log::read_or_note(&self.session, Some(Timestamp(since_ms)), |_| true);
         for operation in log.operations.iter().filter(|operation| operation.has_moves()) {
             for subject in operation.subjects.iter().filter(|subject| subject.state != State::Unchanged) {
                 let moved = subject.lanes.iter().filter(|lane| lane.from != lane.to);

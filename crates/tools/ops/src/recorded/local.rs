@@ -170,7 +170,10 @@ impl Found {
             }
         };
         // `Causes` reports the single files that cannot be read.
-        let log = Log::read(session, Some(since)).unwrap_or_else(|error| {
+        let log = Log::read(session, Some(since), |operation| {
+            operation.names(|name| groups.is_none_or(|groups| groups.contains(name)))
+        })
+        .unwrap_or_else(|error| {
             self.operations_error = Some(error.to_string());
             Log::default()
         });

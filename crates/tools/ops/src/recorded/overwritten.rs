@@ -21,7 +21,9 @@ pub fn find(
     history: &History,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Vec<OverwrittenFacts>, Error> {
-    let log = Log::read(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)))?;
+    let log = Log::read(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)), |operation| {
+        operation.names(&is_wanted)
+    })?;
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut found = Vec::new();
     for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {

@@ -68,7 +68,9 @@ impl OwnMove {
         since: Option<Timestamp>,
         is_wanted: impl Fn(&Address) -> bool,
     ) -> Result<Vec<Self>, Error> {
-        let log = Log::read(session, since)?;
+        let log = Log::read(session, since, |operation| {
+            operation.subjects.iter().any(|subject| subject.address.is_some())
+        })?;
         log.note_unreadable(session);
 
         let mut moves = Vec::new();

@@ -80,7 +80,9 @@ fn unplanned_replays<'a>(
     let mut replays = needless_replays(history, session.clock.now());
     let Some(since) = replays.iter().map(|removed| removed.event.time).min() else { return Ok(replays) };
     // The load of the history reports a log that cannot be read.
-    let log = Log::read_or_note(&session.with_notes().0, Some(since));
+    let log = Log::read_or_note(&session.with_notes().0, Some(since), |operation| {
+        operation.names(|name| replays.iter().any(|removed| *removed.event.group == *name))
+    });
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
         let moved = subject.lanes.iter().filter(|lane| lane.from != lane.to);

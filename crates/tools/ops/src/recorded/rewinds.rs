@@ -1,6 +1,6 @@
 //! Tells whether a group has been taken back to an offset, by its timeline and by the operation log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::Cluster;
 use milepost_history::{EventKind, Step, Timelines, TopicPartition};
@@ -33,9 +33,18 @@ pub(crate) struct Rewinds {
 }
 
 impl Rewinds {
-    pub(crate) fn read(session: &Session, cluster: &mut Cluster, since: Timestamp) -> Result<Self, Error> {
+    /// Reads the logged moves of these groups.
+    pub(crate) fn read<'a>(
+        session: &Session,
+        cluster: &mut Cluster,
+        since: Timestamp,
+        groups: impl IntoIterator<Item = &'a String>,
+    ) -> Result<Self, Error> {
+        let wanted: BTreeSet<&str> = groups.into_iter().map(String::as_str).collect();
         let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-        let log = Log::read_or_note(session, Some(since));
+        let log = Log::read_or_note(session, Some(since), |operation| {
+            operation.names(|name| wanted.contains(name))
+        });
 
         let mut logged: BTreeMap<_, Vec<LoggedMove>> = BTreeMap::new();
         for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {

@@ -27,7 +27,9 @@ pub(super) fn check(
     unverified: &BTreeMap<String, Timestamp>,
 ) -> Result<(), Error> {
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let log = Log::read(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)))?;
+    let log = Log::read(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)), |operation| {
+        operation.origin == Some(Origin::Page)
+    })?;
     for mut operation in log.operations {
         let is_ours = operation.origin == Some(Origin::Page) && operation.reason.as_deref() == Some(REASON);
         let [subject] = &mut operation.subjects[..] else { continue };

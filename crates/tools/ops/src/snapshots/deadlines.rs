@@ -60,7 +60,7 @@ pub(super) fn set_deadlines(
     let ledger = match commits {
         Ok(ledger) => ledger,
         Err(reason) => {
-            let own_commits = OwnCommits::read(session, cluster)?;
+            let own_commits = OwnCommits::read(session, cluster, &groups)?;
             let mut knows_all = true;
             for row in rows {
                 let Some(place) = &mut row.place else { continue };

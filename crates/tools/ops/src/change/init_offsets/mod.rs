@@ -77,7 +77,7 @@ impl TopicGrowth {
         let cluster_id = metadata.cluster_id.clone();
         let existing: BTreeSet<TopicPartition> = metadata.partitions_of(&name)?.into_iter().collect();
 
-        let log = Log::read(session, None)?;
+        let log = Log::read(session, None, |operation| operation.topic.is_some())?;
         log.note_unreadable(session);
         let mut logged = Logged::find(&log, cluster_id.as_deref(), &name, topic_id.as_deref());
         logged.forget_settled(session, &mut cluster, &existing, &excluded)?;

@@ -106,7 +106,7 @@ impl Logged {
                 self.unfinished.remove(&group.group);
             }
         }
-        let rewinds = Rewinds::read(session, cluster, since)?;
+        let rewinds = Rewinds::read(session, cluster, since, self.unfinished.keys())?;
         let logs = collect::logs(cluster, existing.iter().cloned())?;
 
         self.unfinished.retain(|group, partitions| {

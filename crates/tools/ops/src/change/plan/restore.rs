@@ -284,7 +284,7 @@ fn log_since(session: &Session, header: &Header) -> Result<Option<Log>, Error> {
     if !log::has(&session.store()?, &header.name) {
         return Ok(None);
     }
-    Ok(Some(Log::read(session, Some(header.created))?))
+    Ok(Some(Log::read(session, Some(header.created), |_| true)?))
 }
 
 /// For the snapshot of an operation: the lanes of each group that need no move back, because their last

@@ -33,7 +33,7 @@ pub(super) fn refuse_after_unfinished_change(
         return Ok(());
     }
     let since: Option<Timestamp> = last_event.map(|(event, _)| event.time.plus_ms(1));
-    let log = Log::read_or_note(session, since);
+    let log = Log::read_or_note(session, since, |operation| operation.names(|name| name == group));
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let changes = events::changed(&log, cluster_id.as_deref());
     let moves = changes.filter(|(operation, subject)| {

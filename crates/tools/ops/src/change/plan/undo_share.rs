@@ -42,7 +42,7 @@ pub(super) fn plan(
 
     // Notes about unreadable files are dropped while it is open whether this is a share group at all.
     let log_session = if group.is_share() { session.clone() } else { session.with_notes().0 };
-    let log = Log::read_or_note(&log_session, None);
+    let log = Log::read_or_note(&log_session, None, |operation| operation.names(|subject| subject == name));
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let mut changes: Vec<_> = events::changed(&log, cluster_id.as_deref())
         .filter(|(_, subject)| subject.name == *name && !subject.lanes.is_empty())

@@ -205,7 +205,7 @@ impl Steps for ReaderChange {
     }
 
     fn returns_readers(&self) -> bool {
-        let log = Log::read_or_note(&self.pipeline.session, None);
+        let log = Log::read_or_note(&self.pipeline.session, None, |_| true);
         self.subjects().iter().all(|subject| {
             let mut forward = subject.lanes.iter().filter(|planned| planned.skips_to.is_some());
             forward.all(|planned| read_before::was_reached_by_reader(&log, &subject.name, planned))
