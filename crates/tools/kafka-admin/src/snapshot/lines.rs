@@ -35,6 +35,8 @@ pub(crate) const FILE_BYTES_MAX: u64 = 4 << 30;
 const ROWS_MAX: usize = 10_000_000;
 /// How much of a file is read for its header. Only a long label needs more.
 const USUAL_HEADER_BYTES: usize = 1 << 10;
+/// How much of a file is read at once to count its rows.
+const COUNTING_BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Serialize, Deserialize)]
 struct HeaderLine {
@@ -186,21 +188,43 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
     read_from_header(&mut values)
 }
 
-/// Returns the header and the number of rows that it states, without reading the rows. Returns `None` unless the
-/// file begins and ends as [`write`] makes it.
+/// Returns the header and the number of rows, without parsing the rows. Returns `None` unless the file begins and
+/// ends as [`write`] makes it.
 pub(super) fn read_summary(file: &mut (impl Read + Seek)) -> Option<(Header, usize)> {
     let mut line = Vec::new();
     let mut start = BufReader::with_capacity(USUAL_HEADER_BYTES, file.by_ref().take(LINE_BYTES_MAX));
     start.read_until(b'\n', &mut line).ok()?;
     let header: HeaderLine = serde_json::from_slice(&line).ok()?;
-    let rows = header.rows?;
 
     let mut end = [0; 2];
     file.seek(SeekFrom::End(-2)).and_then(|_| file.read_exact(&mut end)).ok()?;
     if !header.is_supported() || end != *b"}\n" {
         return None;
     }
+
+    let rows = match header.rows {
+        Some(stated) => stated,
+        None => {
+            file.seek(SeekFrom::Start(line.len() as u64)).ok()?;
+            count_rows(file)?
+        }
+    };
     Some((header.into_header(), rows))
+}
+
+/// Counts the lines of a file from its position on. Returns `None` if one is not a whole row, as after an edit.
+fn count_rows(file: &mut impl Read) -> Option<usize> {
+    let mut input = BufReader::with_capacity(COUNTING_BUFFER_BYTES, file.take(FILE_BYTES_MAX));
+    let mut line = Vec::new();
+    let mut rows = 0;
+    while input.read_until(b'\n', &mut line).ok()? > 0 {
+        if !line.starts_with(b"{") || !line.ends_with(b"}\n") {
+            return None;
+        }
+        rows += 1;
+        line.clear();
+    }
+    Some(rows)
 }
 
 /// Reads a snapshot whose header is the current value.

@@ -290,6 +290,7 @@ mod tests {
         let header = r#"{"format":"milepost-offsets","version":1,"name":"n","created_ms":1"#;
         let row = r#"{"group":"g"}"#;
         let files = [
+            ("commented", format!("{header}}}\n#{row}\n{row}\n")),
             ("counted", format!("{header}}}\n{row}\n{row}\n")),
             ("cut", format!("{header},\"rows\":2}}\n{row}\n{}", &row[..5])),
             ("newer", format!("{},\"rows\":0}}\n", header.replace(":1,", ":9,"))),
@@ -301,7 +302,7 @@ mod tests {
         let listed = Store::at(folder.path()).list().unwrap();
         let rows: Vec<_> =
             listed.iter().map(|(_, found)| found.as_ref().ok().map(|(_, rows)| *rows)).collect();
-        assert_eq!(rows, [Some(2), None, None, Some(2)]);
+        assert_eq!(rows, [Some(1), Some(2), None, None, Some(2)]);
     }
 
     #[test]
