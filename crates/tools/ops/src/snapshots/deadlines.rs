@@ -56,6 +56,7 @@ pub(super) fn set_deadlines(
     snapshot: &mut Snapshot,
     commits: Result<Ledger, Reason>,
 ) -> Result<(), Error> {
+    let groups = groups_with_deadlines(snapshot);
     let rows = snapshot.rows.iter_mut().filter(|row| may_have_deadline(row));
     let ledger = match commits {
         Ok(ledger) => ledger,
