@@ -140,7 +140,8 @@ impl UnfinishedFetch<Node> for Reading {
             return respond(node, &key, &self, &page);
         }
 
-        // Each turn counts as a new beginning, so that paused fetches need not wait for the end of a long log.
+        // Each turn counts as a new beginning, so that paused fetches need not wait for the end of a long
+        // log.
         let awaited = Awaited::NextTurn { begun: node.called_at(), read_bytes: page.size_bytes() };
         self.query.offset = page.next;
         self.page = Some(page);

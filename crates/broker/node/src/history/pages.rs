@@ -4,8 +4,8 @@
 //! `__consumer_offsets` by the recorder. Once a sweep is durable, the history has each event from before that
 //! sweep began.
 //!
-//! A page is read in *parts*, one in each turn of its request. The entries of other groups leave nothing in it, so
-//! the page of a quiet group can cover a whole log.
+//! A page is read in *parts*, one in each turn of its request. The entries of other groups leave nothing in
+//! it, so the page of a quiet group can cover a whole log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,8 +24,8 @@ use crate::access::Access;
 const PART_BYTES: usize = 256 << 10;
 /// A page takes no further part when the chunks that it keeps have this size.
 const PAGE_BYTES: usize = 512 << 10;
-/// A page of samples takes no further part after this many bytes of entries, about the time of a distant round
-/// trip. Its client may want samples only up to some time, which the request does not name.
+/// A page of samples takes no further part after this many bytes of entries, about the time of a distant
+/// round trip. Its client may want samples only up to some time, which the request does not name.
 const SAMPLES_READ_BYTES: usize = 32 << 20;
 /// What a chunk costs beside its entries, in bytes.
 const CHUNK_BYTES: usize = 512;
@@ -89,8 +89,8 @@ impl HistoryPage {
 }
 
 impl History {
-    /// Reads one part of a page, without filtering its names. With `may_wait`, the first page of events has no chunks
-    /// until the history has everything from before the request.
+    /// Reads one part of a page, without filtering its names. With `may_wait`, the first page of events has
+    /// no chunks until the history has everything from before the request.
     pub(super) fn read(
         &mut self,
         logs: &mut LogSet,

@@ -123,8 +123,8 @@ pub(super) struct ClosedBatch {
     pub(super) plain_bytes: usize,
     /// The numbers of its first record.
     pub(super) numbering: Option<Numbering>,
-    /// Whether an earlier attempt may have stored it, or may still do so. A leader recognises only a batch with
-    /// the same first and last sequence number.
+    /// Whether an earlier attempt may have stored it, or may still do so. A leader recognises only a batch
+    /// with the same first and last sequence number.
     pub(super) is_in_doubt: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Writes records to one topic. All in-sync replicas acknowledge each of them.
 //!
 //! The producer is idempotent: a batch that is sent again because its answer was lost is stored once. The
-//! records of a partition keep their order, although several of its batches are in flight; `queue` explains how.
-//! The caller goes on adding records meanwhile, until [`BUFFERED_BYTES_MAX`] are waiting.
+//! records of a partition keep their order, although several of its batches are in flight; `queue` explains
+//! how. The caller goes on adding records meanwhile, until [`BUFFERED_BYTES_MAX`] are waiting.
 
 mod batch;
 mod partitioner;
@@ -34,8 +34,8 @@ use send::Traffic;
 const BATCH_BYTES: usize = 1_000_000;
 /// The most closed batches of a partition: its window, and one that is ready to follow.
 const CLOSED_BATCHES_MAX: usize = WINDOW + 1;
-/// The size of all waiting batches above which the caller must wait for answers. It is checked whenever a batch
-/// closes, so the open batches can add [`OPEN_BYTES_MAX`] and one record.
+/// The size of all waiting batches above which the caller must wait for answers. It is checked whenever a
+/// batch closes, so the open batches can add [`OPEN_BYTES_MAX`] and one record.
 const BUFFERED_BYTES_MAX: usize = 12 << 20;
 /// The size of all open batches at which they are sent although they are not full, as with many partitions.
 const OPEN_BYTES_MAX: usize = BUFFERED_BYTES_MAX / 2;
@@ -214,8 +214,8 @@ impl Producer {
         self.advance(cluster, |producer| producer.queues.values().all(|queue| queue.closed_batches() == 0))
     }
 
-    /// Takes the answers that have arrived, and sends the records of each partition that then waits for none. A
-    /// caller whose input has paused repeats this while records are [waiting](Producer::waiting).
+    /// Takes the answers that have arrived, and sends the records of each partition that then waits for none.
+    /// A caller whose input has paused repeats this while records are [waiting](Producer::waiting).
     ///
     /// # Errors
     /// Those of [`Producer::flush`].

@@ -1,8 +1,8 @@
 //! The batches of one partition, and what each answer means for them.
 //!
 //! Up to [`WINDOW`] batches are in flight. The leader stores a batch only if its sequence number follows that
-//! of the batch before, so when one fails, none behind it overtakes it. The queue then waits for the answers to
-//! the whole window, and goes on from the failed batch:
+//! of the batch before, so when one fails, none behind it overtakes it. The queue then waits for the answers
+//! to the whole window, and goes on from the failed batch:
 //!
 //! | the first failure | what follows |
 //! | --- | --- |
@@ -11,12 +11,12 @@
 //! | the records are refused | The batches behind them move up, and get their sequence numbers. |
 //! | a repeated batch is out of order | The repeated batches behind it are sent, until the leader recognises one. |
 //!
-//! The last case follows a restart of Kafka, whose snapshots keep only the last batch of a producer. If it has
-//! stored batches 2, 3 and 4 without answering, it calls 2 and 3 out of order, and acknowledges 4. That proves
-//! that it has 2 and 3 as well.
+//! The last case follows a restart of Kafka, whose snapshots keep only the last batch of a producer. If it
+//! has stored batches 2, 3 and 4 without answering, it calls 2 and 3 out of order, and acknowledges 4. That
+//! proves that it has 2 and 3 as well.
 //!
-//! A leader that does not know the producer accepts any sequence number. So only one batch is in flight at the
-//! start, after a failure and after a pause, and always without a producer id.
+//! A leader that does not know the producer accepts any sequence number. So only one batch is in flight at
+//! the start, after a failure and after a pause, and always without a producer id.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,7 +31,8 @@ use crate::error::{ClientError, explain};
 
 /// The most unanswered batches of a partition. Kafka recognises a repetition of only the last five.
 pub(super) const WINDOW: usize = 5;
-/// For how long after an acknowledgement the leader is taken to know the producer. By default it does for a day.
+/// For how long after an acknowledgement the leader is taken to know the producer. By default it does for a
+/// day.
 const KNOWN_FOR: Duration = Duration::from_secs(10);
 
 /// The result of one attempt to write a batch.

@@ -1,7 +1,8 @@
 //! Sends the batches that are ready, and hands each answer to its partition's queue.
 //!
-//! A request has at most one batch for each partition. After an error, all requests in flight get their answers
-//! before the leaders are looked up again, so a partition never has batches on the way to two brokers.
+//! A request has at most one batch for each partition. After an error, all requests in flight get their
+//! answers before the leaders are looked up again, so a partition never has batches on the way to two
+//! brokers.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -64,8 +65,8 @@ impl Traffic {
     }
 }
 
-/// Whether another attempt may succeed. The leader of a new topic can hear of it after the broker that named the
-/// leader. If the topic is really gone, the next lookup fails.
+/// Whether another attempt may succeed. The leader of a new topic can hear of it after the broker that named
+/// the leader. If the topic is really gone, the next lookup fails.
 fn may_pass(error: &ClientError) -> bool {
     error.is_transient() || error.code() == Some(ErrorCode::UnknownTopicOrPartition)
 }
@@ -102,7 +103,8 @@ impl Producer {
             }
 
             let deadline = self.deadline(cluster);
-            // Answers are taken between the requests, because on a slow line the timeout may not last for all.
+            // Answers are taken between the requests, because on a slow line the timeout may not last for
+            // all.
             if self.send_ready(cluster, deadline) || self.traffic.error.is_some() {
                 continue;
             }
@@ -139,8 +141,8 @@ impl Producer {
         Ok(())
     }
 
-    /// Sends one request to each leader with ready partitions, even if another leader fails. Returns whether it
-    /// has sent any.
+    /// Sends one request to each leader with ready partitions, even if another leader fails. Returns whether
+    /// it has sent any.
     fn send_ready(&mut self, cluster: &Cluster, deadline: Deadline) -> bool {
         let mut has_sent = false;
         for request in self.next_requests() {
@@ -217,8 +219,8 @@ impl Producer {
         sent.inspect_err(|_| self.abandon(&leader))
     }
 
-    /// Ends the oldest request with its answer, or with the failure of its connection. Without a deadline it does
-    /// not wait. Returns whether a request has ended.
+    /// Ends the oldest request with its answer, or with the failure of its connection. Without a deadline it
+    /// does not wait. Returns whether a request has ended.
     ///
     /// # Errors
     /// Only [`ClientError::Stopped`].

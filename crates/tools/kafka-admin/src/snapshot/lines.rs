@@ -188,8 +188,8 @@ pub fn read(input: &mut dyn BufRead) -> Result<Snapshot, String> {
     read_from_header(&mut values)
 }
 
-/// Returns the header and the number of rows, without parsing the rows. Returns `None` unless the file begins and
-/// ends as [`write`] makes it.
+/// Returns the header and the number of rows, without parsing the rows. Returns `None` unless the file begins
+/// and ends as [`write`] makes it.
 pub(super) fn read_summary(file: &mut (impl Read + Seek)) -> Option<(Header, usize)> {
     let mut line = Vec::new();
     let mut start = BufReader::with_capacity(USUAL_HEADER_BYTES, file.by_ref().take(LINE_BYTES_MAX));
@@ -212,7 +212,8 @@ pub(super) fn read_summary(file: &mut (impl Read + Seek)) -> Option<(Header, usi
     Some((header.into_header(), rows))
 }
 
-/// Counts the lines of a file from its position on. Returns `None` if one is not a whole row, as after an edit.
+/// Counts the lines of a file from its position on. Returns `None` if one is not a whole row, as after an
+/// edit.
 fn count_rows(file: &mut impl Read) -> Option<usize> {
     let mut input = BufReader::with_capacity(COUNTING_BUFFER_BYTES, file.take(FILE_BYTES_MAX));
     let mut line = Vec::new();

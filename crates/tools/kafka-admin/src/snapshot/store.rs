@@ -160,8 +160,8 @@ impl Store {
         }
     }
 
-    /// Lists all snapshots, sorted by name. One whose header cannot be read, or that ends within a row, is listed
-    /// with its error. A folder that does not exist has none.
+    /// Lists all snapshots, sorted by name. One whose header cannot be read, or that ends within a row, is
+    /// listed with its error. A folder that does not exist has none.
     ///
     /// # Errors
     /// If the folder cannot be read.

@@ -32,8 +32,8 @@ const TARGETS_SUFFIX: &str = ".targets";
 const GROWTH_EXTENSION: &str = "growth";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
-/// The version of the files. Version 1 lacks the number of subjects, and the deadlines and the known results of
-/// lanes.
+/// The version of the files. Version 1 lacks the number of subjects, and the deadlines and the known results
+/// of lanes.
 const FORMAT_VERSION: u32 = 2;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;

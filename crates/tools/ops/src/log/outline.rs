@@ -1,7 +1,7 @@
 //! Reads an operation without its lanes, which are nearly all of a large file.
 //!
-//! Milepost writes a file without spaces, and `lanes` is the last field of a subject. So the lanes end where the
-//! next subject begins, or at the end of the file. A string cannot contain the marks that are searched,
+//! Milepost writes a file without spaces, and `lanes` is the last field of a subject. So the lanes end where
+//! the next subject begins, or at the end of the file. A string cannot contain the marks that are searched,
 //! because its quotes are escaped. What remains is parsed as usual:
 //!
 //! ```text
@@ -42,8 +42,8 @@ pub(super) fn read_ends(file: &mut (impl Read + Seek)) -> Option<Operation> {
     super::parse(&[before_lanes, FILE_END].concat()).ok()
 }
 
-/// Returns the operation in a file, with no lanes in its subjects. Returns `None` if the file is not as milepost
-/// writes most of them, as after an edit or damage. It must then be parsed whole.
+/// Returns the operation in a file, with no lanes in its subjects. Returns `None` if the file is not as
+/// milepost writes most of them, as after an edit or damage. It must then be parsed whole.
 pub(super) fn parse(file: &[u8]) -> Option<Operation> {
     // A disk that loses a block leaves zeros, where a subject may have been.
     if memchr::memchr(0, file).is_some() {
