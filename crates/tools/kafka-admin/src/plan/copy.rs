@@ -191,8 +191,8 @@ mod tests {
             (Offset(42), None)
         );
         assert_eq!(
-            plan.without_epoch(),
-            BTreeMap::from([(place("other"), Offset(42))]),
+            Vec::from_iter(plan.without_epoch().map(|(lacking, _)| lacking)),
+            [(place("other"), Offset(42))],
             "an offset without an epoch gets none"
         );
     }

@@ -48,8 +48,12 @@ fn the_ends_have_the_leader_epochs_of_the_log() {
 fn the_leader_epoch_of_another_offset_must_be_looked_up() {
     let mut plan = plan(&facts(), &Destination::At(Offset(60)), Metadata::Cleared);
     assert_eq!(plan.moves[0].new, committed(60, None, ""));
-    assert_eq!(plan.without_epoch(), BTreeMap::from([(t(0), Offset(60)), (t(1), Offset(60))]));
-    plan.set_epochs(&BTreeMap::from([(t(0), Some(LeaderEpoch(4))), (t(1), None)]));
+    let lacking: Vec<_> = plan.without_epoch().map(|(place, _)| place).collect();
+    assert_eq!(lacking, [(t(0), Offset(60)), (t(1), Offset(60))]);
+    plan.set_epochs(&BTreeMap::from([
+        ((t(0), Offset(60)), LeaderEpoch(4)),
+        ((t(1), Offset(59)), LeaderEpoch(3)),
+    ]));
     assert_eq!(plan.moves[0].new, committed(60, Some(4), ""));
     assert_eq!(plan.moves[1].new, committed(60, None, ""), "without a lookup, no epoch is written");
 }
@@ -122,10 +126,11 @@ fn only_records_in_the_log_are_counted() {
 #[test]
 fn the_time_span_is_that_of_the_records_in_between() {
     let mut plan = plan(&facts(), &Destination::At(Offset(60)), Metadata::Cleared);
-    assert_eq!(plan.span_ends(SpanEnd::From), BTreeMap::from([(t(0), Offset(50))]));
-    assert_eq!(plan.span_ends(SpanEnd::To), BTreeMap::from([(t(0), Offset(59))]));
+    let ends = |end| Vec::from_iter(plan.moves.iter().map(|planned| planned.span_end(end)));
+    assert_eq!(ends(SpanEnd::From), [Some(Offset(50)), None]);
+    assert_eq!(ends(SpanEnd::To), [Some(Offset(59)), None]);
     let stamp = Stamp { offset: Offset(50), timestamp: Some(Timestamp(7)) };
-    plan.set_span(SpanEnd::From, &BTreeMap::from([(t(0), Some(stamp))]));
+    plan.set_spans(&BTreeMap::from([((t(0), Offset(50)), stamp)]));
     assert_eq!(plan.moves[0].span, Span { from: Some(Timestamp(7)), to: None });
     assert!(plan_is_void(&Destination::Shift(0)));
 }
@@ -141,7 +146,8 @@ fn an_offset_without_an_epoch_gets_none_unless_it_is_moved() {
     let given = BTreeMap::from([(t(0), committed(60, None, "")), (t(1), committed(500, None, ""))]);
     let lacking = |source| {
         let plan = plan(&facts(), &Destination::Given(given.clone(), source), Metadata::Cleared);
-        let lacking: Vec<TopicPartition> = plan.without_epoch().into_keys().collect();
+        let lacking: Vec<TopicPartition> =
+            plan.without_epoch().map(|((partition, _), _)| partition).collect();
         (lacking, plan.moves[1].new.leader_epoch)
     };
     assert_eq!(lacking(EpochSource::AsGiven), (vec![], Some(LeaderEpoch(7))));
