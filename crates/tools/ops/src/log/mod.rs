@@ -13,7 +13,7 @@ pub(crate) mod recorded;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Read as _, Seek as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use milepost_kafka_admin::snapshot::{EXTENSION as SNAPSHOT_EXTENSION, Store, StoreError, automatic_time};
 use milepost_model::Timestamp;
@@ -32,8 +32,7 @@ const TARGETS_SUFFIX: &str = ".targets";
 const GROWTH_EXTENSION: &str = "growth";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
-/// The version of the files. Version 1 lacks the number of subjects, and the deadlines and the known results
-/// of lanes.
+/// The version of the files. Version 1 lacks the deadlines and the known results of lanes.
 const FORMAT_VERSION: u32 = 2;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;
@@ -44,8 +43,6 @@ pub(crate) const WAIT_MAX_MS: i64 = 3_600_000;
 #[derive(Serialize, Deserialize)]
 struct File<T> {
     version: u32,
-    /// The number of the operation's subjects.
-    subjects: Option<usize>,
     operation: T,
 }
 
@@ -221,7 +218,7 @@ pub(crate) fn update(store: &Store, operation: &Operation) -> Result<(), StoreEr
 /// Writes the file of an operation durably. Unless `replaces` is set, it fails if the file exists.
 fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), StoreError> {
     let path = path(store, &operation.id)?;
-    let file = File { version: FORMAT_VERSION, subjects: Some(operation.subjects.len()), operation };
+    let file = File { version: FORMAT_VERSION, operation };
     let written = store.write(&path, replaces, |out| {
         serde_json::to_writer(&mut *out, &file)?;
         out.write_all(b"\n")
@@ -238,15 +235,8 @@ fn load(
 ) -> Result<Option<Operation>, StoreError> {
     let path = path(store, id)?;
     let unreadable = |why: String| StoreError::Unreadable { path: path.clone(), why };
-    let mut file = fs::File::open(&path).map_err(|error| unreadable(error.to_string()))?;
-
-    buffer.clear();
-    let mut outline = outline::read_ends(&mut file);
-    if outline.is_none() {
-        read_whole(&mut file, buffer).map_err(unreadable)?;
-        outline = outline::parse(buffer);
-    }
-    if let Some(outline) = outline {
+    read_whole(&path, buffer).map_err(unreadable)?;
+    if let Some(outline) = outline::parse(buffer) {
         match choose(&outline) {
             Detail::Nothing => return Ok(None),
             Detail::Outline => return Ok(Some(outline)),
@@ -254,15 +244,13 @@ fn load(
         }
     }
 
-    if buffer.is_empty() {
-        read_whole(&mut file, buffer).map_err(unreadable)?;
-    }
     let operation = parse(buffer).map_err(unreadable)?;
     Ok((choose(&operation) != Detail::Nothing).then_some(operation))
 }
 
-fn read_whole(file: &mut fs::File, buffer: &mut Vec<u8>) -> Result<(), String> {
-    let read = file.rewind().and_then(|()| file.take(FILE_BYTES_MAX + 1).read_to_end(buffer));
+fn read_whole(path: &Path, buffer: &mut Vec<u8>) -> Result<(), String> {
+    buffer.clear();
+    let read = fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(buffer));
     if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
         return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
     }

@@ -7,10 +7,6 @@
 //! ```text
 //! …"subjects":[{"name":"a",…,"lanes":[CUT]},{"name":"b",…,"lanes":[CUT]}]}}
 //! ```
-//!
-//! Most files state that they have one subject. Only their start and their end are read.
-
-use std::io::{Read, Seek, SeekFrom};
 
 use memchr::memmem::Finder;
 
@@ -21,26 +17,6 @@ const LANES_START: &[u8] = br#""lanes":["#;
 const NEXT_SUBJECT: &[u8] = br#"]},{"name":"#;
 /// The end of a file whose last field is `subjects`.
 const FILE_END: &[u8] = b"]}]}}\n";
-/// What a file with one subject has before its operation.
-const ONE_SUBJECT: &[u8] = br#","subjects":1,"operation":"#;
-/// How much of a file is read for the fields before its first lanes. Only a long reason or name needs more.
-const START_BYTES: usize = 1 << 10;
-
-/// As [`parse`], for a large file that states that it has one subject.
-pub(super) fn read_ends(file: &mut (impl Read + Seek)) -> Option<Operation> {
-    let mut start = [0; START_BYTES];
-    file.read_exact(&mut start).ok()?;
-    let before_lanes = &start[..Finder::new(LANES_START).find(&start)? + LANES_START.len()];
-    Finder::new(ONE_SUBJECT).find(before_lanes)?;
-
-    let mut end = [0; FILE_END.len()];
-    let end_bytes = i64::try_from(end.len()).ok()?;
-    file.seek(SeekFrom::End(-end_bytes)).and_then(|_| file.read_exact(&mut end)).ok()?;
-    if end != FILE_END {
-        return None;
-    }
-    super::parse(&[before_lanes, FILE_END].concat()).ok()
-}
 
 /// Returns the operation in a file, with no lanes in its subjects. Returns `None` if the file is not as
 /// milepost writes most of them, as after an edit or damage. It must then be parsed whole.
@@ -86,9 +62,7 @@ mod tests {
         let head = r#""id":"i","time_ms":1,"user":null,"origin":null,"kind":"reset","state":"done""#;
         let operation: Operation =
             serde_json::from_str(&format!(r#"{{{head},"subjects":[{subjects}]}}"#)).unwrap();
-        serde_json::to_string(&super::super::File { version: 2, subjects: Some(names.len()), operation })
-            .unwrap()
-            + "\n"
+        serde_json::to_string(&super::super::File { version: 2, operation }).unwrap() + "\n"
     }
 
     #[test]
@@ -102,18 +76,6 @@ mod tests {
             }
             assert_eq!(parse(file.as_bytes()), Some(expected));
         }
-    }
-
-    #[test]
-    fn the_ends_are_enough_only_for_a_whole_file_with_one_subject() {
-        let long =
-            |names: &[&str]| file(names).replace(r#""from":"5""#, &format!(r#""from":"{:0>2000}""#, 5));
-        let ends = |text: &str| read_ends(&mut std::io::Cursor::new(text));
-        let one = long(&["a"]);
-        assert_eq!(ends(&one), Some(parse(one.as_bytes()).unwrap()));
-        assert_eq!(ends(&one[..one.len() - 9]), None);
-        assert_eq!(ends(&one.replace(r#""subjects":1,"#, "")), None);
-        assert_eq!(ends(&long(&["a", "b"])), None);
     }
 
     #[test]
