@@ -35,8 +35,9 @@ def test_the_forecast_follows_a_group_from_before_its_start_until_after_its_dele
         return found["records"], one["origin"]
 
     assert forecast("--topic", topic) == (10, "earliest")
-    plan = cli.run("group", "create", topic, "4", "--topic", topic, "--yes").ok()
+    plan = cli.run("group", "create", topic, "4", "--topic", topic, "--dry-run").ok()
     assert "forecast: reads 6 records (about 6.4 kB)\n" in plan
+    cli.run("group", "create", topic, "4", "--topic", topic, "--yes").ok()
     assert forecast() == (6, "committed")
     assert forecast("@-5h") == (2, "target")
 

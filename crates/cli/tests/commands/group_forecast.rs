@@ -118,23 +118,26 @@ fn a_plan_says_what_the_group_reads_afterwards_whatever_the_history_is() {
     // A file is no folder of a history.
     let file = server.folder.path().join("file");
     std::fs::write(&file, "x").unwrap();
-    let mut reset = Command::new(PROGRAM);
-    reset.args([
+    let words = [
         "group",
         "reset",
         "g",
         "2",
         "--topic",
         "t:0",
-        "--yes",
         "--no-snapshot",
         "--format=wide",
         "-b",
         &server.bootstrap,
-    ]);
-    let plan = Ran::from_output(&reset.env("MILEPOST_RECORDED", file).output().unwrap()).ok();
+    ];
+    let run = |flag: &str| {
+        let mut reset = Command::new(PROGRAM);
+        Ran::from_output(&reset.args(words).arg(flag).env("MILEPOST_RECORDED", &file).output().unwrap()).ok()
+    };
+    let plan = run("--dry-run");
     assert!(plan.contains("forecast: reads 8 records") && plan.contains("; time unknown: "), "{plan}");
-    assert!(plan.contains("g t:0: 2, verified"), "{plan}");
+    let change = run("--yes");
+    assert!(change.contains("g t:0: 2, verified") && !change.contains("forecast"), "{change}");
 }
 
 #[test]

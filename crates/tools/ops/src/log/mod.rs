@@ -12,7 +12,7 @@ pub(crate) mod recorded;
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{Read as _, Seek as _};
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use milepost_kafka_admin::snapshot::{EXTENSION as SNAPSHOT_EXTENSION, Store, StoreError, automatic_time};
