@@ -59,7 +59,7 @@ pub(crate) struct Known {
     pub(crate) brokers: Vec<Address>,
     controller: Option<Address>,
     /// The coordinators of groups in earlier requests.
-    coordinators: BTreeMap<String, Address>,
+    pub(crate) coordinators: BTreeMap<String, Address>,
     /// What the next list of groups must know about the earlier ones.
     pub(crate) earlier_lists: EarlierLists,
     /// Remembers which brokers did not answer.

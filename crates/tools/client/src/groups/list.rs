@@ -1,6 +1,7 @@
 //! Lists all groups of a cluster. Every broker returns the groups that it coordinates.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 
 use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use milepost_wire::{ApiKey, ErrorCode};
@@ -14,7 +15,7 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::history::is_milepost;
-use crate::metadata::{self, Broker, Metadata, OFFSETS_TOPIC};
+use crate::metadata::{self, Metadata, OFFSETS_TOPIC};
 
 /// The first version that filters by state and returns states.
 const STATES_FROM: i16 = 4;
@@ -50,67 +51,130 @@ pub struct Listed {
     pub is_unconfirmed: bool,
 }
 
+impl Listed {
+    /// Adds later answers, which replace what is known of their groups.
+    fn add(&mut self, later: Self) {
+        self.groups.extend(later.groups);
+        self.refused.extend(later.refused);
+        self.is_unconfirmed |= later.is_unconfirmed;
+    }
+}
+
 /// Asks all brokers at the same time. If one does not answer, only its own groups are missing. In a cluster
 /// of milepost, only the owner of the journal is asked.
 ///
 /// # Errors
 /// If the cluster does not answer at all.
 pub fn list(cluster: &mut Cluster, filter: &ListFilter) -> Result<Listed, ClientError> {
-    let deadline = cluster.deadline();
-    let is_milepost_cluster =
-        cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))?;
-    let listed = if is_milepost_cluster {
-        await_brokers(cluster, &[], deadline)?;
-        ask_owner(cluster, filter, deadline)?
-    } else if is_milepost(cluster)? {
-        let metadata = await_brokers(cluster, &[], deadline)?;
-        ask_each(cluster, &metadata.brokers, filter, deadline)?
-    } else {
-        ask_kafka(cluster, filter, deadline)?
+    list_with(cluster, filter, |error| error, |_, _| Ok(()))
+}
+
+/// Works like [`list`], and passes each group to `take` as soon as it is known. So the work on the groups
+/// shares its round trips with the check for groups that a Kafka cluster has left out.
+///
+/// `take` is called with the groups of the first list, in the order of their names, and once more if the
+/// check finds others. The result may have a later state of a group.
+///
+/// # Errors
+/// The first error of `take`, or that the cluster does not answer at all.
+pub fn list_with<E>(
+    cluster: &mut Cluster,
+    filter: &ListFilter,
+    convert_error: impl Fn(ClientError) -> E,
+    mut take: impl FnMut(&mut Cluster, &[&GroupListing]) -> Result<(), E>,
+) -> Result<Listed, E> {
+    let (mut listed, kafka_metadata) = first_list(cluster, filter).map_err(&convert_error)?;
+    let first_groups = Vec::from_iter(listed.groups.values());
+    remember_coordinators(cluster, &first_groups);
+    let Some(metadata) = kafka_metadata else {
+        take(cluster, &first_groups)?;
+        return Ok(listed);
     };
 
-    for group in listed.groups.values() {
-        cluster.remember_coordinator(&group.group, &group.coordinator);
+    let second = thread::scope(|scope| {
+        let second = cluster.spawn(scope, |cluster| look_for_unlisted(cluster, filter, &metadata, &listed));
+        take(cluster, &first_groups)?;
+        second.join().map_err(&convert_error)
+    })?;
+    let mut second_groups = Vec::from_iter(second.groups.values());
+    remember_coordinators(cluster, &second_groups);
+    second_groups.retain(|group| !listed.groups.contains_key(&group.group));
+    if !second_groups.is_empty() {
+        take(cluster, &second_groups)?;
     }
+    listed.add(second);
     Ok(listed)
 }
 
-/// Asks the brokers of a Kafka cluster, and asks again if they may have left groups out. See [`unlisted`].
-fn ask_kafka(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> Result<Listed, ClientError> {
+fn remember_coordinators(cluster: &mut Cluster, groups: &[&GroupListing]) {
+    for group in groups {
+        cluster.remember_coordinator(&group.group, &group.coordinator);
+    }
+}
+
+/// Asks each broker once. Also returns the metadata of a Kafka cluster, whose list needs a check.
+fn first_list(cluster: &mut Cluster, filter: &ListFilter) -> Result<(Listed, Option<Metadata>), ClientError> {
+    let deadline = cluster.deadline();
+    let is_milepost_cluster =
+        cluster.with(Target::Any, deadline, |connection| Ok(connection.has(ApiKey::DescribeServers)))?;
+    if is_milepost_cluster {
+        await_brokers(cluster, &[], deadline)?;
+        return Ok((ask_owner(cluster, filter, deadline)?, None));
+    }
+    if is_milepost(cluster)? {
+        let metadata = await_brokers(cluster, &[], deadline)?;
+        return Ok((ask_each(cluster, addresses(&metadata), filter, deadline)?, None));
+    }
+
     let metadata = offsets_topic_metadata(cluster, deadline)?;
-    let mut listed = ask_each(cluster, &metadata.brokers, filter, deadline)?;
+    let mut listed = ask_each(cluster, addresses(&metadata), filter, deadline)?;
     // A cluster that lists nothing may be starting, so it gets time to elect its leaders.
     if !listed.groups.is_empty() {
         listed.refused.extend(check_leaders(&metadata).err());
     }
+    Ok((listed, Some(metadata)))
+}
 
+fn addresses(metadata: &Metadata) -> impl Iterator<Item = Address> {
+    metadata.brokers.iter().map(|broker| broker.address.clone())
+}
+
+/// Asks the brokers of a Kafka cluster again if they may have left groups out of the `first` list, and
+/// returns what must be added to it. See [`unlisted`].
+fn look_for_unlisted(
+    cluster: &mut Cluster,
+    filter: &ListFilter,
+    metadata: &Metadata,
+    first: &Listed,
+) -> Result<Listed, ClientError> {
+    let mut second = Listed::default();
     let expected = cluster.known().earlier_lists.expected.get(filter).cloned();
     let is_first_list = expected.is_none();
     let mut names_to_check: BTreeSet<String> =
-        expected.into_iter().flatten().filter(|name| !listed.groups.contains_key(name)).collect();
-    let seems_empty = listed.groups.is_empty() && listed.refused.is_empty();
+        expected.into_iter().flatten().filter(|name| !first.groups.contains_key(name)).collect();
+    let seems_empty = first.groups.is_empty() && first.refused.is_empty();
     if is_first_list || seems_empty {
-        match unlisted::probes(cluster, &metadata, &listed.groups.keys().cloned().collect())? {
+        match unlisted::probes(cluster, metadata, &first.groups.keys().cloned().collect())? {
             Some(probes) => names_to_check.extend(probes),
-            None => listed.is_unconfirmed = true,
+            None => second.is_unconfirmed = true,
         }
     }
 
-    let may_lack_groups = listed.is_unconfirmed || !names_to_check.is_empty();
-    if may_lack_groups && listed.refused.is_empty() {
-        match list_again(cluster, &names_to_check, filter, &mut listed) {
+    let may_lack_groups = second.is_unconfirmed || !names_to_check.is_empty();
+    if may_lack_groups && first.refused.is_empty() {
+        match list_again(cluster, &names_to_check, filter, first, &mut second) {
             Ok(()) => {}
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Err(error) => listed.refused.push(error),
+            Err(error) => second.refused.push(error),
         }
     }
 
-    let mut expected: BTreeSet<String> = listed.groups.keys().cloned().collect();
-    if !listed.refused.is_empty() {
+    let mut expected: BTreeSet<String> = first.groups.keys().chain(second.groups.keys()).cloned().collect();
+    if !first.refused.is_empty() || !second.refused.is_empty() {
         expected.extend(names_to_check.into_iter().take(MISSING_GROUPS_MAX));
     }
     cluster.known().earlier_lists.expected.insert(filter.clone(), expected);
-    Ok(listed)
+    Ok(second)
 }
 
 /// Returns the brokers, and `__consumer_offsets` if the user may describe it.
@@ -124,26 +188,36 @@ fn offsets_topic_metadata(cluster: &mut Cluster, deadline: Deadline) -> Result<M
     Ok(metadata)
 }
 
-/// Waits for the coordinators of these names, and adds the groups that the brokers list then.
+/// Waits for the coordinators of these names, and adds to `second` the groups that the brokers list then.
 fn list_again(
     cluster: &mut Cluster,
     names: &BTreeSet<String>,
     filter: &ListFilter,
-    listed: &mut Listed,
+    first: &Listed,
+    second: &mut Listed,
 ) -> Result<(), ClientError> {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     // The listed groups must not wait for an offline partition.
-    if !listed.groups.is_empty() {
+    if !first.groups.is_empty() {
         unlisted::check_coordinators(cluster, &names)?;
     }
-    unlisted::await_coordinators(cluster, &names)?;
+    let coordinators = unlisted::await_coordinators(cluster, &names)?;
 
-    // Brokers may have joined during the wait.
-    let metadata = offsets_topic_metadata(cluster, cluster.deadline())?;
-    let second = ask_each(cluster, &metadata.brokers, filter, cluster.deadline())?;
-    listed.groups.extend(second.groups);
-    listed.refused.extend(second.refused);
-    check_leaders(&metadata)
+    thread::scope(|scope| {
+        // Brokers may have joined or left during the wait. The coordinators have just answered, so only the
+        // other brokers need new metadata.
+        let other_brokers = cluster.spawn(scope, |cluster| {
+            cluster.stop_reusing_metadata();
+            let metadata = offsets_topic_metadata(cluster, cluster.deadline())?;
+            let others = addresses(&metadata).filter(|address| !coordinators.contains(address));
+            let mut listed = ask_each(cluster, others, filter, cluster.deadline())?;
+            listed.refused.extend(check_leaders(&metadata).err());
+            Ok::<_, ClientError>(listed)
+        });
+        second.add(ask_each(cluster, coordinators.iter().cloned(), filter, cluster.deadline())?);
+        second.add(other_brokers.join()?);
+        Ok(())
+    })
 }
 
 /// Checks that each partition of `__consumer_offsets` has a leader. Otherwise no broker lists its groups.
@@ -213,14 +287,13 @@ fn ask_owner(cluster: &mut Cluster, filter: &ListFilter, deadline: Deadline) -> 
 /// Asks all brokers, and asks those with temporary errors again until the deadline.
 fn ask_each(
     cluster: &mut Cluster,
-    brokers: &[Broker],
+    brokers: impl IntoIterator<Item = Address>,
     filter: &ListFilter,
     deadline: Deadline,
 ) -> Result<Listed, ClientError> {
     let until = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
     let mut backoff = Backoff::default();
-    let mut pending: BTreeMap<Address, ()> =
-        brokers.iter().map(|broker| (broker.address.clone(), ())).collect();
+    let mut pending: BTreeMap<Address, ()> = brokers.into_iter().map(|address| (address, ())).collect();
     let mut listed = Listed::default();
     while !pending.is_empty() {
         let answers = cluster.at_once(

@@ -31,7 +31,7 @@ pub use describe::{
 };
 pub use each::PerGroup;
 pub use holds::{HOLD_BYTES, Held, Hold, PROTECTED_TOPICS, holds, protected_topics};
-pub use list::{GroupListing, Listed, list};
+pub use list::{GroupListing, Listed, list, list_with};
 pub use list_inputs::ListFilter;
 pub use remove::remove_members;
 pub use retention::{GroupRetention, Retention, retention, set_retention, with_settings};

@@ -15,6 +15,7 @@ use milepost_model::partition_for;
 use milepost_wire::ErrorCode;
 
 use super::commits::committed;
+use crate::address::Address;
 use crate::cluster::{Cluster, Target};
 use crate::committed_offset::Pending;
 use crate::coordinators;
@@ -95,13 +96,21 @@ pub(super) fn check_coordinators(cluster: &mut Cluster, groups: &[&str]) -> Resu
     Ok(())
 }
 
-/// Waits until the coordinators of these groups have loaded them.
-pub(super) fn await_coordinators(cluster: &mut Cluster, groups: &[&str]) -> Result<(), ClientError> {
-    let answers = committed(cluster, groups, Pending::Passed)?;
-    if let Some(error) = answers.into_values().filter_map(Result::err).find(ClientError::is_transient) {
-        return Err(without_group(error));
+/// Waits until the coordinators of these groups have loaded them, and returns those that have answered.
+pub(super) fn await_coordinators(
+    cluster: &mut Cluster,
+    groups: &[&str],
+) -> Result<BTreeSet<Address>, ClientError> {
+    let mut coordinators = BTreeSet::new();
+    for (group, answer) in committed(cluster, groups, Pending::Passed)? {
+        match answer {
+            Ok(_) => coordinators.extend(cluster.known().coordinators.get(&group).cloned()),
+            Err(error) if error.is_transient() => return Err(without_group(error)),
+            // The user may not describe this group, so it is rightly missing.
+            Err(_) => {}
+        }
     }
-    Ok(())
+    Ok(coordinators)
 }
 
 /// Takes the group's name out of an error, because the user knows no probe, and other groups are missing too.

@@ -6,6 +6,8 @@
 mod lanes;
 mod unused;
 
+use std::collections::BTreeSet;
+
 use milepost_client::groups::{self, GroupDescription, GroupKind, GroupListing, ListFilter, Listed};
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::Reason;
@@ -61,10 +63,33 @@ impl Filter {
 
     /// Lists the selected groups.
     pub fn list(&self, cluster: &mut Cluster) -> Result<Listed, ClientError> {
+        self.list_with(cluster, |_, _| Ok(()))
+    }
+
+    /// Lists the selected groups, and passes their names to `take` as [`groups::list_with`] does. A group
+    /// that gets a member meanwhile may be passed, and yet be missing in a list of idle groups.
+    pub fn list_with<E: From<ClientError>>(
+        &self,
+        cluster: &mut Cluster,
+        mut take: impl FnMut(&mut Cluster, &[&str]) -> Result<(), E>,
+    ) -> Result<Listed, E> {
         let trimmed = |names: &[String]| names.iter().map(|name| name.trim().to_owned()).collect();
         let filter = ListFilter { states: trimmed(&self.state), kinds: self.kinds_asked() };
-        let mut listed = groups::list(cluster, &filter)?;
+        let mut taken = BTreeSet::new();
+        let mut listed = groups::list_with(cluster, &filter, E::from, |cluster, groups| {
+            let selected = groups.iter().filter(|group| self.takes(group));
+            let names: Vec<&str> = selected.map(|group| group.group.as_str()).collect();
+            taken.extend(names.iter().map(|name| (*name).to_owned()));
+            take(cluster, &names)
+        })?;
         listed.groups.retain(|_, group| self.takes(group));
+
+        // A group may have lost its last member between the two lists.
+        let late: Vec<&str> =
+            listed.groups.keys().filter(|name| !taken.contains(*name)).map(String::as_str).collect();
+        if !late.is_empty() {
+            take(cluster, &late)?;
+        }
         Ok(listed)
     }
 
