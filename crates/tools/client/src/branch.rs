@@ -11,6 +11,8 @@
 //! })
 //! ```
 
+use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::panic;
 use std::sync::atomic::Ordering;
 use std::thread::{self, Scope, ScopedJoinHandle};
@@ -21,6 +23,8 @@ use crate::stop::Stop;
 
 /// A larger cluster is connected broker by broker, as the work needs it.
 const BROKERS_CONNECTED_AHEAD_MAX: usize = 8;
+/// The most branches of [`Cluster::map_at_once`]. Each needs a thread, which mostly waits.
+const MAPPED_AT_ONCE_MAX: usize = 128;
 
 /// Work that goes on beside its caller. Dropping it stops the work.
 #[must_use = "dropping a branch stops its work"]
@@ -71,6 +75,47 @@ impl Cluster {
             Work::Running(scope.spawn(move || work(&mut cluster)))
         };
         Branch { work: Some(work), stop }
+    }
+
+    /// Does the same work for each item, in at most `at_once` branches at a time, and passes the results to
+    /// `take` in the order of the items.
+    ///
+    /// # Errors
+    /// The first error of `take`, which stops the remaining work.
+    pub fn spawn_each<Item: Send, T: Send, E>(
+        &mut self,
+        items: impl IntoIterator<Item = Item>,
+        at_once: usize,
+        work: impl Fn(&mut Self, Item) -> T + Sync,
+        mut take: impl FnMut(&mut Self, T) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let work = &work;
+        let mut items = items.into_iter();
+        thread::scope(|scope| {
+            let mut branches = VecDeque::new();
+            loop {
+                for item in items.by_ref().take(at_once - branches.len()) {
+                    branches.push_back(self.spawn(scope, move |cluster| work(cluster, item)));
+                }
+                let Some(branch) = branches.pop_front() else { return Ok(()) };
+                take(self, branch.join())?;
+            }
+        })
+    }
+
+    /// Does the same work for many items at the same time, and returns the results in their order. This is
+    /// for work whose requests cannot name several items.
+    pub fn map_at_once<Item: Send, T: Send>(
+        &mut self,
+        items: impl IntoIterator<Item = Item>,
+        work: impl Fn(&mut Self, Item) -> T + Sync,
+    ) -> Vec<T> {
+        let mut results = Vec::new();
+        let Ok(()) = self.spawn_each(items, MAPPED_AT_ONCE_MAX, work, |_, result| {
+            results.push(result);
+            Ok::<(), Infallible>(())
+        });
+        results
     }
 
     /// The first round trip of a plan or a check. Finds the brokers, the coordinators of these groups and the

@@ -102,7 +102,7 @@ fn change_topics(cluster: &mut Cluster) -> Result<(), ClientError> {
     _ = topics::create(cluster, &topic);
     _ = topics::add_partitions(cluster, &topic.name, 2);
     _ = topics::delete_records(cluster, &TopicPartition::new(&*topic.name, PartitionIndex(0)), Offset::ZERO);
-    topics::delete(cluster, &topic.name)
+    topics::delete(cluster, &[&topic.name]).into_values().collect()
 }
 
 fn describe_tasks(cluster: &mut Cluster) -> Result<(), ClientError> {

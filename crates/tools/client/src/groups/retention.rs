@@ -82,32 +82,24 @@ pub fn retention(
     cluster: &mut Cluster,
     names: &[&str],
 ) -> Result<PerGroup<Option<GroupRetention>>, ClientError> {
-    let mut found = PerGroup::new();
-    for part in names.chunks(GROUPS_PER_REQUEST) {
-        let resources = part.iter().map(|name| DescribeConfigsResource {
-            resource_type: GROUP,
-            resource_name: name,
-            configuration_keys: Some(vec![SETTING, PROTECTED_TOPICS]),
-        });
-        let request = DescribeConfigsRequest {
-            resources: resources.collect(),
-            include_synonyms: true,
-            ..Default::default()
-        };
-        let deadline = cluster.deadline();
-        cluster.with(Target::Any, deadline, |connection| {
-            // Kafka before 4.0 would log an error with a stack trace.
-            let listing_version = connection.version(ApiKey::ListConfigResources);
-            let knows_groups = listing_version.is_ok_and(|version| version >= LISTS_GROUPS_FROM);
-            if !knows_groups {
-                found.extend(part.iter().map(|&name| (name.to_owned(), Ok(None))));
-                return Ok(());
-            }
+    if names.is_empty() {
+        return Ok(PerGroup::new());
+    }
+    let deadline = cluster.deadline();
+    cluster.with(Target::Any, deadline, |connection| {
+        // Kafka before 4.0 would log an error with a stack trace.
+        let listing_version = connection.version(ApiKey::ListConfigResources);
+        let knows_groups = listing_version.is_ok_and(|version| version >= LISTS_GROUPS_FROM);
+        if !knows_groups {
+            return Ok(names.iter().map(|&name| (name.to_owned(), Ok(None))).collect());
+        }
 
-            let version = connection.version(ApiKey::DescribeConfigs)?;
-            let answer: DescribeConfigsResponse<'_> =
-                connection.call(&request, version, deadline)?.decode()?;
-            for &name in part {
+        let version = connection.version(ApiKey::DescribeConfigs)?;
+        let mut parts = names.chunks(GROUPS_PER_REQUEST);
+        let mut found = PerGroup::new();
+        connection.pipeline(parts.clone().map(request), version, deadline, |answer| {
+            let answer: DescribeConfigsResponse<'_> = answer.decode()?;
+            for &name in parts.next().into_iter().flatten() {
                 let outcome = match answer.results.iter().find(|result| result.resource_name == name) {
                     Some(result) => read(result),
                     None => Err(ClientError::incomplete("DescribeConfigs", name)),
@@ -116,8 +108,17 @@ pub fn retention(
             }
             Ok(())
         })?;
-    }
-    Ok(found)
+        Ok(found)
+    })
+}
+
+fn request<'a>(names: &[&'a str]) -> DescribeConfigsRequest<'a> {
+    let resources = names.iter().map(|name| DescribeConfigsResource {
+        resource_type: GROUP,
+        resource_name: name,
+        configuration_keys: Some(vec![SETTING, PROTECTED_TOPICS]),
+    });
+    DescribeConfigsRequest { resources: resources.collect(), include_synonyms: true, ..Default::default() }
 }
 
 fn read(result: &DescribeConfigsResult<'_>) -> Result<Option<GroupRetention>, ClientError> {

@@ -18,8 +18,8 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 /// The config source of a value that was set for the topic itself.
 const SET_ON_THE_TOPIC: i8 = 1;
-/// The most topics in one request.
-const TOPICS_PER_REQUEST: usize = 500;
+/// The most topics or brokers in one request.
+const RESOURCES_PER_REQUEST: usize = 500;
 const HOUR_MS: i64 = 3_600_000;
 
 /// A setting of a topic.
@@ -42,15 +42,14 @@ pub fn settings_of_topics(
     cluster: &mut Cluster,
     names: &[&str],
 ) -> Result<BTreeMap<String, Result<Settings, ClientError>>, ClientError> {
-    let mut found = BTreeMap::new();
-    for part in names.chunks(TOPICS_PER_REQUEST) {
-        let deadline = cluster.deadline();
-        let answers = cluster.with(Target::Any, deadline, |connection| {
-            ask(connection, TOPIC, part, deadline, visible_settings)
-        })?;
-        found.extend(part.iter().map(|name| (*name).to_owned()).zip(answers));
+    if names.is_empty() {
+        return Ok(BTreeMap::new());
     }
-    Ok(found)
+    let deadline = cluster.deadline();
+    let answers = cluster.with(Target::Any, deadline, |connection| {
+        ask(connection, TOPIC, names, deadline, visible_settings)
+    })?;
+    Ok(names.iter().map(|name| (*name).to_owned()).zip(answers).collect())
 }
 
 /// The effective settings of the first of these brokers that answers. Each broker knows only its own. `None`
@@ -192,13 +191,13 @@ pub(crate) fn ask<T>(
     };
     let resource =
         |name| DescribeConfigsResource { resource_type: kind, resource_name: name, configuration_keys: None };
-    let request = DescribeConfigsRequest {
-        resources: names.iter().map(|name| resource(*name)).collect(),
+    let mut parts = names.chunks(RESOURCES_PER_REQUEST);
+    let requests = parts.clone().map(|part| DescribeConfigsRequest {
+        resources: part.iter().map(|name| resource(*name)).collect(),
         ..DescribeConfigsRequest::default()
-    };
-    let answer: DescribeConfigsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-    let read_resource = |name: &&str| {
-        let Some(result) = answer.results.iter().find(|result| result.resource_name == *name) else {
+    });
+    let read_resource = |answer: &DescribeConfigsResponse<'_>, name: &str| {
+        let Some(result) = answer.results.iter().find(|result| result.resource_name == name) else {
             return Err(ClientError::incomplete("DescribeConfigs", name));
         };
         if result.error_code != ErrorCode::None {
@@ -207,5 +206,12 @@ pub(crate) fn ask<T>(
         }
         Ok(read(result))
     };
-    Ok(names.iter().map(read_resource).collect())
+
+    let mut results = Vec::with_capacity(names.len());
+    connection.pipeline(requests, version, deadline, |answer| {
+        let answer: DescribeConfigsResponse<'_> = answer.decode()?;
+        results.extend(parts.next().into_iter().flatten().map(|name| read_resource(&answer, name)));
+        Ok(())
+    })?;
+    Ok(results)
 }

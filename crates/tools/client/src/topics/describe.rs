@@ -1,19 +1,16 @@
 //! Lists and describes topics.
 
-use std::collections::BTreeMap;
+use std::thread;
 
 use milepost_model::{Offset, PartitionIndex, TopicId};
-use milepost_wire::ErrorCode;
 
 use crate::cluster::{Cluster, Target};
 use crate::error::ClientError;
+use crate::leaders::PerPartition;
 use crate::metadata::{Metadata, TopicMetadata};
-use crate::offsets;
+use crate::offsets::{self, Bounds};
 use crate::topic_partition::TopicPartition;
 use crate::topics::configs::{self, TopicConfig};
-
-/// The most topics in one request for settings.
-const TOPICS_PER_REQUEST: usize = 100;
 
 /// A topic with its partitions and settings.
 #[derive(Clone, Debug)]
@@ -67,74 +64,67 @@ pub struct Described {
 /// # Errors
 /// If the cluster does not answer.
 pub fn describe(cluster: &mut Cluster, names: &[&str]) -> Result<Described, ClientError> {
+    let metadata = cluster.metadata(Some(names))?;
     let mut described = Described::default();
-    for names in names.chunks(TOPICS_PER_REQUEST) {
-        let metadata = cluster.metadata(Some(names))?;
-        let mut present = Vec::with_capacity(names.len());
-        for name in names {
-            match metadata.topic(name).map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error) {
-                ErrorCode::None => present.push(*name),
-                error => described.refused.push(ClientError::refused(*name, error, None)),
+    let mut present = Vec::with_capacity(names.len());
+    let mut with_leader = Vec::new();
+    for name in names {
+        match metadata.existing_topic(name) {
+            Ok(topic) => {
+                present.push(topic);
+                with_leader.extend(metadata.partitions_of(name)?);
             }
+            Err(error) => described.refused.push(error),
         }
-        if present.is_empty() {
-            continue;
-        }
-        let deadline = cluster.deadline();
-        let configs = cluster.with(Target::Any, deadline, |connection| {
-            configs::own_settings(connection, &present, deadline)
-        })?;
-        for (name, configs) in present.iter().zip(configs) {
-            if let Err(error) = &configs {
-                described.refused.push(error.clone());
-            }
-            if let Some(topic) = description(cluster, &metadata, name, configs, &mut described.refused)? {
-                described.topics.push(topic);
-            }
-        }
+    }
+    with_leader.retain(|partition| metadata.leader(&partition.topic, partition.partition).is_ok());
+
+    let present_names: Vec<&str> = present.iter().map(|topic| topic.name.as_str()).collect();
+    let (bounds, settings) = thread::scope(|scope| {
+        let settings = cluster.spawn(scope, |cluster| {
+            let deadline = cluster.deadline();
+            cluster.with(Target::Any, deadline, |connection| {
+                configs::own_settings(connection, &present_names, deadline)
+            })
+        });
+        Ok::<_, ClientError>((offsets::bounds(cluster, with_leader)?, settings.join()?))
+    })?;
+
+    for (topic, configs) in present.into_iter().zip(settings) {
+        described.refused.extend(configs.as_ref().err().cloned());
+        described.topics.push(TopicDescription {
+            name: topic.name.clone(),
+            id: topic.id,
+            is_internal: topic.is_internal,
+            partitions: describe_partitions(&metadata, topic, &bounds, &mut described.refused),
+            configs,
+        });
     }
     Ok(described)
 }
 
-/// Describes one topic with the offsets of its partitions. The errors of single partitions are added to
-/// `refused`.
-fn description(
-    cluster: &mut Cluster,
+/// Describes the partitions of a topic. The errors of single partitions are added to `refused`.
+fn describe_partitions(
     metadata: &Metadata,
-    name: &str,
-    configs: Result<Vec<TopicConfig>, ClientError>,
+    topic: &TopicMetadata,
+    bounds: &PerPartition<Bounds>,
     refused: &mut Vec<ClientError>,
-) -> Result<Option<TopicDescription>, ClientError> {
-    let Some(topic) = metadata.topic(name) else { return Ok(None) };
-    let partition_at = |index| TopicPartition::new(name, index);
-    let mut with_leader: Vec<TopicPartition> = Vec::new();
+) -> Vec<PartitionDescription> {
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
     for partition in &topic.partitions {
-        match metadata.leader(name, partition.index) {
-            Ok(_) => with_leader.push(partition_at(partition.index)),
-            Err(error) => refused.push(error),
+        let mut offsets = None;
+        match bounds.get(&TopicPartition::new(topic.name.as_str(), partition.index)) {
+            Some(Ok(bounds)) => offsets = Some((bounds.start.offset, bounds.end.offset)),
+            Some(Err(error)) => refused.push(error.clone()),
+            None => refused.extend(metadata.leader(&topic.name, partition.index).err()),
         }
+        partitions.push(PartitionDescription {
+            index: partition.index,
+            leader: partition.leader,
+            replicas: partition.replicas.clone(),
+            in_sync: partition.in_sync.clone(),
+            offsets,
+        });
     }
-    let mut offsets = BTreeMap::new();
-    for (partition, bounds) in offsets::bounds(cluster, with_leader)? {
-        match bounds {
-            Ok(bounds) => {
-                offsets.insert(partition, (bounds.start.offset, bounds.end.offset));
-            }
-            Err(error) => refused.push(error),
-        }
-    }
-    let partitions = topic.partitions.iter().map(|partition| PartitionDescription {
-        index: partition.index,
-        leader: partition.leader,
-        replicas: partition.replicas.clone(),
-        in_sync: partition.in_sync.clone(),
-        offsets: offsets.get(&partition_at(partition.index)).copied(),
-    });
-    Ok(Some(TopicDescription {
-        name: topic.name.clone(),
-        id: topic.id,
-        is_internal: topic.is_internal,
-        partitions: partitions.collect(),
-        configs,
-    }))
+    partitions
 }
