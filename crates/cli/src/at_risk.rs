@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use milepost_client::settings::{self, Kind};
-use milepost_client::{ClientError, Cluster};
+use milepost_client::{ClientError, Cluster, topics};
 use milepost_kafka_admin::plan::removal::Removal;
 use milepost_kafka_admin::{Reason, few, shown_name};
 use milepost_model::Timestamp;
@@ -42,11 +41,13 @@ pub(crate) fn show(
         sentences += &format!("{} may lose unread records. ", few(names));
     }
 
+    let compacted =
+        if removal == Removal::Compaction { BTreeSet::new() } else { known_as_compacted(cluster, topics)? };
     let mut has_state = false;
     for topic in topics {
         let loss = match loss_of_state(topic) {
             Some(loss) => loss,
-            None if removal != Removal::Compaction && is_known_as_compacted(cluster, topic)? => {
+            None if compacted.contains(topic) => {
                 "is compacted, so it may hold state that its readers load from the start, whatever they have committed"
             }
             None => continue,
@@ -85,7 +86,10 @@ fn find(
         Removal::BySize(kept_count) => Doomed::AllButLast(kept_count),
         Removal::Compaction | Removal::Any => Doomed::AllButLast(0),
     };
-    match at_risk::find(session, cluster, topics, doomed) {
+    cluster.reuse_metadata();
+    let found = at_risk::find(session, cluster, topics, doomed);
+    cluster.stop_reusing_metadata();
+    match found {
         Ok(found) => Ok(found),
         Err(error @ Error::Stopped) => Err(error.into()),
         // The change needs no permission on groups, and must also work while their coordinators are down.
@@ -93,16 +97,23 @@ fn find(
     }
 }
 
-fn is_known_as_compacted(cluster: &mut Cluster, topic: &str) -> Result<bool, Failure> {
-    match settings::describe(cluster, Kind::Topic, topic) {
-        Ok(settings) => {
-            let policies = settings.get("cleanup.policy").and_then(|setting| setting.value.as_deref());
-            Ok(policies.is_some_and(|policies| policies.contains("compact")))
+fn known_as_compacted(cluster: &mut Cluster, names: &[String]) -> Result<BTreeSet<String>, Failure> {
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    // A deletion needs no permission on the settings, and the all-clear is only about groups.
+    let by_topic = match topics::settings_of_topics(cluster, &names) {
+        Ok(by_topic) => by_topic,
+        Err(error @ ClientError::Stopped) => return Err(error.into()),
+        Err(_) => return Ok(BTreeSet::new()),
+    };
+
+    let mut compacted = BTreeSet::new();
+    for (topic, settings) in by_topic {
+        let Ok(settings) = settings else { continue };
+        if settings.get("cleanup.policy").is_some_and(|policies| policies.contains("compact")) {
+            compacted.insert(topic);
         }
-        Err(error @ ClientError::Stopped) => Err(error.into()),
-        // A deletion needs no permission on the settings, and the all-clear is only about groups.
-        Err(_) => Ok(false),
     }
+    Ok(compacted)
 }
 
 const fn heading(removal: Removal) -> &'static str {

@@ -20,35 +20,56 @@ static IS_CLOSED: AtomicBool = AtomicBool::new(false);
 
 /// Standard output of a command.
 pub(crate) struct Output {
-    out: BufWriter<Box<dyn Write + Send>>,
+    buffer: Buffer,
     /// How hidden characters are escaped, or `None` if standard output is no terminal.
     notation: Option<Notation>,
+}
+
+/// What a command writes into. JSON is written in very small pieces, and a `dyn Write` would cost a call for
+/// each.
+pub(crate) struct Buffer {
+    out: BufWriter<Box<dyn Write + Send>>,
+    /// On a terminal, the bytes of the present write, which are escaped together.
+    unescaped: Option<Vec<u8>>,
+}
+
+impl Write for Buffer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_all(bytes).map(|()| bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match &mut self.unescaped {
+            Some(unescaped) => unescaped.write_all(bytes),
+            None => self.out.write_all(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
 }
 
 impl Output {
     pub(crate) fn new(notation: Notation) -> Self {
         let notation = host::is_terminal(&io::stdout()).then_some(notation);
-        Self { out: BufWriter::with_capacity(64 << 10, host::stdout()), notation }
+        let out = BufWriter::with_capacity(64 << 10, host::stdout());
+        Self { buffer: Buffer { out, unescaped: None }, notation }
     }
 
     /// Writes into the buffer.
-    pub(crate) fn write(
-        &mut self,
-        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-    ) -> Result<(), Failure> {
-        let written = match self.notation {
-            None => write(&mut self.out),
-            Some(notation) => {
-                let mut bytes = Vec::new();
-                write(&mut bytes).and_then(|()| self.out.write_all(for_terminal(&bytes, notation).as_bytes()))
-            }
-        };
-        outcome(written)
+    pub(crate) fn write(&mut self, write: impl FnOnce(&mut Buffer) -> io::Result<()>) -> Result<(), Failure> {
+        let Some(notation) = self.notation else { return outcome(write(&mut self.buffer)) };
+        self.buffer.unescaped = Some(Vec::new());
+        let written = write(&mut self.buffer);
+        let bytes = self.buffer.unescaped.take().unwrap_or_default();
+        outcome(written.and_then(|()| self.buffer.write_all(for_terminal(&bytes, notation).as_bytes())))
     }
 
     /// Writes out the buffer.
     pub(crate) fn flush(&mut self) -> Result<(), Failure> {
-        outcome(self.out.flush())
+        outcome(self.buffer.flush())
     }
 }
 
@@ -103,7 +124,7 @@ pub(crate) fn print_line(object: &impl Serialize) -> Result<(), Failure> {
 }
 
 /// Writes a JSON object, its fields in the order of their declaration, and a line's end.
-pub(crate) fn write_line(object: &impl Serialize, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn write_line(object: &impl Serialize, out: &mut impl Write) -> io::Result<()> {
     serde_json::to_writer(&mut *out, object)?;
     out.write_all(b"\n")
 }

@@ -16,6 +16,7 @@
 //!    parent borrow both (`MemberRow` in `group members`); a table without the document is [`table`].
 
 use std::borrow::Borrow;
+use std::io::Write as _;
 
 use clap::{Args, ValueEnum};
 use milepost_kafka_admin::formats::{COMMENT, formula};

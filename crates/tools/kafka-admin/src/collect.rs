@@ -5,7 +5,7 @@
 //! groups, and [`gather`] asks in three *waves*, each one round trip to all brokers: the groups, the
 //! partitions of their topics, and the logs. Callers that may have very many groups use [`in_parts`].
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 
 use milepost_client::groups::{
@@ -275,22 +275,28 @@ pub fn in_parts<E>(
     cluster: &mut Cluster,
     names: &[&str],
     convert_error: impl Fn(ClientError) -> E,
-    mut take: impl FnMut(&mut Cluster, Part) -> Result<(), E>,
+    take: impl FnMut(&mut Cluster, Part) -> Result<(), E>,
 ) -> Result<(), E> {
     let collect_part = |cluster: &mut Cluster, names: &[&str]| {
         let groups = groups(cluster, names, Detail::Members)?;
         Ok(Part { groups, collected: cluster.clock().now() })
     };
-    thread::scope(|scope| {
-        let mut unasked = names.chunks(GROUPS_AT_ONCE);
-        let mut branches = VecDeque::new();
-        loop {
-            for part in unasked.by_ref().take(PARTS_AT_ONCE - branches.len()) {
-                branches.push_back(cluster.spawn(scope, move |cluster| collect_part(cluster, part)));
-            }
-            let Some(branch) = branches.pop_front() else { return Ok(()) };
-            take(cluster, branch.join().map_err(&convert_error)?)?;
-        }
+    ask_in_parts(cluster, names, collect_part, convert_error, take)
+}
+
+/// Works like [`in_parts`], for any question about groups.
+///
+/// # Errors
+/// The first error of `ask` or `take`.
+pub fn ask_in_parts<T: Send, E>(
+    cluster: &mut Cluster,
+    names: &[&str],
+    ask: impl Fn(&mut Cluster, &[&str]) -> Result<T, ClientError> + Sync,
+    convert_error: impl Fn(ClientError) -> E,
+    mut take: impl FnMut(&mut Cluster, T) -> Result<(), E>,
+) -> Result<(), E> {
+    cluster.spawn_each(names.chunks(GROUPS_AT_ONCE), PARTS_AT_ONCE, ask, |cluster, answer| {
+        take(cluster, answer.map_err(&convert_error)?)
     })
 }
 

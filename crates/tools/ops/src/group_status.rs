@@ -10,6 +10,7 @@ use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::watch::Headline;
 use milepost_model::Timestamp;
 
+use crate::cluster_folder::ClusterFolder;
 use crate::monitor::{Memory, Monitor, brief_status};
 use crate::recorded::local;
 use crate::{Error, Session};
@@ -22,6 +23,11 @@ pub struct Evidence {
 }
 
 impl Evidence {
+    /// The topics for whose metadata [`Evidence::load`] asks.
+    pub fn topics(session: &Session, cluster: &Cluster) -> &'static [&'static str] {
+        ClusterFolder::identifying_topics(session, cluster)
+    }
+
     /// Loads the evidence about these groups.
     pub fn load(session: &Session, cluster: &mut Cluster, groups: &BTreeSet<String>) -> Result<Self, Error> {
         let memory = Memory::load_for_cluster(session, cluster)?.with_saved_limits();

@@ -98,7 +98,7 @@ impl Template {
         &self,
         record: &Record<'_>,
         mut decoder: Option<&mut Decoder>,
-        out: &mut dyn Write,
+        out: &mut impl Write,
     ) -> io::Result<()> {
         match self {
             Self::Json => {
@@ -125,7 +125,7 @@ impl Part {
         &self,
         record: &Record<'_>,
         decoder: Option<&mut Decoder>,
-        out: &mut dyn Write,
+        out: &mut impl Write,
     ) -> io::Result<()> {
         match self {
             Self::Text(text) => out.write_all(text.as_bytes()),

@@ -1,13 +1,13 @@
 //! `milepost group list`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use milepost_client::Cluster;
 use milepost_client::groups::GroupListing;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::collect::{self, Part};
 use milepost_kafka_admin::watch::Headline;
-use milepost_kafka_admin::{Reason, RecordTimes, TopicFilter, Totals};
+use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, TopicFilter, Totals};
 use milepost_ops::Session;
 use milepost_ops::group_status::Evidence;
 use milepost_ops::inspect::describe::TIME_LAG_IS_CUT;
@@ -16,7 +16,7 @@ use milepost_ops::silent::SilentBrokers;
 use milepost_positions::Effort;
 
 use super::readers::show::{self, Rows, Shown};
-use super::reading::read_topics;
+use super::reading::UnknownTopics;
 use super::select::{FilterFlags, Unused};
 use super::sums::{Partitions, Summed, sum_columns};
 use super::words;
@@ -183,20 +183,18 @@ fn list_groups(list: &List, session: &Session, selection: &Selection) -> Result<
     list.report.check_columns(&columns)?;
 
     let mut cluster = session.connect()?;
-    let mut listed = selection.list(session, &mut cluster)?;
-    let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
-    keep_groups_that_read(&mut cluster, &mut listed.groups, &list.topics, &mut errors)?;
+    locate(list, session, selection, &mut cluster)?;
+    let mut survey = Survey::new(list);
+    let mut listed =
+        selection.list_with(session, &mut cluster, |cluster, names| survey.add(session, cluster, names))?;
 
-    let mut times = RecordTimes::new(list.time_lag);
-    let mut measured = if list.has_lag() {
-        let mut evidence = None;
-        if list.has_status() {
-            evidence = Some(Evidence::load(session, &mut cluster, &listed.groups.keys().cloned().collect())?);
-        }
-        measure(&mut cluster, &listed.groups, &list.topics, &mut times, evidence, &mut errors)?
-    } else {
-        BTreeMap::new()
-    };
+    let Survey { mut measured, times, unknown_topics, silent, .. } = survey;
+    let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
+    errors.extend(unknown_topics.into_reason());
+    errors.extend(silent.reasons());
+    if !list.topics.is_empty() {
+        listed.groups.retain(|name, _| measured.contains_key(name));
+    }
     if times.is_cut() && list.report.is_for_people() {
         say(TIME_LAG_IS_CUT);
     }
@@ -235,76 +233,98 @@ fn list_groups(list: &List, session: &Session, selection: &Selection) -> Result<
     Failure::report_all(errors)
 }
 
-/// Removes the groups that read none of `topics`. Without topics, all groups stay.
-///
-/// A group whose topics cannot be read is removed too. That adds an error, because the group may read one of
-/// the topics.
-fn keep_groups_that_read(
+/// Asks for the metadata that the list needs, and refuses topics that do not exist.
+fn locate(
+    list: &List,
+    session: &Session,
+    selection: &Selection,
     cluster: &mut Cluster,
-    groups: &mut BTreeMap<String, GroupListing>,
-    topics: &[String],
-    errors: &mut Vec<Reason>,
 ) -> Result<(), Failure> {
-    if topics.is_empty() {
-        return Ok(());
+    let named: Vec<&str> = list.topics.iter().map(String::as_str).collect();
+    let mut needed = named.clone();
+    if list.has_lag() && list.has_status() {
+        needed.extend(Evidence::topics(session, cluster));
     }
+    selection.locate(cluster, &needed)?;
 
     // A mistyped or hidden topic must not look like one that nobody reads.
-    let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-    let metadata = cluster.metadata(Some(&topics))?;
-    for topic in &topics {
+    let metadata = cluster.metadata(Some(&named))?;
+    for topic in named {
         metadata.existing_topic(topic)?;
     }
-
-    let names: Vec<&str> = groups.keys().map(String::as_str).collect();
-    let mut readers = BTreeSet::new();
-    errors.extend(read_topics(cluster, &names, |group, group_topics| {
-        let is_reader = group_topics.iter().any(|topic| topics.contains(topic));
-        if is_reader {
-            readers.insert(group.to_owned());
-        }
-        is_reader
-    })?);
-    groups.retain(|name, _| readers.contains(name));
     Ok(())
 }
 
-/// Reads the groups some hundred at a time and keeps only their sums. It reads members too, because their
-/// assigned partitions count before they commit anything. Without `evidence`, the groups get no status.
-fn measure(
-    cluster: &mut Cluster,
-    groups: &BTreeMap<String, GroupListing>,
-    topics: &[String],
-    times: &mut RecordTimes,
-    mut evidence: Option<Evidence>,
-    errors: &mut Vec<Reason>,
-) -> Result<BTreeMap<String, Measured>, Failure> {
-    let names: Vec<&str> = groups.keys().map(String::as_str).collect();
-    let progress = Progress::new("groups", names.len());
-    let mut measured = BTreeMap::new();
-    let mut silent = SilentBrokers::default();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        let mut groups = collect::groups(cluster, part, Detail::Members)?;
-        if !topics.is_empty() {
-            for group in &mut groups {
-                group.partitions.retain(|facts| topics.iter().any(|topic| *topic == *facts.partition.topic));
-            }
+/// What `--topic` and `--lag` learn about the listed groups.
+struct Survey<'a> {
+    list: &'a List,
+    /// With `--topic`, only the groups that read one of the topics.
+    measured: BTreeMap<String, Measured>,
+    times: RecordTimes,
+    /// The groups that are left out, although they may read one of the topics.
+    unknown_topics: UnknownTopics,
+    silent: SilentBrokers,
+}
+
+impl<'a> Survey<'a> {
+    fn new(list: &'a List) -> Self {
+        Self {
+            list,
+            measured: BTreeMap::new(),
+            times: RecordTimes::new(list.time_lag),
+            unknown_topics: UnknownTopics::default(),
+            silent: SilentBrokers::default(),
         }
-        times.add_to(cluster, &mut groups, host::now())?;
-        for group in groups {
-            silent.note_whole(&group);
-            let sums = match &group.unknown {
-                Some(reason) => Err(reason.clone()),
-                None => Ok(group.totals()),
-            };
-            let members = group.known().map(|description| description.members.len());
-            let status = evidence.as_mut().and_then(|evidence| evidence.status(&group));
-            measured.insert(group.group, Measured { totals: Some(sums), members, status });
-        }
-        progress.advance(part.len());
     }
-    errors.extend(silent.reasons());
-    Ok(measured)
+
+    /// Reads the groups some hundred at a time and keeps only their sums. It reads members too, because their
+    /// assigned partitions count before they commit anything.
+    fn add(&mut self, session: &Session, cluster: &mut Cluster, names: &[&str]) -> Result<(), Failure> {
+        if !self.list.has_lag() && self.list.topics.is_empty() {
+            return Ok(());
+        }
+        let mut evidence = None;
+        if self.list.has_lag() && self.list.has_status() {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            evidence = Some(Evidence::load(session, cluster, &names)?);
+        }
+
+        let progress = Progress::new("groups", names.len());
+        collect::in_parts(cluster, names, Failure::from, |cluster, Part { mut groups, .. }| {
+            progress.advance(groups.len());
+            if !self.list.topics.is_empty() {
+                groups.retain_mut(|group| self.narrow_to_topics(group));
+            }
+            if !self.list.has_lag() {
+                self.measured.extend(groups.into_iter().map(|group| (group.group, Measured::default())));
+                return Ok(());
+            }
+
+            self.times.add_to(cluster, &mut groups, host::now())?;
+            for group in groups {
+                self.silent.note_whole(&group);
+                let sums = match &group.unknown {
+                    Some(reason) => Err(reason.clone()),
+                    None => Ok(group.totals()),
+                };
+                let members = group.known().map(|description| description.members.len());
+                let status = evidence.as_mut().and_then(|evidence| evidence.status(&group));
+                self.measured.insert(group.group, Measured { totals: Some(sums), members, status });
+            }
+            Ok(())
+        })
+    }
+
+    /// Removes the partitions of other topics from a group. Returns whether it reads one of the named topics.
+    fn narrow_to_topics(&mut self, group: &mut GroupFacts) -> bool {
+        let is_named = |topic: &str| self.list.topics.iter().any(|named| named == topic);
+        if !group.topics().into_iter().any(is_named) {
+            self.unknown_topics.note(group);
+            return false;
+        }
+        group.partitions.retain(|facts| is_named(&facts.partition.topic));
+        true
+    }
 }
 
 fn columns(list: &List) -> Vec<Column<Group>> {

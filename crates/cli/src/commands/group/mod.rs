@@ -47,7 +47,7 @@ use crate::failure::Failure;
 
 pub(super) use change::{ChangeFlags, parse_reason};
 pub(super) use live::{InterruptionFlags, duration};
-pub(super) use reading::read_topics;
+pub(super) use reading::UnknownTopics;
 pub(super) use reset::GROUPS_AND_TARGET;
 pub(super) use select::FilterFlags;
 

@@ -1,39 +1,28 @@
-//! Finds which groups read which topics.
+//! Reports the groups of which it is not known which topics they read.
 
-use std::collections::BTreeSet;
+use milepost_kafka_admin::{GroupFacts, Reason, few};
 
-use milepost_client::Cluster;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
-use milepost_kafka_admin::{Reason, few};
+/// The groups whose topics could not be read. Such a group must not look like one that reads nothing.
+#[derive(Default)]
+pub(crate) struct UnknownTopics {
+    groups: Vec<String>,
+    first_reason: Option<Reason>,
+}
 
-use crate::failure::Failure;
-use crate::progress::Progress;
-
-/// Passes each group to `on_group`, with the topics in which it has offsets or a subscription.
-///
-/// `on_group` returns whether it has learned enough. The result is an error for the other groups whose topics
-/// could not be read, because such a group must not look like one that reads nothing.
-pub(crate) fn read_topics(
-    cluster: &mut Cluster,
-    names: &[&str],
-    mut on_group: impl FnMut(&str, &BTreeSet<&str>) -> bool,
-) -> Result<Option<Reason>, Failure> {
-    let progress = Progress::new("groups", names.len());
-    let mut unreadable = Vec::new();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        for group in collect::groups(cluster, part, Detail::Members)? {
-            if on_group(&group.group, &group.topics()) {
-                continue;
-            }
-            if let Some(reason) = group.unknown.or(group.description.and_then(Result::err)) {
-                unreadable.push((group.group, reason));
-            }
+impl UnknownTopics {
+    /// Adds a group if its offsets or its members are not known.
+    pub(crate) fn note(&mut self, group: &GroupFacts) {
+        let description_error = group.description.as_ref().and_then(|description| description.as_ref().err());
+        if let Some(reason) = group.unknown.as_ref().or(description_error) {
+            self.groups.push(group.group.clone());
+            self.first_reason.get_or_insert_with(|| reason.clone());
         }
-        progress.advance(part.len());
     }
 
-    let Some((_, reason)) = unreadable.first() else { return Ok(None) };
-    let names = few(unreadable.iter().map(|(group, _)| group.as_str()));
-    let message = format!("cannot tell the topics of {names}: {}", reason.message);
-    Ok(Some(Reason { message, ..reason.clone() }))
+    /// Returns one error for all those groups.
+    pub(crate) fn into_reason(self) -> Option<Reason> {
+        let reason = self.first_reason?;
+        let names = few(self.groups.iter().map(String::as_str));
+        Some(Reason { message: format!("cannot tell the topics of {names}: {}", reason.message), ..reason })
+    }
 }

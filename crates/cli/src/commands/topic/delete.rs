@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use milepost_client::{ClientError, Cluster, topics};
+use milepost_client::{Cluster, topics};
 use milepost_kafka_admin::plan::removal::Removal;
 
 use crate::cluster_flags::{ClusterFlags, Format};
@@ -59,20 +59,15 @@ pub(super) fn run(delete: &Delete) -> Result<(), Failure> {
     }
     let mut deleted = Vec::new();
     let mut refused = Vec::new();
-    for name in &names {
-        // A refusal does not keep the other topics from being deleted, but a lost connection or a signal
-        // does.
-        match topics::delete(&mut cluster, name) {
-            Ok(()) => deleted.push(name.clone()),
-            Err(error) => {
-                let is_fatal = error.is_connection() || matches!(error, ClientError::Stopped);
-                refused.push(error);
-                if is_fatal {
-                    break;
-                }
-            }
+    let mut results = topics::delete(&mut cluster, &names.iter().map(String::as_str).collect::<Vec<_>>());
+    for name in names {
+        match results.remove(&name).expect("each topic gets a result") {
+            Ok(()) => deleted.push(name),
+            Err(error) => refused.push(error),
         }
     }
+    // A lost connection or a signal is the same error for all remaining topics.
+    refused.dedup_by_key(|error| error.to_string());
     match delete.format {
         Format::Text => print("deleted", &deleted)?,
         Format::Json => output::print_json(&TopicDelete { deleted })?,

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use milepost_client::{Cluster, topics};
-use milepost_kafka_admin::{Reason, shown_name};
+use milepost_kafka_admin::{Reason, collect, shown_name};
 use milepost_ops::select::Filter;
 
 use crate::cluster_flags::ClusterFlags;
-use crate::commands::group::read_topics;
+use crate::commands::group::UnknownTopics;
 use crate::documents::Optional;
 use crate::documents::topics::{ListedTopic, TopicList};
 use crate::failure::Failure;
+use crate::progress::Progress;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Cell, Column};
 
@@ -47,6 +48,7 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
     list.report.check_columns(&columns)?;
 
     let mut cluster = list.cluster.connect()?;
+    cluster.reuse_metadata();
     let topics = topics::list(&mut cluster)?;
     let topics = topics.iter().filter(|topic| list.internal || !topic.is_internal);
     let mut document = TopicList(topics.map(ListedTopic::from).collect());
@@ -64,21 +66,28 @@ pub(super) fn run(list: &List) -> Result<(), Failure> {
 /// Adds to each topic the groups that read it, the leftovers of tools last. Returns why groups may be
 /// missing.
 fn add_groups(cluster: &mut Cluster, topics: &mut [ListedTopic]) -> Result<Vec<Reason>, Failure> {
-    let listed = Filter::default().list(cluster)?;
-    let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
-    let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-
     let mut groups_by_topic: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    errors.extend(read_topics(cluster, &names, |group, group_topics| {
-        for topic in group_topics {
-            groups_by_topic.entry((*topic).to_owned()).or_default().push(group.to_owned());
-        }
-        // A group that was read only in part may have further topics.
-        false
-    })?);
+    let mut unknown_topics = UnknownTopics::default();
+    let listed = Filter::default().list_with(cluster, |cluster, names| {
+        let progress = Progress::new("groups", names.len());
+        collect::in_parts(cluster, names, Failure::from, |_, part| {
+            for group in &part.groups {
+                for topic in group.topics() {
+                    groups_by_topic.entry(topic.to_owned()).or_default().push(group.group.clone());
+                }
+                // A group that was read only in part may have further topics.
+                unknown_topics.note(group);
+            }
+            progress.advance(part.groups.len());
+            Ok(())
+        })
+    })?;
+    let mut errors: Vec<Reason> = listed.refused.iter().map(Reason::from).collect();
+    errors.extend(unknown_topics.into_reason());
 
     for topic in topics {
         let mut groups = groups_by_topic.remove(&topic.name).unwrap_or_default();
+        groups.sort();
         groups.sort_by_key(|group| milepost_model::is_name_for_one_run(group));
         topic.groups = Optional(Some(groups));
     }

@@ -3,6 +3,7 @@
 //! A [`Start`] is the position from which a group will read a partition, with the ends of its log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 
 use milepost_client::offsets::{self, Found, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition, stamps, topics};
@@ -36,16 +37,9 @@ pub fn facts(
     now: Timestamp,
 ) -> Result<Vec<Facts>, ClientError> {
     let readable = || starts.iter().filter(|start| start.log.is_ok());
-    let sizes = sample_sizes(cluster, &starts)?;
-    let hour_ago = Moment::Time(now.plus_ms(-PRODUCTION_MS));
-    let mut first_recent =
-        offsets::look_up_all(cluster, readable().map(|start| start.partition.clone()), hour_ago)?;
-
-    let mut next_records = BTreeMap::new();
-    let mut settings = BTreeMap::new();
-    let mut first_in_minute = BTreeMap::new();
+    let mut first_unread = BTreeMap::new();
+    let mut topic_names = BTreeSet::new();
     if depth == Depth::Losses {
-        let mut first_unread = BTreeMap::new();
         for start in &starts {
             if let Some(unread) = start.unread()
                 && !unread.is_empty()
@@ -53,13 +47,31 @@ pub fn facts(
                 first_unread.insert(start.partition.clone(), unread.start);
             }
         }
-        next_records = stamps::first_at(cluster, &first_unread)?;
-        let minute_ago = Moment::Time(now.plus_ms(-SAMPLE_MS));
-        first_in_minute = offsets::look_up_all(cluster, first_unread.into_keys(), minute_ago)?;
-
-        let names: BTreeSet<&str> = readable().map(|start| &*start.partition.topic).collect();
-        settings = topics::settings_of_topics(cluster, &Vec::from_iter(names))?;
+        topic_names.extend(readable().map(|start| &*start.partition.topic));
     }
+
+    let hour_ago = Moment::Time(now.plus_ms(-PRODUCTION_MS));
+    let minute_ago = Moment::Time(now.plus_ms(-SAMPLE_MS));
+    let (sizes, mut first_recent, mut next_records, mut first_in_minute, settings) =
+        thread::scope(|scope| {
+            let first_recent = cluster.spawn(scope, |cluster| {
+                offsets::look_up_all(cluster, readable().map(|start| start.partition.clone()), hour_ago)
+            });
+            let next_records = cluster.spawn(scope, |cluster| stamps::first_at(cluster, &first_unread));
+            let first_in_minute = cluster.spawn(scope, |cluster| {
+                offsets::look_up_all(cluster, first_unread.keys().cloned(), minute_ago)
+            });
+            let settings = cluster
+                .spawn(scope, |cluster| topics::settings_of_topics(cluster, &Vec::from_iter(topic_names)));
+            let sizes = sample_sizes(cluster, &starts)?;
+            Ok::<_, ClientError>((
+                sizes,
+                first_recent.join()?,
+                next_records.join()?,
+                first_in_minute.join()?,
+                settings.join()?,
+            ))
+        })?;
 
     let mut facts = Vec::new();
     for start in starts {

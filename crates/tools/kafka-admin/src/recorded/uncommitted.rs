@@ -8,7 +8,7 @@ use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_history::{History, Uncommitted};
 use milepost_model::{Offset, Timestamp};
 
-use crate::collect::{self, GROUPS_AT_ONCE};
+use crate::collect;
 use crate::same_topic;
 
 /// Adds to each deletion, expiry and reset the partitions that had no offset, but records when the group
@@ -47,10 +47,7 @@ pub fn add_to(cluster: &mut Cluster, history: &mut History) -> Result<(), Client
 fn drop_committed(cluster: &mut Cluster, found: &mut Vec<Uncommitted>) -> Result<(), ClientError> {
     let unproven = found.iter().filter(|uncommitted| !uncommitted.is_proven);
     let names: BTreeSet<&str> = unproven.map(|uncommitted| &*uncommitted.group).collect();
-    let mut committed = BTreeMap::new();
-    for part in Vec::from_iter(names).chunks(GROUPS_AT_ONCE) {
-        committed.extend(groups::committed(cluster, part, Pending::Passed)?);
-    }
+    let committed = groups::committed(cluster, &Vec::from_iter(names), Pending::Passed)?;
 
     found.retain(|Uncommitted { group, partition, is_proven, .. }| {
         let lacks_offset = |commits: &Commits| !commits.contains_key(partition);

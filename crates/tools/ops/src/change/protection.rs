@@ -3,6 +3,8 @@
 //! The *hold* of a protected group is the records that the server keeps past their retention, because the
 //! group has not read them.
 
+use std::collections::BTreeMap;
+
 use milepost_client::groups::{self, HOLD_BYTES, Held, Hold, PROTECTED_TOPICS};
 use milepost_client::settings::{self, Kind, Mode};
 use milepost_client::{ClientError, Cluster, TopicPartition};
@@ -86,18 +88,24 @@ impl ProtectionChange {
         topics.retain(|topic| !self.old.topics.contains_key(*topic));
 
         let new_topics = topics.into_iter().map(str::to_owned).collect();
-        for (topic, partitions) in collect::partitions_of(&mut self.cluster, &new_topics)? {
-            // A change of nothing shows whether the user may alter the topic.
-            let allowed = settings::alter(&mut self.cluster, (Kind::Topic, &topic), &[], Mode::Check)
-                .map_err(Reason::from);
-            let partitions = match (partitions, allowed) {
-                (Ok(partitions), Ok(())) => partitions,
+        let by_topic = collect::partitions_of(&mut self.cluster, &new_topics)?;
+        // A change of nothing shows whether the user may alter the topic.
+        let permissions = self.cluster.map_at_once(by_topic.keys(), |cluster, topic| {
+            settings::alter(cluster, (Kind::Topic, topic), &[], Mode::Check).map_err(Reason::from)
+        });
+        let mut allowed = BTreeMap::new();
+        for ((topic, partitions), permission) in by_topic.into_iter().zip(permissions) {
+            match (partitions, permission) {
+                (Ok(partitions), Ok(())) => _ = allowed.insert(topic, partitions),
                 (Err(why), _) | (_, Err(why)) => {
                     self.left_out.push(Error::Failed(format!("not protected in {topic}: {why}")));
-                    continue;
                 }
-            };
-            let count = self.records_without_offset(group, partitions)?;
+            }
+        }
+
+        let counts = self.records_without_offset(group, allowed.values().flatten())?;
+        for topic in allowed.into_keys() {
+            let count = counts.get(&topic).copied().unwrap_or(0);
             if count > 0 {
                 self.note(&format!(
                     "where it has no offset in {topic}, it starts at the beginning, and reads up to {} that exist now",
@@ -135,13 +143,11 @@ impl ProtectionChange {
         let removed: Vec<_> =
             self.new.topics.extract_if(.., |topic, _| named.is_empty() || named.contains(topic)).collect();
         let removed_topics = removed.iter().map(|(topic, _)| topic.clone()).collect();
-        let mut partitions = collect::partitions_of(&mut self.cluster, &removed_topics)?;
+        let by_topic = collect::partitions_of(&mut self.cluster, &removed_topics)?;
+        // A topic that is gone has no records to skip.
+        let counts = self.records_without_offset(group, by_topic.values().flatten().flatten())?;
         for (topic, held) in removed {
-            let count = match partitions.remove(&topic) {
-                Some(Ok(partitions)) => self.records_without_offset(group, partitions)?,
-                // A topic that is gone has no records to skip.
-                Some(Err(_)) | None => 0,
-            };
+            let count = counts.get(&topic).copied().unwrap_or(0);
             if count > 0 {
                 let effect = format!(
                     "where it has no offset in {topic}, auto.offset.reset=latest then skips up to {}",
@@ -185,22 +191,22 @@ impl ProtectionChange {
         Ok(())
     }
 
-    /// Counts the records in those of the partitions in which the group has no committed offset. Markers and
-    /// gaps count too.
-    fn records_without_offset(
+    /// Counts for each topic the records in those of the partitions in which the group has no committed
+    /// offset. Markers and gaps count too.
+    fn records_without_offset<'a>(
         &mut self,
         group: &GroupFacts,
-        mut partitions: Vec<TopicPartition>,
-    ) -> Result<i64, Error> {
+        partitions: impl Iterator<Item = &'a TopicPartition>,
+    ) -> Result<BTreeMap<String, i64>, Error> {
         let committed = gather::committed(group);
-        partitions.retain(|partition| !committed.contains_key(partition));
+        let without_offset = partitions.filter(|partition| !committed.contains_key(partition)).cloned();
 
-        let mut count = 0;
-        for log in collect::logs(&mut self.cluster, partitions)?.into_values() {
+        let mut counts = BTreeMap::new();
+        for (partition, log) in collect::logs(&mut self.cluster, without_offset)? {
             let log = log?;
-            count += log.end.offset.0 - log.start.offset.0;
+            *counts.entry(partition.topic.to_string()).or_default() += log.end.offset.0 - log.start.offset.0;
         }
-        Ok(count)
+        Ok(counts)
     }
 
     /// Warns of an effect that may cost records, and makes the change ask for approval.

@@ -72,11 +72,9 @@ impl ClusterFolder {
     /// a home folder.
     pub(crate) fn open(session: &Session, cluster: &mut Cluster) -> Result<Option<Self>, ClientError> {
         let Some(root) = session.environment.data_folder("clusters") else { return Ok(None) };
-        let is_id_hidden = ledger::shared(session, cluster).is_id_hidden;
-        let topics: &[&str] = if is_id_hidden.load(Ordering::Relaxed) { &[] } else { &[TOPIC] };
-        let metadata = cluster.recent_metadata(topics)?;
+        let metadata = cluster.recent_metadata(Self::identifying_topics(session, cluster))?;
         if metadata.existing_topic(TOPIC).is_err_and(|error| offsets_log::is_forbidden(&error)) {
-            is_id_hidden.store(true, Ordering::Relaxed);
+            ledger::shared(session, cluster).is_id_hidden.store(true, Ordering::Relaxed);
         }
         let cluster_id = offsets_log::cluster_id(&metadata).to_owned();
         let log_id = metadata.topic(TOPIC).and_then(|topic| topic.id);
@@ -100,7 +98,12 @@ impl ClusterFolder {
         Ok(Some(folder))
     }
 
-    /// The same for a memory. What a person reads through the web UI does not belong on the disk of its
+    /// The topics for whose metadata [`ClusterFolder::open`] asks.
+    pub(crate) fn identifying_topics(session: &Session, cluster: &Cluster) -> &'static [&'static str] {
+        if ledger::shared(session, cluster).is_id_hidden.load(Ordering::Relaxed) { &[] } else { &[TOPIC] }
+    }
+
+    /// Opens the folder for a memory. What a person reads through the web UI does not belong on the disk of its
     /// server, and the cluster's permissions do not guard that disk.
     pub(crate) fn for_memory(session: &Session, cluster: &mut Cluster) -> Result<Option<Self>, ClientError> {
         if session.identity.login.is_some() {

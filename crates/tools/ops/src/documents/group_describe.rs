@@ -209,10 +209,9 @@ impl Topic {
             by_topic.entry(&facts.partition.topic).or_default().push(facts);
         }
 
-        let topics = by_topic.into_iter().map(|(topic, partitions)| Self {
-            topic: topic.to_owned(),
-            totals: Totals::from(&milepost_kafka_admin::Totals::from_partitions(partitions)),
-        });
+        let topics = by_topic
+            .into_iter()
+            .map(|(topic, partitions)| Self { topic: topic.to_owned(), totals: sum_of(partitions) });
         topics.collect()
     }
 }
@@ -221,26 +220,31 @@ impl Member {
     /// Returns the totals of each member, also of an idle one, and then those of the unassigned partitions.
     pub fn all_in_group(group: &GroupFacts) -> Vec<Self> {
         let members = group.known().map(|known| known.members.as_slice()).unwrap_or_default();
+        let by_partition: BTreeMap<&TopicPartition, &PartitionFacts> =
+            group.partitions.iter().map(|facts| (&facts.partition, facts)).collect();
+        let mut unassigned = by_partition.clone();
+
         let mut rows = Vec::new();
         for member in members {
-            let totals = sum_of(group, |facts| member.assigned.contains(&facts.partition));
+            let totals =
+                sum_of(member.assigned.iter().filter_map(|partition| by_partition.get(partition).copied()));
             // A member whose partitions a filter has removed must not look idle.
             if totals.partitions > 0 || member.assigned.is_empty() {
                 rows.push(Self { member: Some(owner(member)), totals });
             }
+            for partition in &member.assigned {
+                unassigned.remove(partition);
+            }
         }
 
-        let totals = sum_of(group, |facts| count_readers(members, &facts.partition) == 0);
-        if totals.partitions > 0 {
-            rows.push(Self { member: None, totals });
+        if !unassigned.is_empty() {
+            rows.push(Self { member: None, totals: sum_of(unassigned.into_values()) });
         }
         rows
     }
 }
 
-/// Sums over the partitions of a group that pass a test.
-fn sum_of(group: &GroupFacts, test: impl Fn(&PartitionFacts) -> bool) -> Totals {
-    let partitions = group.partitions.iter().filter(|facts| test(facts));
+fn sum_of<'a>(partitions: impl IntoIterator<Item = &'a PartitionFacts>) -> Totals {
     Totals::from(&milepost_kafka_admin::Totals::from_partitions(partitions))
 }
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition};
-use milepost_kafka_admin::collect::{self, GROUPS_AT_ONCE};
+use milepost_kafka_admin::collect;
 use milepost_kafka_admin::{GroupFacts, Lag, PartitionFacts, Reason, Totals};
 use milepost_model::{Offset, Timestamp};
 
 use crate::recorded::reading;
-use crate::select::Selection;
+use crate::select::Filter;
 use crate::{Error, Session};
 
 /// The records of a topic that a change may delete.
@@ -59,42 +59,56 @@ pub fn find(
     doomed: Doomed,
 ) -> Result<AtRisk, Error> {
     let first_kept = first_kept_offsets(cluster, topics, doomed)?;
-    let (names, listing_errors) = Selection::default().names_or_all(cluster)?;
-    let subscriptions = reading::last_subscriptions(session, cluster, &names)?;
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let collect_part =
+        |cluster: &mut Cluster, names: &[&str]| collect::groups_in_topics(cluster, names, topics);
 
-    let mut found = AtRisk { groups: Vec::new(), gap: listing_errors.first().map(Reason::from) };
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        for mut group in collect::groups_in_topics(cluster, part, topics)? {
-            if let Some(subscribed) = subscriptions.get(&group.group) {
-                add_quiet_topics(cluster, &mut group, subscribed, topics)?;
+    let mut at_risk = Vec::new();
+    let mut first_unreadable = None;
+    let listed = Filter::default().list_with(cluster, |cluster, names| {
+        let owned_names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+        let subscriptions = reading::last_subscriptions(session, cluster, &owned_names)?;
+        collect::ask_in_parts(cluster, names, collect_part, Error::from, |cluster, mut groups| {
+            add_quiet_topics(cluster, &mut groups, &subscriptions, topics)?;
+            for group in groups {
+                at_risk.extend(topics.iter().filter_map(|topic| risk_in_topic(&group, topic, &first_kept)));
+                if first_unreadable.is_none() {
+                    first_unreadable = group.unknown.or(group.description.and_then(Result::err));
+                }
             }
-            found.groups.extend(topics.iter().filter_map(|topic| risk_in_topic(&group, topic, &first_kept)));
-            if found.gap.is_none() {
-                found.gap = group.unknown.or(group.description.and_then(Result::err));
-            }
-        }
-    }
-    found.groups.sort_by_key(|group| std::cmp::Reverse(group.loses.unwrap_or(i64::MAX)));
-    Ok(found)
+            Ok(())
+        })
+    })?;
+
+    let loss = |row: &GroupAtRisk| row.loses.unwrap_or(i64::MAX);
+    at_risk.sort_by(|left, right| loss(right).cmp(&loss(left)).then_with(|| left.group.cmp(&right.group)));
+    Ok(AtRisk { groups: at_risk, gap: listed.refused.first().map(Reason::from).or(first_unreadable) })
 }
 
-/// Gives a stopped group the partitions of those `topics` to which it has subscribed without a commit.
+/// Gives each stopped group the partitions of those `topics` to which it has subscribed without a commit.
 fn add_quiet_topics(
     cluster: &mut Cluster,
-    group: &mut GroupFacts,
-    subscribed: &BTreeSet<String>,
+    groups: &mut [GroupFacts],
+    subscriptions: &BTreeMap<String, BTreeSet<String>>,
     topics: &[String],
 ) -> Result<(), ClientError> {
-    if group.has_members() || group.unknown.is_some() {
-        return Ok(());
+    let mut quiet_by_group = Vec::new();
+    for group in groups.iter_mut().filter(|group| !group.has_members() && group.unknown.is_none()) {
+        let Some(subscribed) = subscriptions.get(&group.group) else { continue };
+        let mut quiet: BTreeSet<String> =
+            topics.iter().filter(|topic| subscribed.contains(*topic)).cloned().collect();
+        for facts in &group.partitions {
+            quiet.remove(&*facts.partition.topic);
+        }
+        quiet_by_group.push((group, quiet));
     }
-    let mut quiet: BTreeSet<String> =
-        topics.iter().filter(|topic| subscribed.contains(*topic)).cloned().collect();
-    for facts in &group.partitions {
-        quiet.remove(&*facts.partition.topic);
+
+    let all_quiet = quiet_by_group.iter().flat_map(|(_, quiet)| quiet).cloned().collect();
+    let partitions = collect::without_offsets(cluster, &all_quiet)?;
+    for (group, quiet) in quiet_by_group {
+        group
+            .partitions
+            .extend(partitions.iter().filter(|facts| quiet.contains(&*facts.partition.topic)).cloned());
     }
-    group.partitions.extend(collect::without_offsets(cluster, &quiet)?);
     Ok(())
 }
 

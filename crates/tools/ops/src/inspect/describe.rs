@@ -1,15 +1,20 @@
 //! The committed offsets and the lag of Kafka's groups.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 
-use milepost_client::groups::holds;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_client::groups::{Hold, holds};
+use milepost_client::history::is_milepost;
+use milepost_client::{ClientError, Cluster};
+use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE, Part};
+use milepost_kafka_admin::history::kept::DEFAULT_TOPIC;
 use milepost_kafka_admin::{
     GroupFacts, PartitionFacts, Reason, RecordTimes, TopicFilter, Totals, is_selected,
 };
 
 use super::commit_times::CommitTimes;
-use super::warnings::Warned;
+use super::warnings::{Warned, groups_with_skips};
+use crate::cluster_folder::ClusterFolder;
 use crate::documents::Optional;
 use crate::documents::group_describe::{Group, Member, Partition, Topic};
 use crate::documents::group_protect::Protection;
@@ -77,102 +82,223 @@ pub fn describe<E: From<Error>>(
 ) -> Result<Described, E> {
     let selection = &query.selection;
     let mut cluster = session.connect()?;
-    let (names, listing_errors) = selection.names(session, &mut cluster)?;
-    let mut errors: Vec<Reason> = listing_errors.iter().map(Reason::from).collect();
+    let holds = thread::scope(|scope| {
+        let holds = cluster.spawn(scope, holds);
+        query.locate(session, &mut cluster)?;
+        Ok::<_, Error>(holds.join())
+    })?;
 
-    let mut commit_times = CommitTimes::default();
-    if query.commit_times {
-        let (times, unseen) = CommitTimes::read(session, &mut cluster, &names)?;
-        commit_times = times;
-        errors.extend(unseen);
-    }
+    let mut early = None;
+    let (names, listing_errors) = selection.names_with(session, &mut cluster, |cluster, names| {
+        // Only the first names are used. The times of commits must be read before the offsets.
+        if early.is_none() && names.len() <= GROUPS_AT_ONCE && !query.commit_times {
+            early = Some(Early::collect(session, cluster, query, names)?);
+        }
+        Ok(())
+    })?;
+    let mut describer = Describer::new(session, &mut cluster, query, &names, &listing_errors, holds)?;
 
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let mut record_times = RecordTimes::new(query.time_lag);
-    let progress = session.reporter.progress("groups", names.len());
-    let holds = match holds(&mut cluster) {
-        Ok(holds) => holds,
-        Err(error) => {
-            errors.push(error.into());
-            BTreeMap::new()
+    match early {
+        Some(early) if early.has_exactly(&names) => {
+            describer.record_times = early.record_times;
+            describer.remarks.add(early.remarks);
+            describer.show(&early.groups, &mut on_group)?;
         }
-    };
+        _ => describer.collect_and_show(&mut cluster, &names, &mut on_group)?,
+    }
+    Ok(describer.finish(&mut cluster, &names)?)
+}
 
-    let shows_status = query.is_for_people && matches!(query.by, By::Partition);
-    let memory =
-        if shows_status { Memory::load_for_cluster(session, &mut cluster)? } else { Memory::default() };
-    let mut monitor = Monitor::new(&session.clock).assessing(memory.with_saved_limits());
+/// The groups of a first list, which are collected while the client checks that the list is complete. They are
+/// shown in order, so any other final list makes them useless.
+struct Early {
+    groups: Vec<GroupFacts>,
+    remarks: Remarks,
+    record_times: RecordTimes,
+}
 
-    let mut polling = Polling::default();
-    // A warning about a group rests on all its partitions.
-    let is_whole = query.topics.is_empty() && !query.only_with_lag;
-    let mut warned = Warned::default();
-    let mut absent_groups = BTreeSet::new();
-    let mut used_topics = BTreeSet::new();
-    let mut has_explaining_note = false;
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        let mut groups = collect::groups(&mut cluster, part, Detail::Members).map_err(Error::from)?;
-        if selection.is_by_name() {
-            polling.add(session, &mut cluster, &groups).map_err(Error::from)?;
+impl Early {
+    fn collect(
+        session: &Session,
+        cluster: &mut Cluster,
+        query: &Query,
+        names: &[&str],
+    ) -> Result<Self, Error> {
+        let mut groups = collect::groups(cluster, names, Detail::Members)?;
+        let remarks = query.check_and_filter(&mut groups);
+        let mut record_times = RecordTimes::new(query.time_lag);
+        record_times.add_to(cluster, &mut groups, session.clock.now())?;
+        Ok(Self { groups, remarks, record_times })
+    }
+
+    fn has_exactly(&self, names: &[&str]) -> bool {
+        self.groups.iter().map(|group| group.group.as_str()).eq(names.iter().copied())
+    }
+}
+
+/// What the end of a description must know about its groups.
+#[derive(Default)]
+struct Remarks {
+    errors: Vec<Reason>,
+    absent_groups: BTreeSet<String>,
+    /// The topics of the query that a group reads.
+    used_topics: BTreeSet<String>,
+}
+
+impl Remarks {
+    fn add(&mut self, later: Self) {
+        self.errors.extend(later.errors);
+        self.absent_groups.extend(later.absent_groups);
+        self.used_topics.extend(later.used_topics);
+    }
+}
+
+/// A description in progress.
+struct Describer<'a> {
+    session: &'a Session,
+    query: &'a Query,
+    commit_times: CommitTimes,
+    holds: BTreeMap<String, Hold>,
+    record_times: RecordTimes,
+    monitor: Monitor,
+    warned: Warned,
+    remarks: Remarks,
+    has_explaining_note: bool,
+}
+
+impl<'a> Describer<'a> {
+    fn new(
+        session: &'a Session,
+        cluster: &mut Cluster,
+        query: &'a Query,
+        names: &[String],
+        listing_errors: &[ClientError],
+        holds: Result<BTreeMap<String, Hold>, ClientError>,
+    ) -> Result<Self, Error> {
+        let mut errors: Vec<Reason> = listing_errors.iter().map(Reason::from).collect();
+        let mut commit_times = CommitTimes::default();
+        if query.commit_times {
+            let (times, unseen) = CommitTimes::read(session, cluster, names)?;
+            commit_times = times;
+            errors.extend(unseen);
         }
-        for group in &mut groups {
-            errors.extend(problems(group, selection));
-            for filter in &query.topics {
-                if group.partitions.iter().any(|facts| filter.takes(&facts.partition)) {
-                    used_topics.insert(&filter.topic);
+        errors.extend(holds.as_ref().err().map(Reason::from));
+
+        let memory = if query.shows_status() {
+            Memory::load_for_cluster(session, cluster)?
+        } else {
+            Memory::default()
+        };
+        Ok(Self {
+            session,
+            query,
+            commit_times,
+            holds: holds.unwrap_or_default(),
+            record_times: RecordTimes::new(query.time_lag),
+            monitor: Monitor::new(&session.clock).assessing(memory.with_saved_limits()),
+            warned: Warned::default(),
+            remarks: Remarks { errors, ..Remarks::default() },
+            has_explaining_note: false,
+        })
+    }
+
+    fn collect_and_show<E: From<Error>>(
+        &mut self,
+        cluster: &mut Cluster,
+        names: &[&str],
+        on_group: &mut impl FnMut(Group) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Self { session, query, .. } = *self;
+        let convert_error = |error: ClientError| E::from(error.into());
+        let progress = session.reporter.progress("groups", names.len());
+        let mut polling = Polling::default();
+        let mut groups_left = names.len();
+
+        thread::scope(|scope| {
+            let mut skips = None;
+            collect::in_parts(cluster, names, convert_error, |cluster, Part { mut groups, collected }| {
+                if query.selection.is_by_name() {
+                    polling.add_at(cluster, &groups, collected).map_err(convert_error)?;
                 }
-            }
-            if selection.is_by_name() && group.absence().is_some() {
-                absent_groups.insert(group.group.clone());
-            }
-            group.partitions.retain(|facts| query.takes(facts));
-        }
-        record_times.add_to(&mut cluster, &mut groups, session.clock.now()).map_err(Error::from)?;
+                self.remarks.add(query.check_and_filter(&mut groups));
 
-        for group in &groups {
-            let mut document = query.document(group, &commit_times);
-            if shows_status {
-                monitor.assess_without_status(group);
-                add_headlines(&mut document, group, monitor.memory());
-                if is_whole && let Some(last) = monitor.memory().last(&group.group) {
-                    warned.add_findings(&group.group, &last.findings);
+                groups_left -= groups.len();
+                if groups_left == 0 {
+                    // The history includes the polls, so it can be read only now, beside the last records.
+                    std::mem::take(&mut polling).keep(session, cluster).map_err(convert_error)?;
+                    if query.looks_for_skips() && self.remarks.errors.is_empty() {
+                        skips =
+                            Some(cluster.spawn(scope, |cluster| groups_with_skips(session, cluster, names)));
+                    }
                 }
-                monitor.memory_mut().forget_if_healthy(&group.group);
+
+                self.record_times.add_to(cluster, &mut groups, session.clock.now()).map_err(convert_error)?;
+                self.show(&groups, on_group)?;
+                progress(groups.len());
+                Ok(())
+            })?;
+            drop(progress);
+
+            if let Some(skips) = skips {
+                self.warned.add_skips(session, skips.join())?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Passes the documents of these groups on, each after its notes.
+    fn show<E>(
+        &mut self,
+        groups: &[GroupFacts],
+        on_group: &mut impl FnMut(Group) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Self { session, query, .. } = *self;
+        // A warning about a group rests on all its partitions.
+        let is_whole = query.topics.is_empty() && !query.only_with_lag;
+        for group in groups {
+            let mut document = query.document(group, &self.commit_times);
+            if query.shows_status() {
+                self.monitor.assess_without_status(group);
+                add_headlines(&mut document, group, self.monitor.memory());
+                if is_whole && let Some(last) = self.monitor.memory().last(&group.group) {
+                    self.warned.add_findings(&group.group, &last.findings);
+                }
+                self.monitor.memory_mut().forget_if_healthy(&group.group);
             }
             let name = &document.identity.group;
-            document.protection = Optional(holds.get(name).map(|hold| Protection::new(name, hold)));
+            document.protection = Optional(self.holds.get(name).map(|hold| Protection::new(name, hold)));
             if query.is_for_people {
                 if let Some(protection) = &document.protection.0 {
                     session.note(&protection.sentence());
                 }
                 if let Some(note) = &document.note.0 {
                     session.note(note);
-                    has_explaining_note = true;
+                    self.has_explaining_note = true;
                 }
             }
             on_group(document)?;
         }
-        progress(part.len());
-    }
-    drop(progress);
-    polling.keep(session, &mut cluster).map_err(Error::from)?;
-    if shows_status && selection.is_by_name() && errors.is_empty() {
-        warned.add_skips(session, &mut cluster, &names)?;
+        Ok(())
     }
 
-    if record_times.is_cut() && query.is_for_people {
-        session.note(TIME_LAG_IS_CUT);
-    }
-    past::explain_absence(session, &mut cluster, &absent_groups, query.is_for_people)?;
+    fn finish(self, cluster: &mut Cluster, names: &[&str]) -> Result<Described, Error> {
+        let Self { session, query, mut has_explaining_note, .. } = self;
+        let Remarks { mut errors, absent_groups, used_topics } = self.remarks;
+        if self.record_times.is_cut() && query.is_for_people {
+            session.note(TIME_LAG_IS_CUT);
+        }
+        past::explain_absence(session, cluster, &absent_groups, query.is_for_people)?;
 
-    let unused = query.topics.iter().filter(|filter| !used_topics.contains(&filter.topic));
-    for TopicFilter { topic, .. } in unused {
-        errors.extend(report_unused_topic(session, selection, topic));
-        has_explaining_note = true;
-    }
+        let unused = query.topics.iter().filter(|filter| !used_topics.contains(&filter.topic));
+        for TopicFilter { topic, .. } in unused {
+            errors.extend(report_unused_topic(session, &query.selection, topic));
+            has_explaining_note = true;
+        }
 
-    let why_empty = (!has_explaining_note && errors.is_empty()).then(|| why_empty(query, &names));
-    Ok(Described { errors, why_empty, warnings: warned.sentence(session) })
+        let why_empty = (!has_explaining_note && errors.is_empty()).then(|| why_empty(query, names));
+        Ok(Described { errors, why_empty, warnings: self.warned.sentence(session) })
+    }
 }
 
 /// For named groups, an empty table would look like "no lag", so this returns an error. For all groups, it is
@@ -204,6 +330,46 @@ fn add_headlines(document: &mut Group, group: &GroupFacts, memory: &Memory) {
 }
 
 impl Query {
+    fn shows_status(&self) -> bool {
+        self.is_for_people && matches!(self.by, By::Partition)
+    }
+
+    fn looks_for_skips(&self) -> bool {
+        self.shows_status() && self.selection.is_by_name()
+    }
+
+    /// Finds the coordinators, and the topics that tell where the memory and the history of the cluster are.
+    fn locate(&self, session: &Session, cluster: &mut Cluster) -> Result<(), Error> {
+        let mut topics = Vec::new();
+        // A person who has logged in to the web UI has no memory for polls.
+        let keeps_polls = self.selection.is_by_name() && session.identity.login.is_none();
+        if self.shows_status() || keeps_polls {
+            topics.extend(ClusterFolder::identifying_topics(session, cluster));
+        }
+        if self.looks_for_skips() && matches!(session.named_history(), Ok(None)) && !is_milepost(cluster)? {
+            topics.push(DEFAULT_TOPIC);
+        }
+        Ok(self.selection.locate(cluster, &topics)?)
+    }
+
+    /// Returns the remarks about whole groups, and then removes the partitions that are not shown.
+    fn check_and_filter(&self, groups: &mut [GroupFacts]) -> Remarks {
+        let mut remarks = Remarks::default();
+        for group in groups {
+            remarks.errors.extend(problems(group, &self.selection));
+            for filter in &self.topics {
+                if group.partitions.iter().any(|facts| filter.takes(&facts.partition)) {
+                    remarks.used_topics.insert(filter.topic.clone());
+                }
+            }
+            if self.selection.is_by_name() && group.absence().is_some() {
+                remarks.absent_groups.insert(group.group.clone());
+            }
+            group.partitions.retain(|facts| self.takes(facts));
+        }
+        remarks
+    }
+
     /// Whether a partition passes the filters by topic and by lag.
     fn takes(&self, facts: &PartitionFacts) -> bool {
         let is_in_topics = is_selected(&self.topics, &facts.partition);

@@ -1,11 +1,11 @@
 //! Which groups are protected, and which would need it.
 
-use milepost_client::groups::{self, GroupDescription, Pending};
+use milepost_client::groups::{self, GroupState};
 use milepost_client::{ClientError, Cluster};
-use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
+use milepost_kafka_admin::collect;
 
 use crate::documents::group_protect::{GroupProtect, Protection};
-use crate::select::Selection;
+use crate::select::Filter;
 use crate::{Error, Session};
 
 /// Returns all protected groups, including those that do not exist.
@@ -20,32 +20,37 @@ pub fn unprotected_readers(
     cluster: &mut Cluster,
     topic: &str,
 ) -> Result<(Vec<String>, Option<ClientError>), ClientError> {
-    let (names, listing_errors) = Selection::default().names_or_all(cluster)?;
     let holds = groups::holds(cluster)?;
     let is_protected = |name: &str| holds.get(name).is_some_and(|hold| hold.topics.contains_key(topic));
-    let unprotected: Vec<&str> =
-        names.iter().map(String::as_str).filter(|name| !is_protected(name)).collect();
 
     let mut readers = Vec::new();
-    let mut first_error = listing_errors.into_iter().next();
-    for part in unprotected.chunks(GROUPS_AT_ONCE) {
-        let descriptions = groups::describe(cluster, part)?;
-        for (name, commits) in groups::committed(cluster, part, Pending::Passed)? {
-            let commits = match commits {
-                Ok(commits) => commits,
-                Err(error) => {
-                    first_error.get_or_insert(error);
-                    continue;
+    let mut first_error = None;
+    let listed = Filter::default().list_with(cluster, |cluster, names| {
+        let unprotected: Vec<&str> = names.iter().copied().filter(|name| !is_protected(name)).collect();
+        collect::ask_in_parts(
+            cluster,
+            &unprotected,
+            groups::states,
+            |error| error,
+            |_, states| {
+                for (name, state) in states {
+                    match reads_topic(state, topic) {
+                        Ok(true) => readers.push(name),
+                        Ok(false) => {}
+                        Err(error) => _ = first_error.get_or_insert(error),
+                    }
                 }
-            };
+                Ok(())
+            },
+        )
+    })?;
+    readers.sort();
+    Ok((readers, listed.refused.into_iter().next().or(first_error)))
+}
 
-            let description = descriptions.get(&name).and_then(|description| description.as_ref().ok());
-            let subscribed_topics = description.and_then(GroupDescription::subscribed).unwrap_or_default();
-            let has_offset = commits.keys().any(|partition| *partition.topic == *topic);
-            if subscribed_topics.contains(topic) || has_offset {
-                readers.push(name);
-            }
-        }
-    }
-    Ok((readers, first_error))
+/// Whether a group has an offset in a topic, or is known to subscribe to it.
+fn reads_topic(state: GroupState, topic: &str) -> Result<bool, ClientError> {
+    let has_offset = state.commits?.keys().any(|partition| *partition.topic == *topic);
+    let subscribed = state.description.ok().and_then(|description| description.subscribed());
+    Ok(has_offset || subscribed.is_some_and(|topics| topics.contains(topic)))
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{ClientError, Cluster, topics};
 use milepost_history::is_repartition_topic;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::collect;
 use milepost_kafka_admin::shown_name;
 
 use crate::select::Selection;
@@ -33,18 +33,26 @@ pub fn broken_by_growth(cluster: &mut Cluster, topic: &str) -> Result<BTreeMap<S
 
     let mut applications = BTreeSet::new();
     let mut readers = BTreeSet::new();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        for group in collect::groups(cluster, part, Detail::Members)? {
-            let read_topics = group.topics();
-            if read_topics.contains(topic) {
-                readers.insert(group.group.clone());
+    collect::in_parts(
+        cluster,
+        &names,
+        |error| error,
+        |_, part| {
+            for group in part.groups {
+                let read_topics = group.topics();
+                if read_topics.contains(topic) {
+                    readers.insert(group.group.clone());
+                }
+                // A reset by another tool removes the metadata by which a stopped application is recognised.
+                if group.is_streams()
+                    || read_topics.iter().any(|read| is_repartition_topic(&group.group, read))
+                {
+                    applications.insert(group.group.clone());
+                }
             }
-            // A reset by another tool removes the metadata by which a stopped application is recognised.
-            if group.is_streams() || read_topics.iter().any(|read| is_repartition_topic(&group.group, read)) {
-                applications.insert(group.group.clone());
-            }
-        }
-    }
+            Ok(())
+        },
+    )?;
 
     let mut broken = BTreeMap::new();
     for internal_topic in &internal_topics {

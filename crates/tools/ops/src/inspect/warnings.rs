@@ -52,14 +52,13 @@ impl Warned {
         }
     }
 
-    /// Adds each of these groups that has an open skip in the recorded history.
+    /// Adds the result of [`groups_with_skips`].
     pub(super) fn add_skips(
         &mut self,
         session: &Session,
-        cluster: &mut Cluster,
-        groups: &[&str],
+        found: Result<BTreeSet<String>, Error>,
     ) -> Result<(), Error> {
-        match groups_with_skips(session, cluster, groups) {
+        match found {
             Ok(groups) => {
                 for group in groups {
                     self.rules.entry(group).or_default().insert("skipped-records");
@@ -88,7 +87,8 @@ impl Warned {
     }
 }
 
-fn groups_with_skips(
+/// Returns each of these groups that has an open skip in the recorded history.
+pub(super) fn groups_with_skips(
     session: &Session,
     cluster: &mut Cluster,
     groups: &[&str],

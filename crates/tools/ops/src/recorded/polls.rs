@@ -37,9 +37,18 @@ impl Polling {
         cluster: &mut Cluster,
         groups: &[GroupFacts],
     ) -> Result<(), ClientError> {
+        self.add_at(cluster, groups, session.clock.now())
+    }
+
+    /// Takes groups that were collected at this time.
+    pub(crate) fn add_at(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[GroupFacts],
+        collected: Timestamp,
+    ) -> Result<(), ClientError> {
         let metadata = metadata_of(cluster, groups)?;
-        let now = session.clock.now();
-        self.polls.extend(groups.iter().filter_map(|group| poll_of(group, &metadata, now)));
+        self.polls.extend(groups.iter().filter_map(|group| poll_of(group, &metadata, collected)));
         self.names.extend(groups.iter().map(|group| group.group.clone()));
         Ok(())
     }

@@ -9,9 +9,11 @@ mod unused;
 use std::collections::BTreeSet;
 
 use milepost_client::groups::{self, GroupDescription, GroupKind, GroupListing, ListFilter, Listed};
+use milepost_client::history::is_milepost;
 use milepost_client::{ClientError, Cluster};
 use milepost_kafka_admin::Reason;
-use milepost_kafka_admin::collect::GROUPS_AT_ONCE;
+use milepost_kafka_admin::collect;
+use milepost_kafka_admin::history::offsets_log::TOPIC;
 use milepost_positions::{Activity, Reader};
 use milepost_records::connect_protocol::PROTOCOL_TYPE;
 use regex::Regex;
@@ -213,12 +215,34 @@ impl Selection {
         Ok((session.clone(), self.clone()))
     }
 
+    /// Makes the first round trip of a command that changes nothing, with [`Cluster::locate`]. It finds what
+    /// the selection needs, and these topics.
+    pub fn locate(&self, cluster: &mut Cluster, topics: &[&str]) -> Result<(), ClientError> {
+        let mut topics = BTreeSet::from_iter(topics.iter().copied());
+        // Only Kafka's list of groups needs that topic.
+        if !self.is_by_name() && !is_milepost(cluster)? {
+            topics.insert(TOPIC);
+        }
+        let names: BTreeSet<&str> = self.names.iter().map(String::as_str).collect();
+        cluster.locate(&Vec::from_iter(names), &Vec::from_iter(topics))
+    }
+
     /// Lists the groups that the filters select.
     pub fn list(&self, session: &Session, cluster: &mut Cluster) -> Result<Listed, Error> {
+        self.list_with(session, cluster, |_, _| Ok(()))
+    }
+
+    /// As [`Selection::list`], and passes the names to `take` as [`Filter::list_with`] does.
+    pub fn list_with<E: From<ClientError> + From<Error>>(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        mut take: impl FnMut(&mut Cluster, &[&str]) -> Result<(), E>,
+    ) -> Result<Listed, E> {
+        let Some(unused_for_ms) = self.unused_for_ms else { return self.filter.list_with(cluster, take) };
         let mut listed = self.filter.list(cluster)?;
-        if let Some(ms) = self.unused_for_ms {
-            unused::keep(session, cluster, ms, &mut listed)?;
-        }
+        unused::keep(session, cluster, unused_for_ms, &mut listed)?;
+        take(cluster, &listed.groups.keys().map(String::as_str).collect::<Vec<_>>())?;
         Ok(listed)
     }
 
@@ -228,12 +252,22 @@ impl Selection {
         session: &Session,
         cluster: &mut Cluster,
     ) -> Result<(Vec<String>, Vec<ClientError>), Error> {
+        self.names_with(session, cluster, |_, _| Ok(()))
+    }
+
+    /// As [`Selection::names`]. If the groups are listed, `take` gets them as in [`Filter::list_with`].
+    pub(crate) fn names_with(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        take: impl FnMut(&mut Cluster, &[&str]) -> Result<(), Error>,
+    ) -> Result<(Vec<String>, Vec<ClientError>), Error> {
         self.check()?;
         if !self.is_by_name() && !self.has_filters() {
             return Err(Error::Usage("no group given; name it, or use --all for all groups".to_owned()));
         }
         if !self.is_by_name() {
-            let listed = self.list(session, cluster)?;
+            let listed = self.list_with(session, cluster, take)?;
             if listed.is_unconfirmed {
                 session.note("your ACLs cover only some groups, so the list may be incomplete; name the groups to be sure");
             }
@@ -292,8 +326,8 @@ impl Selection {
         let (names, refused) = self.names(session, cluster)?;
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut errors: Vec<Reason> = refused.iter().map(Reason::from).collect();
-        for chunk in names.chunks(GROUPS_AT_ONCE) {
-            for (name, description) in groups::describe(cluster, chunk)? {
+        collect::ask_in_parts(cluster, &names, groups::describe, Error::from, |cluster, descriptions| {
+            for (name, description) in descriptions {
                 match description {
                     Ok(known) => {
                         if !known.exists() && self.is_by_name() {
@@ -304,7 +338,8 @@ impl Selection {
                     Err(error) => errors.push(Reason::from(error).with_subject(&name)),
                 }
             }
-        }
+            Ok(())
+        })?;
         Ok(errors)
     }
 

@@ -30,7 +30,7 @@ pub(super) enum Shape {
 
 impl Shape {
     /// Writes an entry and a newline, or nothing if the format does not have such entries.
-    pub(super) fn write(self, entry: &Entry<'_>, out: &mut dyn Write) -> io::Result<()> {
+    pub(super) fn write(self, entry: &Entry<'_>, out: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Text => text(entry, out),
             Self::Json => output::write_line(&object(entry), out),
@@ -51,7 +51,7 @@ fn leading_number(bytes: Option<&[u8]>) -> i16 {
     bytes.and_then(<[u8]>::first_chunk::<2>).map_or(-1, |number| i16::from_be_bytes(*number))
 }
 
-fn text(entry: &Entry<'_>, out: &mut dyn Write) -> io::Result<()> {
+fn text(entry: &Entry<'_>, out: &mut impl Write) -> io::Result<()> {
     let or_unknown = |number: Option<String>| number.unwrap_or_else(|| "?".to_owned());
     let log = or_unknown(entry.log.map(|log| log.to_string()));
     let offset = or_unknown(entry.offset.map(|offset| offset.to_string()));

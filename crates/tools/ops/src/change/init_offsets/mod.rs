@@ -70,7 +70,7 @@ pub(super) struct TopicGrowth {
 impl TopicGrowth {
     pub(super) fn plan(session: &Session, request: InitOffsets, live: Option<Live>) -> Result<Self, Error> {
         let InitOffsets { topic: name, partitions: requested, excluded } = request;
-        let mut cluster = session.connect()?;
+        let mut cluster = session.connect_reusing_metadata()?;
         let metadata = cluster.metadata(Some(&[name.as_str()]))?;
         let topic = metadata.existing_topic(&name)?;
         let topic_id = topic.id.map(|id| id.to_string());
@@ -110,6 +110,7 @@ impl TopicGrowth {
             live,
         };
         let survey = Survey::take(session, &mut cluster, &scope)?;
+        cluster.stop_reusing_metadata();
         let growth = Self {
             session: session.clone(),
             cluster,
@@ -181,16 +182,12 @@ impl TopicGrowth {
     /// Returns the indexes of the groups that still wait for this method.
     fn waiting_for(&self, method: Method) -> Vec<usize> {
         let starts = self.survey.starts.iter().enumerate();
-        starts
-            .filter(|(_, start)| start.method == method && start.result.is_none())
-            .map(|(index, _)| index)
-            .collect()
+        starts.filter(|(_, start)| start.waits_for(method)).map(|(index, _)| index).collect()
     }
 
     fn commit_stopped(&mut self, may_defer: bool) {
-        for index in self.waiting_for(Method::Commit) {
-            self.survey.starts[index].commit_stopped(&mut self.cluster, may_defer);
-        }
+        let stopped = self.survey.starts.iter_mut().filter(|start| start.waits_for(Method::Commit));
+        self.cluster.map_at_once(stopped, |cluster, start| start.commit_stopped(cluster, may_defer));
     }
 
     fn fail_all(&mut self, indexes: impl IntoIterator<Item = usize>, error: &Error) {

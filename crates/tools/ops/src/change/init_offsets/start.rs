@@ -51,6 +51,10 @@ impl GroupStart {
         &self.plan.group
     }
 
+    pub(super) fn waits_for(&self, method: Method) -> bool {
+        self.method == method && self.result.is_none()
+    }
+
     pub(super) fn is_confirmed(&self) -> bool {
         matches!(self.result, Some(Ok(())))
     }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use milepost_client::groups::{self, GroupDescription, GroupKind, Pending};
+use milepost_client::groups::{self, GroupDescription, GroupKind, GroupState};
 use milepost_client::guest::{self, Protocol};
-use milepost_client::{Cluster, TopicPartition, topics};
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_client::{ClientError, Cluster, TopicPartition, topics};
+use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::reading::Reading;
@@ -20,7 +20,7 @@ use crate::change::{expiry, outside};
 use crate::documents::init_offsets::{LeftOutGroup, Method};
 use crate::inspect::streams;
 use crate::recorded::reading;
-use crate::select::Selection;
+use crate::select::{Filter, Selection};
 use crate::{Code, Error, Remark, Session, quote};
 
 const SHARE: &str = "a share group, which has no committed offsets";
@@ -46,44 +46,43 @@ pub(super) struct Scope {
 impl Scope {
     /// Collects the groups that may need offsets. It fails if a broker does not list its groups.
     pub(super) fn groups(&self, session: &Session, cluster: &mut Cluster) -> Result<Vec<GroupFacts>, Error> {
-        let mut names: Vec<String> = self.unconfirmed.keys().cloned().collect();
-        if !self.added.is_empty() || self.is_added_by_others {
-            let (listed, errors) = Selection::default().names_or_all(cluster)?;
-            session.fail(errors)?;
-            names = listed;
-        }
-
-        let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut found = Vec::new();
-        for chunk in names.chunks(GROUPS_AT_ONCE) {
-            let candidates = self.candidates(cluster, chunk)?;
-            if candidates.is_empty() {
-                continue;
-            }
-            let groups = collect::groups(cluster, &candidates, Detail::Members)?;
-            found.extend(
-                groups.into_iter().filter(|group| {
+        let mut add_groups = |cluster: &mut Cluster, names: &[&str]| {
+            let collect_part = |cluster: &mut Cluster, names: &[&str]| self.candidates(cluster, names);
+            collect::ask_in_parts(cluster, names, collect_part, Error::from, |_, mut groups| {
+                groups.retain(|group| {
                     self.is_reader(group) || group.unknown.is_some() || hides_its_topics(group)
-                }),
-            );
+                });
+                found.append(&mut groups);
+                Ok(())
+            })
+        };
+        if !self.added.is_empty() || self.is_added_by_others {
+            session.fail(Filter::default().list_with(cluster, add_groups)?.refused)?;
+        } else {
+            add_groups(cluster, &self.unconfirmed.keys().map(String::as_str).collect::<Vec<_>>())?;
         }
+        found.sort_by(|left, right| left.group.cmp(&right.group));
         Ok(found)
     }
 
-    /// Drops the groups that are known to use only other topics, so that their logs need no lookup.
-    fn candidates<'a>(&self, cluster: &mut Cluster, names: &[&'a str]) -> Result<Vec<&'a str>, Error> {
-        let described = groups::describe(cluster, names)?;
-        let committed = groups::committed(cluster, names, Pending::Passed)?;
+    /// Collects these groups, except those that are known to use only other topics, whose logs then need no
+    /// lookup.
+    fn candidates(&self, cluster: &mut Cluster, names: &[&str]) -> Result<Vec<GroupFacts>, ClientError> {
+        let states = groups::states(cluster, names)?;
         let may_read = |name: &&str| {
-            let Some(Ok(description)) = described.get(*name) else { return true };
-            let Some(Ok(commits)) = committed.get(*name) else { return true };
+            let Some(GroupState { description: Ok(description), commits: Ok(commits) }) = states.get(*name)
+            else {
+                return true;
+            };
             self.unconfirmed.contains_key(*name)
                 || self.subscribers.contains(*name)
                 || description.kind == GroupKind::Share
                 || self.may_subscribe(description)
                 || commits.keys().any(|partition| *partition.topic == *self.topic)
         };
-        Ok(names.iter().copied().filter(may_read).collect())
+        let candidates: Vec<&str> = names.iter().copied().filter(may_read).collect();
+        collect::groups(cluster, &candidates, Detail::Members)
     }
 
     fn may_subscribe(&self, description: &GroupDescription) -> bool {
@@ -218,7 +217,7 @@ impl Survey {
         }
 
         let mut survey = Self::default();
-        let mut planned_groups = Vec::new();
+        let mut needing_offsets = Vec::new();
         for group in groups {
             let name = group.group.as_str();
             let is_left_to_server = server_inits_offsets && scope.can_leave_to_server(&group);
@@ -242,17 +241,25 @@ impl Survey {
             } else if partial_readers.contains(name) {
                 survey.spare(session, name, "never had members, and reads only some partitions");
             } else {
-                match survey.plan_group(session, cluster, scope, &group) {
-                    Ok(Some(start)) => {
-                        survey.starts.push(start);
-                        planned_groups.push(group);
-                    }
-                    Ok(None) => survey.spare(session, name, STREAMS),
-                    Err(Error::Failed(why)) => survey.refuse(name, &why),
-                    Err(error) => return Err(error),
-                }
+                needing_offsets.push(group);
             }
         }
+
+        let checks =
+            cluster.map_at_once(&needing_offsets, |cluster, group| check_group(cluster, scope, group));
+        let mut planned_groups = Vec::new();
+        for (group, check) in needing_offsets.into_iter().zip(checks) {
+            match check.map(|(start, activity)| survey.plan_group(session, scope, &group, start, activity)) {
+                Ok(Some(start)) => {
+                    survey.starts.push(start);
+                    planned_groups.push(group);
+                }
+                Ok(None) => survey.spare(session, &group.group, STREAMS),
+                Err(Error::Failed(why)) => survey.refuse(&group.group, &why),
+                Err(error) => return Err(error),
+            }
+        }
+        survey.left_out.sort_by(|left, right| left.group.cmp(&right.group));
         survey.check_stopped(session, cluster, &planned_groups)?;
         Ok(survey)
     }
@@ -297,33 +304,29 @@ impl Survey {
         self.refusals.push(Remark::manual(Code::BreaksStreams, failure, remedy));
     }
 
-    /// Plans the offsets of a group, and checks the permissions. Returns `None` for a Kafka Streams
-    /// application that only its coordinator has revealed.
+    /// Chooses how a group gets its offsets. Returns `None` for a Kafka Streams application that only its
+    /// coordinator has revealed.
     fn plan_group(
         &self,
         session: &Session,
-        cluster: &mut Cluster,
         scope: &Scope,
         group: &GroupFacts,
-    ) -> Result<Option<GroupStart>, Error> {
-        let rewound = scope.unconfirmed.get(&group.group).cloned().unwrap_or_default();
-        let mut start = GroupStart::new(group, rewound, &scope.added);
-        start.update(cluster, &gather::committed(group))?;
-
-        let written = start.plan.all_partitions();
-        let begin = scope.live.and_then(|live| live.begin);
-        let Some(running) = RunningGroup::find(cluster, group, &written, begin)? else {
-            check_permissions(session, cluster, &group.group, &scope.topic)?;
-            return Ok(Some(start));
+        mut start: GroupStart,
+        activity: Activity,
+    ) -> Option<GroupStart> {
+        let running = match activity {
+            Activity::Running(running) => running,
+            Activity::Stopped => return Some(start),
+            Activity::StoppedAndUnchecked => {
+                session.note("cannot check the permission to commit, because that needs Kafka 2.4");
+                return Some(start);
+            }
         };
 
         let paused_count = self.starts.iter().filter(|other| other.method == Method::Pause).count();
-        start.method = match running.protocol {
-            None => return Ok(None),
-            Some(Protocol::Classic(_)) if start.rewound.is_empty() && paused_count < GROUPS_MAX => {
-                Method::Pause
-            }
-            Some(_) => Method::LiveMove,
+        start.method = match running.protocol.as_ref()? {
+            Protocol::Classic(_) if start.rewound.is_empty() && paused_count < GROUPS_MAX => Method::Pause,
+            _ => Method::LiveMove,
         };
         running.announce_starts(session);
 
@@ -337,7 +340,7 @@ impl Survey {
             let remedy = format!("in that case, add{}", quote::flag("--exclude-group", &group.group));
             session.warn(Remark::manual(Code::RepeatsFinished, message, remedy));
         }
-        Ok(Some(start))
+        Some(start)
     }
 
     /// Gives the new offsets of stopped groups the offset retention that their other offsets have, and warns
@@ -399,21 +402,37 @@ fn reason_to_spare(scope: &Scope, group: &GroupFacts) -> Option<&'static str> {
     }
 }
 
-/// Checks that the user may commit for a stopped group.
-fn check_permissions(
-    session: &Session,
+/// Whether a group has members.
+enum Activity {
+    Running(Box<RunningGroup>),
+    Stopped,
+    /// The brokers are too old to tell whether the user may commit.
+    StoppedAndUnchecked,
+}
+
+/// Plans the offsets of a group, and checks that the user may commit them.
+fn check_group(
     cluster: &mut Cluster,
-    group: &str,
-    topic: &str,
-) -> Result<(), Error> {
-    match guest::check_rights(cluster, group, &[topic]) {
-        Err(error) if Reason::from(&error).code() == Some("UNSUPPORTED_VERSION") => {
-            session.note("cannot check the permission to commit, because that needs Kafka 2.4");
-            Ok(())
-        }
-        Err(error) if Reason::from(&error).code() == Some("GROUP_AUTHORIZATION_FAILED") => {
+    scope: &Scope,
+    group: &GroupFacts,
+) -> Result<(GroupStart, Activity), Error> {
+    let rewound = scope.unconfirmed.get(&group.group).cloned().unwrap_or_default();
+    let mut start = GroupStart::new(group, rewound, &scope.added);
+    start.update(cluster, &gather::committed(group))?;
+
+    let written = start.plan.all_partitions();
+    let begin = scope.live.and_then(|live| live.begin);
+    if let Some(running) = RunningGroup::find(cluster, group, &written, begin)? {
+        return Ok((start, Activity::Running(Box::new(running))));
+    }
+    let Err(error) = guest::check_rights(cluster, &group.group, &[&scope.topic]) else {
+        return Ok((start, Activity::Stopped));
+    };
+    match Reason::from(&error).code() {
+        Some("UNSUPPORTED_VERSION") => Ok((start, Activity::StoppedAndUnchecked)),
+        Some("GROUP_AUTHORIZATION_FAILED") => {
             Err(Error::Failed("a commit needs Read on the group [GROUP_AUTHORIZATION_FAILED]".to_owned()))
         }
-        checked => Ok(checked?),
+        _ => Err(error.into()),
     }
 }
