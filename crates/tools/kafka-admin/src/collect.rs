@@ -23,8 +23,9 @@ use crate::topic_filter::{TopicFilter, is_selected};
 /// How many groups are collected together: enough to fill batched requests, and few enough to keep the memory
 /// for them small.
 pub const GROUPS_AT_ONCE: usize = 500;
-/// How many parts of that size are being collected at a time.
-const PARTS_AT_ONCE: usize = 4;
+/// How many parts of that size are being collected at a time. With ten partitions in each group, a part takes
+/// about 3 MB.
+const PARTS_AT_ONCE: usize = 2;
 
 /// The most partitions whose records are looked up beside other requests. A broker answers in order, so more
 /// could keep those waiting until they time out.

@@ -49,7 +49,8 @@ pub fn for_group(
 ) -> Result<GroupForecast, Error> {
     check_groups(session, &[name])?;
     let target = target.map(|text| Target::parse(text, session.clock.now())).transpose()?;
-    let mut cluster = session.connect_reusing_metadata()?;
+    let mut cluster = session.connect()?;
+    cluster.locate(&[name], &[])?;
     let group = gather::group_to_write(&mut cluster, name)?.map_err(Error::from)?;
     if let Some(reason) = group.unknown.clone() {
         return Err(reason.into());

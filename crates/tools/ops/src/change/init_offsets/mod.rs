@@ -70,7 +70,8 @@ pub(super) struct TopicGrowth {
 impl TopicGrowth {
     pub(super) fn plan(session: &Session, request: InitOffsets, live: Option<Live>) -> Result<Self, Error> {
         let InitOffsets { topic: name, partitions: requested, excluded } = request;
-        let mut cluster = session.connect_reusing_metadata()?;
+        let mut cluster = session.connect()?;
+        cluster.locate(&[], &[&name])?;
         let metadata = cluster.metadata(Some(&[name.as_str()]))?;
         let topic = metadata.existing_topic(&name)?;
         let topic_id = topic.id.map(|id| id.to_string());
