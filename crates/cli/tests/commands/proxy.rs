@@ -152,12 +152,14 @@ impl Proxied {
     }
 }
 
-/// Forwards frames in both directions, until one side closes the connection.
+/// Forwards frames in both directions, until one side closes the connection. As TCP leaves no gap, the frames
+/// behind a lost one never arrive either.
 fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
     let asked = Arc::new(Mutex::new(BTreeMap::<i32, i16>::new()));
     let (mut from_client, mut to_server) = (client.try_clone().unwrap(), server.try_clone().unwrap());
     let (losses, losses_too, asked_too) = (losses.clone(), losses.clone(), Arc::clone(&asked));
     thread::spawn(move || {
+        let mut is_cut = false;
         while let Ok(mut frame) = frame(&mut from_client) {
             let api = i16::from_be_bytes(frame[4..6].try_into().unwrap());
             losses.requests.lock().unwrap().push(api);
@@ -165,7 +167,8 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
             if let Some(disguise) = losses.disguises.lock().unwrap().get(&api) {
                 replace(&mut frame, &disguise.of_client, &disguise.of_server);
             }
-            if !losses.take(api, Loss::Request) && to_server.write_all(&frame).is_err() {
+            is_cut |= losses.take(api, Loss::Request);
+            if !is_cut && to_server.write_all(&frame).is_err() {
                 break;
             }
         }
@@ -173,6 +176,7 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
     });
     let (mut from_server, mut to_client) = (server, client);
     thread::spawn(move || {
+        let mut is_cut = false;
         while let Ok(mut frame) = frame(&mut from_server) {
             let api = asked_too.lock().unwrap().remove(&number(&frame[4..8])).unwrap();
             if let Some(disguise) = losses_too.disguises.lock().unwrap().get(&api) {
@@ -184,7 +188,8 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
             if let (FETCH, Some(rate)) = (api, losses_too.fetched_bytes_per_second.get()) {
                 thread::sleep(Duration::from_secs_f64(frame.len() as f64 / rate));
             }
-            if !losses_too.take(api, Loss::Answer) && to_client.write_all(&frame).is_err() {
+            is_cut |= losses_too.take(api, Loss::Answer);
+            if !is_cut && to_client.write_all(&frame).is_err() {
                 break;
             }
         }
