@@ -66,6 +66,20 @@ def test_tools(pytestconfig, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+def test_tools_at_a_distance(pytestconfig, tmp_path):
+    program = pytestconfig.getoption("--bench")
+    if not program:
+        pytest.skip("needs `bench`, which the Rust tests build")
+    command = [program, "tools", "--rounds=1", "--delay-ms=200", "--format=json", f"--folder={tmp_path}"]
+    command += [f"--binary={pytestconfig.getoption('--milepost')}", "--only=everyday-describe,everyday-reset,everyday-delete"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=5 * PATIENCE_SECONDS)
+    assert done.returncode == 0, done.stderr
+    tasks = json.loads(done.stdout)["workloads"]
+    assert [list(task["ratios"]) for task in tasks] == [["kafka"]] * 3
+    # No machine is fast enough to save the round trips for the connection, the versions, the coordinator and the offsets.
+    assert all(tool["figures"]["time_ms"]["median"] > 4 * 200 for task in tasks for tool in task["servers"].values())
+
+
 def test_tools_beside_a_baseline(pytestconfig, tmp_path):
     program, milepost = pytestconfig.getoption("--bench"), pytestconfig.getoption("--milepost")
     if not program:
@@ -76,7 +90,7 @@ def test_tools_beside_a_baseline(pytestconfig, tmp_path):
     assert done.returncode == 0, done.stderr
     ratios = {task["name"]: task["ratios"] for task in json.loads(done.stdout)["workloads"]}
     others = ["first-run", "first-run", "smaller-log", "group-history", "group-history"]
-    assert [column for columns in ratios.values() for column in columns] == ["baseline"] * 10 + others
+    assert [column for columns in ratios.values() for column in columns] == ["baseline"] * 19 + others
     assert ratios["first-doctor"]["baseline"].keys() == {"time_ms", "memory_mb", "traffic_mb"}
     assert ratios["exporter-traffic"]["baseline"]["traffic_mb"]["median"] > 0
     assert not list(tmp_path.iterdir())

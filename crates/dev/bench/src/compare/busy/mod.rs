@@ -231,6 +231,15 @@ struct Topic {
 /// The topics of the cluster, by name.
 type Topics = BTreeMap<String, Topic>;
 
+/// Starts a proxy for any Kafka broker that has `__consumer_offsets`.
+pub(super) fn proxy_for(broker: &Server, route: Route) -> Result<Proxy, BenchError> {
+    let topics = describe_topics(&mut Client::connect(broker.address())?)?;
+    let Some(offsets_topic) = topics.get(OFFSETS_TOPIC) else {
+        return Err(BenchError::Unexpected(format!("the broker has no topic {OFFSETS_TOPIC}")));
+    };
+    Proxy::start(broker.address(), offsets_topic.id, route).map_err(BenchError::Poll)
+}
+
 fn describe_topics(client: &mut Client) -> Result<Topics, BenchError> {
     let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
     let response: MetadataResponse<'_> = client.call(&request, METADATA_VERSION)?;

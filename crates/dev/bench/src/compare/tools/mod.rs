@@ -2,9 +2,11 @@
 //! `kafka-consumer-groups` or with another build.
 
 mod busy;
+mod everyday;
 mod many_groups;
 mod shell;
 mod traces;
+mod young;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,7 +25,7 @@ use shell::Shell;
 /// The flags of `tools`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Tools {
-    /// Tasks to run, separated by commas [default: all]
+    /// Tasks to run, separated by commas; `everyday` stands for all tasks of that name [default: all]
     #[arg(long, value_delimiter = ',', value_parser = PossibleValuesParser::new(task_names()))]
     only: Vec<String>,
     /// How often each command is measured
@@ -32,6 +34,9 @@ pub(crate) struct Tools {
     /// Share of the groups, and of the busy cluster's log and pauses; 0.01 for a quick try
     #[arg(long, default_value_t = 1.0, value_parser = super::scale)]
     scale: f64,
+    /// Add this time to each round trip and each new connection; not for the tasks on the busy cluster
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=1000))]
+    delay_ms: u64,
     /// Binary of milepost [default: builds the release binary]
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
@@ -47,12 +52,14 @@ pub(crate) struct Tools {
 }
 
 fn task_names() -> impl Iterator<Item = &'static str> {
-    many_groups::STEPS
-        .iter()
-        .map(|step| step.task)
+    everyday::Action::ALL
+        .into_iter()
+        .map(everyday::Action::task)
+        .chain(many_groups::STEPS.iter().map(|step| step.task))
         .chain(busy::TASKS)
         .chain(traces::TASKS)
         .map(|task| task.name)
+        .chain([everyday::ALL])
 }
 
 /// Measures and reports. A task that fails is reported, and the others still run.
@@ -63,7 +70,8 @@ pub(crate) fn run(tools: &Tools) -> Result<Report, BenchError> {
     builds.extend(tools.baseline.as_deref().map(|baseline| (Column::Baseline, baseline)));
     let bench = Bench { flags: tools, launcher: &launcher, builds, folder };
 
-    let mut entries = many_groups::measure(&bench)?;
+    let mut entries = everyday::measure(&bench)?;
+    entries.extend(many_groups::measure(&bench)?);
     entries.extend(busy::measure_small_log(&bench)?);
     entries.extend(busy::measure_large_log(&bench));
     entries.extend(traces::measure(&bench)?);
@@ -121,7 +129,10 @@ struct Bench<'a> {
 
 impl Bench<'_> {
     fn is_chosen(&self, task: Task) -> bool {
-        self.flags.only.is_empty() || self.flags.only.iter().any(|name| name == task.name)
+        let names_task = |name: &String| {
+            name == task.name || (name == everyday::ALL && task.name.starts_with(name.as_str()))
+        };
+        self.flags.only.is_empty() || self.flags.only.iter().any(names_task)
     }
 
     fn scaled(&self, full: u32) -> u32 {
@@ -130,6 +141,15 @@ impl Bench<'_> {
 
     fn build_columns(&self) -> Vec<Column> {
         self.builds.keys().copied().collect()
+    }
+
+    /// The columns of a task that Kafka's tool can do too. A baseline takes the tool's place.
+    fn columns_with_kafkas_tool(&self) -> Vec<Column> {
+        let mut columns = self.build_columns();
+        if !columns.contains(&Column::Baseline) {
+            columns.push(Column::Kafka);
+        }
+        columns
     }
 
     fn new_shell(&self, build: Column) -> Result<Shell<'_>, BenchError> {
@@ -150,6 +170,18 @@ impl Bench<'_> {
             columns.rotate_left(1);
         }
         Ok(samples)
+    }
+
+    /// Takes turns after one round that warms up the broker and the system's cache of files.
+    fn take_warm_turns(
+        &self,
+        columns: Vec<Column>,
+        mut measure: impl FnMut(Column) -> Result<Sample, BenchError>,
+    ) -> Result<Samples, BenchError> {
+        for column in &columns {
+            measure(*column)?;
+        }
+        self.take_turns(columns, measure)
     }
 
     /// Runs a task if it is chosen.

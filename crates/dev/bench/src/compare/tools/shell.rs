@@ -16,6 +16,8 @@ use crate::usage;
 const LOOK_PAUSE: Duration = Duration::from_millis(1);
 /// How many lines of each output a failure shows.
 const LINES_SHOWN: usize = 10;
+/// The exit codes with which `doctor` reports findings.
+const EXIT_CODES_OF_FINDINGS: [i32; 2] = [10, 11];
 
 pub(super) struct Shell<'a> {
     binary: &'a Path,
@@ -101,6 +103,13 @@ impl Run {
         let Self { program, status, .. } = self;
         let end = [last_lines(&self.output), last_lines(&self.errors)].join("\n");
         Err(BenchError::Unexpected(format!("{program} did not finish its work ({status}):\n{end}")))
+    }
+
+    /// Whether a run of `doctor` has checked everything, with or without findings.
+    pub(super) fn is_whole_checkup(&self) -> bool {
+        let has_findings = self.status.code().is_some_and(|code| EXIT_CODES_OF_FINDINGS.contains(&code));
+        let has_gaps = self.output.contains("not checked") || self.errors.contains("not checked");
+        (self.status.success() || has_findings) && !has_gaps
     }
 
     /// The number of rows about the partitions of a topic.
