@@ -17,8 +17,8 @@ use ureq::{Agent, AsSendBody, Error, http};
 
 use crate::{Authorities, HttpError, proxy, shown};
 
-/// The unused connections that a client keeps to one host, so that this many threads need no new ones.
-const IDLE_CONNECTIONS_MAX: usize = 8;
+/// The unused connections that a client keeps, so that this many threads need no new ones.
+const IDLE_CONNECTIONS_MAX: usize = 64;
 const CUT_OFF: [ErrorKind; 4] = [
     ErrorKind::UnexpectedEof,
     ErrorKind::ConnectionReset,
@@ -164,6 +164,7 @@ impl Client {
             .timeout_global(Some(self.timeout))
             .http_status_as_error(false)
             .max_redirects(0)
+            .max_idle_connections(IDLE_CONNECTIONS_MAX)
             .max_idle_connections_per_host(IDLE_CONNECTIONS_MAX)
             .user_agent("milepost");
         if is_encrypted {

@@ -103,13 +103,19 @@ pub trait Adapter: Send {
         Err(read_only())
     }
 
-    /// Writes the steps of a plan for this target. The reader is from the look just before. A signal stops
-    /// the work between two lanes.
+    /// Writes the steps of a plan for this target. The reader is from the look just before. After a signal,
+    /// the write of no further lane begins.
     ///
     /// # Errors
-    /// At the first failure. Some lanes may have moved.
+    /// At the first failure. Any of the other lanes may have moved.
     fn apply(&mut self, _reader: &Reader, _target: &Target, _plan: &Plan) -> Result<(), Problem> {
         Err(read_only())
+    }
+
+    /// Whether [`Adapter::keep`] and [`Adapter::apply`] may run for this plan while they run for other
+    /// readers too.
+    fn can_write_beside_others(&self, _plan: &Plan) -> bool {
+        false
     }
 
     /// Returns the records of which the keeper at the address may have the last copy.

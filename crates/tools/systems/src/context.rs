@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use milepost_client::{Cluster, Stop};
-use milepost_http::{Authorities, Identity, Tls};
+use milepost_http::{Authorities, Client, Identity, Tls};
 use milepost_model::Timestamp;
 use milepost_positions::{Adapter, Address, Problem};
 use milepost_properties::input;
 
 use crate::connections::Connections;
+use crate::workers::Workers;
 
 /// An adapter, or why the settings allow none.
 pub type Opened = Result<Box<dyn Adapter>, Problem>;
@@ -140,6 +141,23 @@ impl Context {
             tls.client_config().map_err(|error| Problem::invalid(format!("ca, cert or key: {error}")))?;
         }
         Ok(tls)
+    }
+
+    /// Returns the HTTP client for the server of an address. The command's adapters share it with its
+    /// connections, unless their certificates differ.
+    #[must_use]
+    pub fn http_client(&self, address: &Address, tls: Tls, answer_bytes_max: u64) -> Arc<Client> {
+        let certificates = tls.identity.as_ref().map(|identity| &identity.certificates);
+        let settings = (&tls.authorities, certificates, self.timeout, answer_bytes_max);
+        let key = format!("HTTP to {} {settings:?}", address.server());
+        self.connections.share(key, || Client::new(tls, self.timeout, answer_bytes_max))
+    }
+
+    /// Returns the bound of `count` requests in flight to the server of an address, which the command's
+    /// adapters share.
+    #[must_use]
+    pub fn workers(&self, address: &Address, count: usize) -> Arc<Workers> {
+        self.connections.share(format!("workers for {}", address.server()), || Workers::new(count))
     }
 
     /// Connects to the Kafka cluster that belongs to an address. The brokers come from the address's option

@@ -39,7 +39,10 @@ mod rest;
 ))]
 mod retry;
 pub mod rules;
+#[cfg(any(feature = "nats", feature = "postgres"))]
+mod shared_link;
 mod system;
+mod workers;
 #[cfg(feature = "zookeeper")]
 mod zookeeper;
 
@@ -47,6 +50,7 @@ pub use connections::Connections;
 pub use context::{ConnectKafka, Context, Opened};
 pub use gaps::{Gap, SeenGaps, follow_gaps};
 pub use system::{Moves, System};
+pub use workers::Workers;
 
 /// The systems of this build.
 pub const SYSTEMS: &[&System] = &[

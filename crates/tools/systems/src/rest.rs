@@ -6,6 +6,7 @@ pub(crate) mod mock;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use milepost_http::{Client, HttpError, Response};
@@ -54,7 +55,7 @@ impl From<Problem> for Failure {
 
 /// The HTTP interface of a system.
 pub(crate) struct Rest {
-    client: Client,
+    client: Arc<Client>,
     scheme: &'static str,
     /// The hosts of the address, with their ports.
     hosts: Vec<String>,
@@ -105,7 +106,7 @@ impl Rest {
         let trusted = if has_login { Some(trusted_hosts(&hosts, redirects)) } else { None };
 
         Ok(Self {
-            client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
+            client: context.http_client(address, tls, ANSWER_BYTES_MAX),
             scheme: if is_encrypted { "https" } else { "http" },
             trusted,
             hosts,

@@ -23,12 +23,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Native, Plan, Problem, Reader, Target};
 use serde::{Deserialize, Serialize};
 
-use connectors::{Connector, Facts, Failure};
+use connectors::{Facts, Failure};
 use offsets::Offsets;
 use requests::Worker;
 use topic::{Topic, TopicFacts};
 
 use crate::{Context, Moves, Opened, System, rest};
+
+/// For each request for offsets, a worker reads its offsets topic to the end, and may start a consumer.
+const CONNECTORS_AT_ONCE: usize = 16;
 
 pub(crate) const SYSTEM: System = System {
     name: "connect",
@@ -73,10 +76,6 @@ struct Connect {
 }
 
 impl Connect {
-    fn reader(&self, name: &str, connector: &Connector) -> Result<Reader, Problem> {
-        Ok(connectors::reader(&self.address, name, connector, &self.worker.offsets(name)?))
-    }
-
     /// Refuses a plan for Debezium that its slot cannot serve.
     fn limit_to_slot(&self, plan: &mut Plan, facts: &Facts, is_saved: bool) -> Result<(), Problem> {
         let Some(source) = facts.postgres_source() else { return Ok(()) };
@@ -100,7 +99,9 @@ impl Connect {
                     "{name} is a sink connector; its offsets are those of a Kafka group, by default connect-{name}"
                 )));
             }
-            Some(connector) => self.reader(name, &connector)?,
+            Some(connector) => {
+                connectors::reader(&self.address, name, &connector, &self.worker.offsets(name)?)
+            }
             None => self.read_orphan(name)?,
         };
         Ok(Listing::new(SYSTEM.name, &self.address, vec![reader]))
@@ -125,9 +126,14 @@ impl Connect {
     fn read_cluster(&mut self, effort: Effort) -> Result<Listing, Problem> {
         let connectors = self.worker.connectors()?;
         let mut listing = Listing::new(SYSTEM.name, &self.address, Vec::new());
-        for (name, connector) in connectors.iter().filter(|(_, connector)| !connector.is_sink()) {
-            match self.reader(name, connector) {
-                Ok(reader) => listing.readers.push(reader),
+        let sources: Vec<_> = connectors.iter().filter(|(_, connector)| !connector.is_sink()).collect();
+        let workers = self.context.workers(&self.address, CONNECTORS_AT_ONCE);
+        let all_offsets = workers.ask_each(&sources, 1, |(name, _)| self.worker.offsets(name));
+        for ((name, connector), offsets) in sources.into_iter().zip(all_offsets) {
+            match offsets {
+                Ok(offsets) => {
+                    listing.readers.push(connectors::reader(&self.address, name, connector, &offsets))
+                }
                 // The connector was deleted after it was listed.
                 Err(problem) if problem.cause == Cause::NotFound => {}
                 // The look ends here, because each further connector would cost a timeout too.

@@ -10,6 +10,7 @@ use super::topic::{Stored, TopicFacts};
 use super::*;
 use crate::postgres;
 use crate::rest::mock::{self, Mock};
+use crate::workers::tests::Gate;
 
 /// The position of the slot in the tests of `postgres`.
 pub(super) const SLOT: u64 = 0x192_08E8;
@@ -319,6 +320,23 @@ fn one_connector_hides_no_other() {
         Vec::from_iter(missing.iter().map(|problem| problem.cause)),
         [Cause::Other, Cause::Unreachable]
     );
+}
+
+#[test]
+fn the_offsets_of_many_connectors_share_their_round_trips() {
+    let count = 2 * CONNECTORS_AT_ONCE;
+    let all: Value = (0..count).map(|number| (number.to_string(), answer("STOPPED", &json!({})))).collect();
+    let gate = Gate::new(CONNECTORS_AT_ONCE);
+    let worker = Mock::new(move |request| {
+        if !request.line.ends_with("/offsets") {
+            return mock::answer(200, &all.to_string());
+        }
+        gate.pass();
+        mock::answer(200, r#"{"offsets":[]}"#)
+    });
+    let address = Address::parse(&format!("connect+http://127.0.0.1:{}", worker.port)).unwrap();
+    let listing = open(&address, &Context::default()).unwrap().read(Effort::Routine).unwrap();
+    assert_eq!((listing.readers.len(), listing.missing), (count, Vec::new()));
 }
 
 #[test]

@@ -1,13 +1,13 @@
 //! Signed JSON calls to Kinesis and DynamoDB, within their limits.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use milepost_aws::{Endpoints, Keys, Scope, Search};
 use milepost_client::{Lease, Renewed};
 use milepost_http::{Client, HttpError, Response};
-use milepost_positions::{Address, Cause, Problem};
+use milepost_positions::{Address, Problem};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -21,7 +21,10 @@ pub(super) const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// A shard gives 2 MiB a second, and after a large read it refuses reads until it has regained that capacity.
 /// The rate is applied to whole answers, which are a third larger than their data. That leaves a margin.
 const ANSWER_BYTES_PER_SECOND: f64 = (2 << 20) as f64;
-const CALLS_AT_ONCE: usize = 16;
+/// The most calls that a command has in flight for the shards and tables of a region.
+pub(super) const CALLS_AT_ONCE: usize = 32;
+/// Once this many calls have found the service unreachable, the remaining ones fail without waiting for it.
+pub(super) const UNANSWERED_MAX: usize = 1;
 /// How much of a server's explanation an error repeats.
 const REASON_CHARS_MAX: usize = 400;
 const THROTTLED: [&str; 5] = [
@@ -95,40 +98,9 @@ pub(super) fn ask<T: DeserializeOwned>(
     })
 }
 
-/// Does some work for each item on several threads, and returns the results in the order of the items.
-/// Once the service is unreachable, the remaining items fail without waiting for it.
-pub(super) fn in_parallel<T: Sync, R: Send>(
-    items: &[T],
-    work: impl Fn(&T) -> Result<R, Problem> + Sync,
-) -> Vec<Result<R, Problem>> {
-    let unreachable = OnceLock::<Problem>::new();
-    let work_while_reachable = |item| {
-        if let Some(problem) = unreachable.get() {
-            return Err(problem.clone());
-        }
-
-        let result = work(item);
-        if let Err(problem) = &result
-            && problem.cause == Cause::Unreachable
-        {
-            unreachable.get_or_init(|| problem.clone());
-        }
-        result
-    };
-
-    let items_per_thread = items.len().div_ceil(CALLS_AT_ONCE).max(1);
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = items
-            .chunks(items_per_thread)
-            .map(|share| scope.spawn(|| Vec::from_iter(share.iter().map(&work_while_reachable))))
-            .collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("the work does not panic")).collect()
-    })
-}
-
 /// The real services, over HTTP.
 pub(super) struct Aws {
-    client: Client,
+    client: Arc<Client>,
     region: String,
     kinesis_url: String,
     dynamo_db_url: String,
@@ -166,7 +138,7 @@ impl Aws {
         };
 
         Ok(Self {
-            client: Client::new(tls, context.timeout, ANSWER_BYTES_MAX),
+            client: context.http_client(address, tls, ANSWER_BYTES_MAX),
             kinesis_url: endpoint(address, context, "kinesis")?,
             dynamo_db_url: endpoint(address, context, "dynamodb")?,
             region,

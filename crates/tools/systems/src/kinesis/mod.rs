@@ -21,18 +21,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use milepost_positions::{
-    Activity, Adapter, Address, Cause, Due, Effort, Listing, Native, Plan, Problem, Reader, Target,
+    Activity, Adapter, Address, Cause, Due, Effort, Listing, Native, Plan, Problem, Reader, Step, Target,
 };
 use serde::{Deserialize, Serialize};
 
 use self::activity::LeaseCounters;
-use self::api::{Aws, Service, in_parallel};
+use self::api::{Aws, CALLS_AT_ONCE, Service, UNANSWERED_MAX};
 use self::checkpoint::Boundary;
 use self::lanes::{LaneState, Streams};
 use self::probe::Probe;
 use self::stream::{Cursor, Stream};
 use self::table::Lease;
-use crate::{Context, Moves, System};
+use crate::{Context, Moves, System, Workers};
 
 pub(crate) const SYSTEM: System = System {
     name: "kinesis",
@@ -85,10 +85,19 @@ struct TableState {
     lanes: Vec<LaneState>,
 }
 
+/// A table whose leases and streams are read, but not yet its shards.
+struct ScannedTable<'a> {
+    name: &'a str,
+    state: &'a mut TableState,
+    activity: Activity,
+    lanes: Vec<LaneState>,
+}
+
 struct Kcl {
     address: Address,
     context: Context,
     service: Arc<dyn Service>,
+    workers: Arc<Workers>,
     failover: Duration,
     /// For each table of the region, whether it is a table of leases.
     has_leases: BTreeMap<String, bool>,
@@ -121,6 +130,7 @@ impl Kcl {
             address: address.clone(),
             context: context.clone(),
             service,
+            workers: context.workers(address, CALLS_AT_ONCE),
             failover: Duration::from_secs(failover_seconds),
             has_leases: BTreeMap::new(),
             tables: BTreeMap::new(),
@@ -134,7 +144,7 @@ impl Kcl {
         let service = &*self.service;
         let known = std::mem::take(&mut self.has_leases);
         let names = table::list_names(service)?;
-        let results = in_parallel(&names, |name| match known.get(name) {
+        let results = self.workers.ask_each(&names, UNANSWERED_MAX, |name| match known.get(name) {
             Some(has_leases) => Ok(*has_leases),
             None => table::has_leases(service, name),
         });
@@ -177,17 +187,53 @@ impl Kcl {
         }
     }
 
-    /// Reads one table with its streams and shards. `unseen` gets the reasons for the facts that stay
-    /// unknown.
-    fn read_table(
+    /// Reads the tables side by side, and each of their streams once.
+    fn read_tables(
+        &self,
+        tables: &mut BTreeMap<String, TableState>,
+        effort: Effort,
+        listing: &mut Listing,
+    ) -> Result<(), Problem> {
+        let scans = self
+            .workers
+            .ask_each(tables.iter_mut(), UNANSWERED_MAX, |(name, state)| self.scan(name, state, effort));
+
+        let is_whole_region = self.address.path.is_empty();
+        let mut streams = Streams::new();
+        let mut scanned = Vec::new();
+        for ((name, state), scan) in tables.iter_mut().zip(scans) {
+            match scan {
+                Ok((leases, activity)) => {
+                    let lanes = self.lanes_with_streams(name, leases, &mut streams, &mut listing.unseen);
+                    scanned.push(ScannedTable { name, state, activity, lanes });
+                }
+                // In a whole region, one table may fail without the others, unless the service itself is
+                // unreachable.
+                Err(problem) if !is_whole_region || problem.cause == Cause::Unreachable => {
+                    return Err(problem);
+                }
+                // The table was deleted after it was listed.
+                Err(problem) if problem.cause == Cause::NotFound => {}
+                Err(problem) => listing.missing.push(problem.about(name)),
+            }
+        }
+
+        for (reader, unseen) in self.workers.map(scanned, |table| self.read_shards(table, effort)) {
+            listing.readers.push(reader);
+            listing.unseen.extend(unseen);
+        }
+        Ok(())
+    }
+
+    /// Turns the leases of a table into lanes, and reads their streams. `unseen` gets the reasons for the
+    /// facts that stay unknown.
+    fn lanes_with_streams(
         &self,
         name: &str,
-        state: &mut TableState,
-        effort: Effort,
+        leases: Vec<Lease>,
         streams: &mut Streams,
         unseen: &mut Vec<Problem>,
-    ) -> Result<Reader, Problem> {
-        let (leases, activity) = self.scan(name, state, effort)?;
+    ) -> Vec<LaneState> {
         let region = self.address.hosts.to_ascii_lowercase();
         let mut lanes = lanes::from_leases(leases, &region, self.address.option("stream"));
 
@@ -201,6 +247,13 @@ impl Kcl {
         }
         lanes::attach_streams(&mut lanes, streams);
         lanes::add_shards_without_lease(&mut lanes);
+        lanes
+    }
+
+    /// Probes the shards of a table. Returns its reader, and the reasons for the facts that stay unknown.
+    fn read_shards(&self, table: ScannedTable<'_>, effort: Effort) -> (Reader, Vec<Problem>) {
+        let ScannedTable { name, state, activity, mut lanes } = table;
+        let mut unseen = Vec::new();
         if let Some(problem) = self.probe_lanes(&mut lanes, &state.lanes, effort) {
             unseen.push(problem);
         }
@@ -235,7 +288,7 @@ impl Kcl {
         for (lane, is_due) in reader.lanes.iter_mut().zip(are_due) {
             lane.due = if is_due { Due::Now } else { Due::Later };
         }
-        Ok(reader)
+        (reader, unseen)
     }
 
     /// Reads the streams of these lanes that this look has not read yet.
@@ -260,7 +313,7 @@ impl Kcl {
         let reads_max = if effort == Effort::Routine { ROUTINE_READS_MAX } else { THOROUGH_READS_MAX };
         let earlier: BTreeMap<&str, &LaneState> =
             earlier.iter().map(|lane| (lane.name.as_str(), lane)).collect();
-        let results = in_parallel(lanes, |lane| {
+        let results = self.workers.ask_each(lanes.iter(), UNANSWERED_MAX, |lane| {
             self.probe_lane(lane, earlier.get(lane.name.as_str()).copied(), reads_max)
         });
 
@@ -314,32 +367,21 @@ impl Adapter for Kcl {
         }
 
         let mut listing = Listing::new(SYSTEM.name, &self.address, Vec::new());
-        let is_whole_region = self.address.path.is_empty();
-        let names = if is_whole_region {
+        let names = if self.address.path.is_empty() {
             self.find_lease_tables(&mut listing.missing)?
         } else {
             self.address.path.clone()
         };
 
         let mut earlier_tables = std::mem::take(&mut self.tables);
-        let mut streams = Streams::new();
+        let mut tables = BTreeMap::new();
         for name in names {
-            let mut state = earlier_tables.remove(&name).unwrap_or_default();
-            let result = self.read_table(&name, &mut state, effort, &mut streams, &mut listing.unseen);
-            self.tables.insert(name.clone(), state);
-
-            match result {
-                Ok(reader) => listing.readers.push(reader),
-                // In a whole region, one table may fail without the others, unless the service itself is
-                // unreachable.
-                Err(problem) if !is_whole_region || problem.cause == Cause::Unreachable => {
-                    return Err(problem);
-                }
-                // The table was deleted after it was listed.
-                Err(problem) if problem.cause == Cause::NotFound => {}
-                Err(problem) => listing.missing.push(problem.about(name)),
-            }
+            let state = earlier_tables.remove(&name).unwrap_or_default();
+            tables.insert(name, state);
         }
+        let read = self.read_tables(&mut tables, effort, &mut listing);
+        self.tables = tables;
+        read?;
 
         self.last_look = Some((Instant::now(), listing.clone()));
         Ok(listing)
@@ -349,6 +391,7 @@ impl Adapter for Kcl {
         let planner = plan::Planner {
             service: &*self.service,
             context: &self.context,
+            workers: &self.workers,
             lanes: self.last_lanes(reader),
             now: self.context.now(),
         };
@@ -362,7 +405,7 @@ impl Adapter for Kcl {
         let table = reader.address.name();
         let lanes: BTreeMap<&str, &LaneState> =
             self.last_lanes(reader).iter().map(|lane| (lane.name.as_str(), lane)).collect();
-        for step in plan.changes() {
+        let write = |step: &Step| {
             if self.context.stop.is_set() {
                 return Err(Problem::other(format!("interrupted before {}", step.lane)));
             }
@@ -373,8 +416,12 @@ impl Adapter for Kcl {
                 }
                 Some((None, None)) | None => Err(Problem::other("its lease is gone")),
             };
-            written.map_err(|problem| problem.about(&step.lane))?;
-        }
-        Ok(())
+            written.map_err(|problem| problem.about(&step.lane))
+        };
+        self.workers.change_each(plan.changes(), write).map(drop)
+    }
+
+    fn can_write_beside_others(&self, _: &Plan) -> bool {
+        true
     }
 }

@@ -13,13 +13,13 @@ use milepost_positions::{
 };
 use serde::Deserialize as _;
 
-use super::api::{Service, in_parallel};
+use super::api::{Service, UNANSWERED_MAX};
 use super::checkpoint::{self, Boundary};
 use super::lanes::{LaneFacts, LaneState};
 use super::probe::{Next, probe};
 use super::search::{Search, Shift};
 use super::stream::Cursor;
-use crate::Context;
+use crate::{Context, Workers};
 
 /// The most reads with records in one shard for one plan. They take a minute, or longer if the records are
 /// large.
@@ -66,6 +66,7 @@ struct FinishedShard<'a> {
 pub(super) struct Planner<'a> {
     pub(super) service: &'a dyn Service,
     pub(super) context: &'a Context,
+    pub(super) workers: &'a Workers,
     /// All lanes of the table, including the lanes that the user has not chosen.
     pub(super) lanes: &'a [LaneState],
     pub(super) now: Timestamp,
@@ -109,7 +110,7 @@ impl<'a> Planner<'a> {
             ));
         }
 
-        let destinations = in_parallel(&moving, |lane| {
+        let destinations = self.workers.ask_each(&moving, UNANSWERED_MAX, |lane| {
             self.find_destination(lane, target).map_err(|problem| problem.about(&lane.name))
         });
         for (lane, destination) in moving.into_iter().zip(destinations) {
@@ -295,7 +296,7 @@ impl<'a> Planner<'a> {
         }
 
         let finished = Vec::from_iter(self.finished_ancestors(lanes));
-        let results = in_parallel(&finished, |(name, shard)| {
+        let results = self.workers.ask_each(&finished, UNANSWERED_MAX, |(name, shard)| {
             let mut search = self.new_search(shard.descendant, shard.id);
             if search.record_since(time)?.is_some() {
                 return Err(Problem::other(format!(

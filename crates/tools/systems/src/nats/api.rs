@@ -1,6 +1,7 @@
-//! One connection, and the requests to JetStream's API.
+//! One connection, which several threads use at once, and the requests to JetStream's API.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_nats::{Client, ConnectError, ConnectErrorKind, Event, RequestErrorKind, ServerError};
@@ -9,7 +10,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::mpsc;
+use tokio::sync::broadcast::{self, error::RecvError};
 
 use super::answers::{Consumer, Message, Named, Page, Refusal, Stream, Usage, WholeMessage};
 use super::login;
@@ -22,8 +23,10 @@ pub(super) const PAGES_MAX: usize = 1024;
 /// Pages are chosen by offset, so a deletion between two requests shifts the rest. This many entries are read
 /// twice.
 const PAGE_OVERLAP: usize = 8;
-/// The first event ends a request, so later ones may be dropped.
-const EVENTS_MAX: usize = 16;
+/// A request also hears the denials of the others that are in flight with it, which are fewer than this.
+const EVENTS_MAX: usize = 256;
+/// The server names the subject after these words.
+const DENIED_PUBLISH: &str = "Permissions Violation for Publish to ";
 
 /// JetStream refuses all requests while it elects a leader.
 const TEMPORARILY_UNAVAILABLE: u32 = 10008;
@@ -37,26 +40,68 @@ const OVERLAPS_IN_WORK_QUEUE: [u32; 2] = [10099, 10100];
 /// The entries of a list in the order of their names, and why some may be missing.
 pub(super) type Listed<T> = (Vec<T>, Vec<Problem>);
 
-pub(super) struct Api {
+/// The errors and disconnections that the server reports outside any answer.
+struct Events {
+    sender: broadcast::Sender<Event>,
+    /// The first event that concerns all requests, and so also later ones.
+    fatal: OnceLock<Event>,
+}
+
+impl Events {
+    fn report(&self, event: Event) {
+        if denied_subject(&event).is_none() {
+            self.fatal.get_or_init(|| event.clone());
+        }
+        // Sending fails only if no request waits.
+        self.sender.send(event).ok();
+    }
+
+    /// Waits for an event that concerns a request with this subject.
+    async fn next_for(&self, subject: &str) -> Event {
+        let quoted_subject = format!("{subject:?}");
+        let mut receiver = self.sender.subscribe();
+        loop {
+            if let Some(event) = self.fatal.get() {
+                return event.clone();
+            }
+            match receiver.recv().await {
+                Ok(event)
+                    if denied_subject(&event).is_some_and(|denied| denied.starts_with(&quoted_subject)) =>
+                {
+                    return event;
+                }
+                // A request that has missed its denial still ends at its timeout.
+                Ok(_) | Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return Event::Closed,
+            }
+        }
+    }
+}
+
+/// Returns the subject, in quotes, if the event denies only the requests with that subject.
+fn denied_subject(event: &Event) -> Option<&str> {
+    let Event::ServerError(ServerError::Other(message)) = event else { return None };
+    message.strip_prefix(DENIED_PUBLISH)
+}
+
+pub(super) struct Link {
     client: Client,
-    /// The errors and disconnections that the server reports outside any answer.
-    events: mpsc::Receiver<Event>,
+    events: Arc<Events>,
     /// The runtime runs only during a request.
     runtime: Runtime,
     /// The beginning of the subjects of JetStream's API, which may name a domain.
     prefix: String,
     timeout: Duration,
     retries: Retries,
-    /// Whether the server has ended the connection.
-    pub is_closed: bool,
 }
 
-impl Api {
+impl Link {
     pub(super) fn connect(address: &Address, context: &Context) -> Result<Self, Problem> {
-        let (sender, events) = mpsc::channel(EVENTS_MAX);
+        let events = Arc::new(Events { sender: broadcast::Sender::new(EVENTS_MAX), fatal: OnceLock::new() });
+        let listener = Arc::clone(&events);
         let options = login::options(address, context)?.event_callback(move |event| {
             if matches!(event, Event::ServerError(_) | Event::Disconnected | Event::Closed) {
-                sender.try_send(event).ok();
+                listener.report(event);
             }
             std::future::ready(())
         });
@@ -80,20 +125,31 @@ impl Api {
             }
         };
         let prefix = address.option("domain").map_or("$JS.API".to_owned(), |name| format!("$JS.{name}.API"));
-        Ok(Self {
-            client,
-            events,
-            runtime,
-            prefix,
-            timeout: context.timeout,
-            retries: Retries::new(context),
-            is_closed: false,
-        })
+        Ok(Self { client, events, runtime, prefix, timeout: context.timeout, retries: Retries::new(context) })
+    }
+
+    /// Whether an event has made the connection useless for all requests.
+    pub(super) fn is_broken(&self) -> bool {
+        self.events.fatal.get().is_some()
+    }
+}
+
+/// The requests of one thread.
+#[derive(Clone)]
+pub(super) struct Api {
+    link: Arc<Link>,
+    /// Whether the end of the connection has failed a request.
+    pub is_closed: bool,
+}
+
+impl Api {
+    pub(super) const fn new(link: Arc<Link>) -> Self {
+        Self { link, is_closed: false }
     }
 
     /// Sends a call such as `STREAM.LIST` to JetStream's API, and returns the raw answer.
     fn send_call(&mut self, call: &str, body: &Value) -> Result<async_nats::Message, Problem> {
-        let subject = format!("{}.{call}", self.prefix);
+        let subject = format!("{}.{call}", self.link.prefix);
         let body = if body.is_null() { String::new() } else { body.to_string() };
         self.request(&subject, body)
     }
@@ -102,20 +158,22 @@ impl Api {
     ///
     /// The server reports a missing right only as an event. The request itself would just time out.
     fn request(&mut self, subject: &str, body: String) -> Result<async_nats::Message, Problem> {
-        let answer_or_event = self.runtime.block_on(async {
-            let request = self.client.request(subject.to_owned(), body.into());
+        let Link { client, events, runtime, timeout, .. } = &*self.link;
+        let answer_or_event = runtime.block_on(async {
+            let request = client.request(subject.to_owned(), body.into());
+            // The events are polled first, so the wait for them begins before the request is sent.
             tokio::select! {
                 biased;
-                event = self.events.recv() => Err(event),
-                answer = tokio::time::timeout(self.timeout, request) => Ok(answer),
+                event = events.next_for(subject) => Err(event),
+                answer = tokio::time::timeout(*timeout, request) => Ok(answer),
             }
         });
-        let answer_in_time = answer_or_event.map_err(|event| self.handle_event(subject, event))?;
+        let answer_in_time = answer_or_event.map_err(|event| self.handle_event(subject, &event))?;
 
         let Ok(answer) = answer_in_time else {
             return Err(Problem::unreachable(format!(
                 "no answer to {subject} within {:?}; check the option domain, and that the stream has a leader",
-                self.timeout
+                self.link.timeout
             )));
         };
         answer.map_err(|error| match error.kind() {
@@ -128,8 +186,8 @@ impl Api {
 
     /// Returns the problem for an event that has ended a request. Any event but a denial means that the
     /// connection is closed.
-    fn handle_event(&mut self, subject: &str, event: Option<Event>) -> Problem {
-        if let Some(Event::ServerError(ServerError::Other(message))) = &event
+    fn handle_event(&mut self, subject: &str, event: &Event) -> Problem {
+        if let Event::ServerError(ServerError::Other(message)) = event
             && message.starts_with("Permissions Violation")
         {
             let remedy = if message.contains("for Subscription") {
@@ -141,8 +199,7 @@ impl Api {
         }
 
         self.is_closed = true;
-        let why = event.unwrap_or(Event::Closed);
-        Problem::unreachable(format!("the connection ended during {subject}: {why}"))
+        Problem::unreachable(format!("the connection ended during {subject}: {event}"))
     }
 
     /// Makes a call, and repeats it while JetStream elects a leader. JetStream's refusal is the inner error,
@@ -152,7 +209,7 @@ impl Api {
         call: &str,
         body: &Value,
     ) -> Result<Result<T, Refusal>, Problem> {
-        self.retries.clone().run(|| {
+        self.link.retries.clone().run(|| {
             let answer = self.ask_once(call, body);
             let is_electing =
                 matches!(&answer, Ok(Err(refusal)) if refusal.err_code == TEMPORARILY_UNAVAILABLE);

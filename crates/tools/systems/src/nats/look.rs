@@ -8,16 +8,18 @@ use std::time::Duration;
 use milepost_positions::{Activity, Address, Cause, Effort, Listing, Native, Problem};
 
 use super::answers::{Consumer, Message, Named, Retention, Stream};
-use super::api::Api;
+use super::api::{Api, Listed};
 use super::reader::{self, covers, is_filtered, lag, next_sequence, oldest_if_unread};
 use super::rules::Streams;
 use super::storage::Storage;
 use super::{SYSTEM, blocked_producers, limits, passed, unread};
-use crate::Context;
+use crate::{Context, Workers};
 
 /// The most messages of one stream whose age is looked up in a routine look.
 pub(super) const ROUTINE_LOOKUPS_MAX: usize = 16;
-/// A look ends when this many streams have not answered, because each costs a timeout.
+/// The consumers of this many streams are listed in one round trip.
+pub(super) const STREAMS_AT_ONCE: usize = 32;
+/// A look ends when this many streams have not answered, because each round trip then costs a timeout.
 const SILENT_STREAMS_MAX: usize = 3;
 /// Between two batches a client leaves no sign, so a consumer must be quiet for this long before a move.
 const QUIET_MS_MIN: u64 = 1000;
@@ -46,28 +48,42 @@ pub(super) fn read(
     };
 
     let mut silent_streams = 0;
-    for stream in streams {
-        let name = stream.name().to_owned();
-        if silent_streams == SILENT_STREAMS_MAX {
+    let mut streams = streams.into_iter().peekable();
+    while let Some(next) = streams.peek() {
+        if silent_streams >= SILENT_STREAMS_MAX {
+            let name = next.name();
             let message =
                 format!("{silent_streams} streams did not answer, so those from {name} on were not read");
             look.listing.missing.push(Problem::unreachable(message));
             break;
         }
 
-        let Err(problem) = look.add_stream(stream) else { continue };
-        // Nothing else can be read if the address names only this stream, or if the connection has ended.
-        if !address.path.is_empty() || look.api.is_closed {
-            return Err(problem);
+        let batch: Vec<Stream> = streams.by_ref().take(STREAMS_AT_ONCE).collect();
+        let lists = look.list_consumers(&batch);
+        for (stream, consumers) in batch.into_iter().zip(lists) {
+            let name = stream.name().to_owned();
+            // The further requests for a stream would each cost a timeout of their own.
+            let added = match consumers {
+                Ok(_) if silent_streams >= SILENT_STREAMS_MAX => {
+                    Err(Problem::unreachable("not read, because other streams did not answer"))
+                }
+                Ok(consumers) => look.add_stream(stream, consumers),
+                Err(problem) => Err(problem),
+            };
+            let Err(problem) = added else { continue };
+            // Nothing else can be read if the address names only this stream, or if the connection has ended.
+            if !address.path.is_empty() || look.api.is_closed {
+                return Err(problem);
+            }
+            // The stream was deleted after it was listed.
+            if problem.cause == Cause::NotFound {
+                continue;
+            }
+            if problem.cause == Cause::Unreachable {
+                silent_streams += 1;
+            }
+            look.listing.missing.push(problem.about(format_args!("stream {name}")));
         }
-        // The stream was deleted after it was listed.
-        if problem.cause == Cause::NotFound {
-            continue;
-        }
-        if problem.cause == Cause::Unreachable {
-            silent_streams += 1;
-        }
-        look.listing.missing.push(problem.about(format_args!("stream {name}")));
     }
 
     let native = Native::from_facts(&look.streams);
@@ -88,15 +104,28 @@ struct Look<'a> {
 }
 
 impl Look<'_> {
-    /// Reads the consumers of a stream, and adds them to the listing.
+    /// Reads the consumers of each stream, or the one that the address names.
+    fn list_consumers(&mut self, streams: &[Stream]) -> Vec<Result<Listed<Consumer>, Problem>> {
+        let answers = Workers::new(STREAMS_AT_ONCE).map(streams, |stream| {
+            let mut api = self.api.clone();
+            let consumers = match self.listing.address.part(1) {
+                Some(name) => api.consumer(stream.name(), name).map(|consumer| (vec![consumer], Vec::new())),
+                None => api.consumers(stream.name()),
+            };
+            (consumers, api.is_closed)
+        });
+        if answers.iter().any(|(_, is_closed)| *is_closed) {
+            self.api.is_closed = true;
+        }
+        answers.into_iter().map(|(consumers, _)| consumers).collect()
+    }
+
+    /// Adds the consumers of a stream to the listing.
     ///
     /// The stream was read before its consumers. So a message that is deleted during the look never seems to
     /// be lost.
-    fn add_stream(&mut self, mut stream: Stream) -> Result<(), Problem> {
-        let (consumers, missing) = match self.listing.address.part(1) {
-            Some(name) => (vec![self.api.consumer(stream.name(), name)?], Vec::new()),
-            None => self.api.consumers(stream.name())?,
-        };
+    fn add_stream(&mut self, mut stream: Stream, listed: Listed<Consumer>) -> Result<(), Problem> {
+        let (consumers, missing) = listed;
         let has_all_consumers = missing.is_empty() && self.listing.address.part(1).is_none();
         self.listing.missing.extend(missing);
         if has_all_consumers && stream.config.retention == Retention::Interest {

@@ -28,15 +28,17 @@ mod storage;
 mod tests;
 mod unread;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use milepost_positions::rules::shared;
 use milepost_positions::{
-    Adapter, Address, Effort, Excerpt, LastCopy, Listing, Plan, Problem, Reader, SkipMethod, Target, Window,
+    Adapter, Address, Cause, Effort, Excerpt, LastCopy, Listing, Plan, Problem, Reader, SkipMethod, Target,
+    Window,
 };
 
-use self::api::Api;
+use self::api::{Api, Link};
 use crate::retry::{Attempt, Retries};
+use crate::shared_link::SharedLink;
 use crate::{Context, Moves, Opened, System};
 
 /// NATS's own scheme `tls` is not among the schemes, because Kafka's listeners often have that name.
@@ -111,31 +113,30 @@ fn open(address: &Address, context: &Context) -> Opened {
     login::options(address, context)?;
 
     let server = Address { path: Vec::new(), ..address.clone() };
-    let api = context.connections.share(format!("{server} {:?} {:?}", context.settings, context.timeout));
-    Ok(Box::new(Nats { address: address.clone(), context: context.clone(), api }))
+    let key = format!("{server} {:?} {:?}", context.settings, context.timeout);
+    let link = context.connections.share(key, SharedLink::default);
+    Ok(Box::new(Nats { address: address.clone(), context: context.clone(), link }))
 }
 
 struct Nats {
     address: Address,
     context: Context,
     /// The connection, which all adapters of the command for this server share.
-    api: Arc<Mutex<Option<Api>>>,
+    link: Arc<SharedLink<Link>>,
 }
 
 impl Nats {
-    /// Does some work on the last connection, or on a new one. The connection is kept for later unless the
-    /// work fails.
+    /// Does some work on the last connection, or on a new one. The connection is kept for later unless it may
+    /// be the reason for a failure.
     fn with_api<T>(&self, work: impl FnOnce(&mut Api) -> Result<T, Problem>) -> Result<T, Problem> {
-        let mut shared = self.api.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut api = match shared.take() {
-            Some(api) => api,
-            None => Api::connect(&self.address, &self.context)?,
-        };
-        let result = work(&mut api)?;
-        if !api.is_closed {
-            *shared = Some(api);
+        let link = self.link.get(|| Link::connect(&self.address, &self.context))?;
+        let result = work(&mut Api::new(Arc::clone(&link)));
+        // After a denial, a new connection reads the credentials again.
+        let cause = result.as_ref().err().map(|problem| problem.cause);
+        if link.is_broken() || matches!(cause, Some(Cause::Unreachable | Cause::Denied)) {
+            self.link.retire(&link);
         }
-        Ok(result)
+        result
     }
 }
 
@@ -185,6 +186,11 @@ impl Adapter for Nats {
         }
         let now = self.context.now();
         self.with_api(|api| moves::apply(api, reader, target, plan, now))
+    }
+
+    fn can_write_beside_others(&self, plan: &Plan) -> bool {
+        // To recreate a consumer takes a temporary one, and the stream may have room for only one of those.
+        plan.recreates.is_none()
     }
 
     fn last_copy(&mut self) -> Result<Option<LastCopy>, Problem> {

@@ -2,6 +2,7 @@
 
 mod counts;
 pub(crate) mod hosts;
+mod link;
 mod lsn;
 pub(crate) mod missed_rows;
 mod options;

@@ -1,17 +1,15 @@
 //! The SQL. Each statement is a single round trip and leaves no state in the session, so a pooler may be in
 //! between.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use milepost_positions::{Address, Cause, Problem};
-use milepost_postgres::{OpenError, PostgresAccess, PostgresConnection, PostgresRefusal};
+use milepost_postgres::{OpenError, PostgresAccess};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tokio::runtime::{Builder, Runtime};
-use tokio_postgres::error::SqlState;
-use tokio_postgres::types::{ToSql, Type};
 
 use super::hosts;
+use super::link::{Session, Turn};
 use super::slots::{Look, Publication, Server, Statistics, Tables};
 use super::transactions::OpenTransaction;
 use super::{ALIAS, Lsn};
@@ -219,40 +217,14 @@ pub(super) struct Counts {
 pub(super) struct Database {
     access: PostgresAccess,
     /// The connection, which all adapters of the command for this database share.
-    link: Arc<Mutex<Option<Link>>>,
+    session: Arc<Session>,
     /// The name and the port by which the last statement has reached the server.
     host: (String, u16),
     retries: Retries,
     /// Whether the last statement has lost its connection.
     has_lost_connection: bool,
-}
-
-/// A connection with the runtime that drives it.
-struct Link {
-    runtime: Runtime,
-    /// It is `None` only during the drop.
-    connection: Option<PostgresConnection>,
-}
-
-impl Link {
-    fn connect(access: &PostgresAccess) -> Result<Self, Problem> {
-        let runtime = new_runtime()?;
-        let connection = runtime.block_on(access.connect()).map_err(refusal_problem)?;
-        Ok(Self { runtime, connection: Some(connection) })
-    }
-}
-
-impl Drop for Link {
-    fn drop(&mut self) {
-        if let Some(connection) = self.connection.take() {
-            self.runtime.block_on(connection.close());
-        }
-    }
-}
-
-fn new_runtime() -> Result<Runtime, Problem> {
-    let runtime = Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Problem::other(format!("cannot start a runtime: {error}")))
+    /// Whether the last statement has made its connection.
+    has_connected: bool,
 }
 
 impl Database {
@@ -278,10 +250,11 @@ impl Database {
         })?;
         Ok(Self {
             access,
-            link: context.connections.share(format!("{url} {:?}", context.timeout)),
+            session: context.connections.share(format!("{url} {:?}", context.timeout), Session::default),
             host: (String::new(), 0),
             retries: Retries::new(context),
             has_lost_connection: false,
+            has_connected: false,
         })
     }
 
@@ -297,10 +270,9 @@ impl Database {
     fn look_once(&mut self) -> Result<Look, Problem> {
         // Between two looks, the server may have ended the connection. The first statement is then repeated
         // on a new one.
-        let was_connected = self.link.lock().unwrap_or_else(PoisonError::into_inner).is_some();
-        let mut version = self.query_json::<u32>(VERSION, &[]);
-        if was_connected && self.has_lost_connection {
-            version = self.query_json(VERSION, &[]);
+        let mut version = self.read_catalog::<u32>(VERSION);
+        if self.has_lost_connection && !self.has_connected {
+            version = self.read_catalog(VERSION);
         }
         let version = version?;
         if version < VERSION_MIN {
@@ -311,19 +283,19 @@ impl Database {
             )));
         }
 
-        let slots = self.query_json(SLOTS, &[])?;
-        let mut server: Server = self.query_json(SERVER, &[])?;
+        let slots = self.read_catalog(SLOTS)?;
+        let mut server: Server = self.read_catalog(SERVER)?;
 
         // The end is read after the slots, so that no reader seems to be beyond it.
         let end_query = if server.is_standby { END_OF_STANDBY } else { END_OF_PRIMARY };
         let mut end_refusal = None;
-        match fail_if_unreachable(self.query_json(end_query, &[]))? {
+        match fail_if_unreachable(self.read_catalog(end_query))? {
             Ok(end) => server.end = end,
             Err(refusal) => end_refusal = Some(refusal),
         }
 
         let host = self.host.clone();
-        let identifier = fail_if_unreachable(self.query_text(IDENTIFIER, &[]))?;
+        let identifier = fail_if_unreachable(self.query_text(Turn::Shared, IDENTIFIER, &[]))?;
         Ok(Look { host, server, slots, identifier, end_refusal, replication_refusal: None })
     }
 
@@ -333,12 +305,12 @@ impl Database {
         if server.version < STATISTICS_SINCE {
             return Ok(Statistics::default());
         }
-        let mut statistics: Statistics = self.query_json(STATISTICS, &[])?;
-        if statistics.subscriptions.is_empty() || !self.query_json::<bool>(MAY_READ_ORIGINS, &[])? {
+        let mut statistics: Statistics = self.read_catalog(STATISTICS)?;
+        if statistics.subscriptions.is_empty() || !self.read_catalog::<bool>(MAY_READ_ORIGINS)? {
             return Ok(statistics);
         }
 
-        let origins: Vec<(String, String, Option<Lsn>)> = self.query_json(ORIGINS, &[])?;
+        let origins: Vec<(String, String, Option<Lsn>)> = self.read_catalog(ORIGINS)?;
         for subscription in &mut statistics.subscriptions {
             let row = origins
                 .iter()
@@ -352,11 +324,11 @@ impl Database {
 
     /// Tells each subscription the host and the port that it connects to, if the role may see them.
     fn add_publishers(&mut self, statistics: &mut Statistics) -> Result<(), Problem> {
-        if !self.query_json::<bool>(MAY_READ_PUBLISHERS, &[])? {
+        if !self.read_catalog::<bool>(MAY_READ_PUBLISHERS)? {
             return Ok(());
         }
 
-        let rows: Vec<(String, String, Option<String>, Option<String>)> = self.query_json(PUBLISHERS, &[])?;
+        let rows: Vec<(String, String, Option<String>, Option<String>)> = self.read_catalog(PUBLISHERS)?;
         for subscription in &mut statistics.subscriptions {
             let row = rows.iter().find(|(database, name, ..)| {
                 *database == subscription.database && *name == subscription.name
@@ -369,7 +341,7 @@ impl Database {
     }
 
     pub(super) fn oldest_transaction(&mut self) -> Result<Option<OpenTransaction>, Problem> {
-        self.query_json(OLDEST_TRANSACTION, &[])
+        self.read_catalog(OLDEST_TRANSACTION)
     }
 
     /// Adds a problem to `unseen` if the answer has reached a limit.
@@ -394,7 +366,7 @@ impl Database {
         if server.version >= STATISTICS_SINCE {
             return Ok(Vec::new());
         }
-        self.query_json(SUBSCRIBING_DATABASES, &[])
+        self.read_catalog(SUBSCRIBING_DATABASES)
     }
 
     pub(super) fn tables(&mut self) -> Result<Tables, Problem> {
@@ -415,7 +387,7 @@ impl Database {
     }
 
     pub(super) fn advance(&mut self, slot: &str, to: Lsn) -> Result<(), Problem> {
-        self.query_text(ADVANCE, &[slot, &to.to_string()]).map(drop).map_err(with_needed_right)
+        self.query_text(Turn::Alone, ADVANCE, &[slot, &to.to_string()]).map(drop).map_err(with_needed_right)
     }
 
     /// Copies a slot, with another plugin if one is given. Returns the position of the copy.
@@ -428,69 +400,38 @@ impl Database {
     }
 
     pub(super) fn drop_slot(&mut self, slot: &str) -> Result<(), Problem> {
-        self.query_text(DROP, &[slot]).map(drop).map_err(with_needed_right)
+        self.query_text(Turn::Alone, DROP, &[slot]).map(drop).map_err(with_needed_right)
     }
 
     /// Sends a command of the replication protocol, on a connection of its own.
     pub(super) fn send_replication_command(&self, command: &str) -> Result<(), Problem> {
-        let send = async {
-            let connection = self.access.connect_for_replication().await?;
-            let answer = connection.answer(connection.client.batch_execute(command)).await;
-            connection.close().await;
-            answer
-        };
-        new_runtime()?.block_on(send).map_err(refusal_problem)
+        self.session.send_replication_command(&self.access, command)
+    }
+
+    /// Runs a short statement that only reads, and may share its round trip with those of other adapters.
+    fn read_catalog<T: DeserializeOwned>(&mut self, sql: &str) -> Result<T, Problem> {
+        parse_json(&self.query_text(Turn::Shared, sql, &[])?)
     }
 
     fn query_json<T: DeserializeOwned>(&mut self, sql: &str, values: &[&str]) -> Result<T, Problem> {
-        serde_json::from_str(&self.query_text(sql, values)?).map_err(|error| {
-            Problem::other(format!("the server's answer is not that of PostgreSQL: {error}"))
-        })
+        parse_json(&self.query_text(Turn::Alone, sql, values)?)
     }
 
-    /// Runs a statement, and returns the only value of its only row. It connects if necessary, and closes a
-    /// connection that has failed.
-    fn query_text(&mut self, sql: &str, values: &[&str]) -> Result<String, Problem> {
+    /// Runs a statement, and returns the only value of its only row.
+    fn query_text(&mut self, turn: Turn, sql: &str, values: &[&str]) -> Result<String, Problem> {
         self.has_lost_connection = false;
-        let mut shared = self.link.lock().unwrap_or_else(PoisonError::into_inner);
-        let link = match shared.take() {
-            Some(link) => link,
-            None => Link::connect(&self.access)?,
-        };
-        let connection = link.connection.as_ref().expect("only the drop takes the connection");
-        self.host.clone_from(&connection.host);
-
-        let values: Vec<_> = values.iter().map(|value| (value as &(dyn ToSql + Sync), Type::TEXT)).collect();
-        let request = async { connection.client.query_typed_one(sql, &values).await?.try_get(0) };
-        let answer = link.runtime.block_on(connection.answer(request)).map_err(refusal_problem);
-
-        self.has_lost_connection = answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
-        if !self.has_lost_connection {
-            *shared = Some(link);
-        }
-        answer
+        let sent = self.session.query(&self.access, turn, sql, values)?;
+        self.host = sent.host;
+        self.has_connected = sent.has_connected;
+        self.has_lost_connection =
+            sent.answer.as_ref().is_err_and(|problem| problem.cause == Cause::Unreachable);
+        sent.answer
     }
 }
 
-fn refusal_problem(PostgresRefusal { reason, code }: PostgresRefusal) -> Problem {
-    // An error without an SQLSTATE does not come from the server.
-    let Some(code) = code else { return Problem::unreachable(reason) };
-
-    // These are the classes of broken connections, and of servers that start, stop or end the session.
-    if code.code().starts_with("08") || code.code().starts_with("57P") {
-        return Problem::unreachable(reason);
-    }
-    match code {
-        SqlState::INVALID_PASSWORD => Problem::denied(format!(
-            "{reason}; check the user, and the password in PGPASSWORD, ~/.pgpass or the profile"
-        )),
-        SqlState::INVALID_AUTHORIZATION_SPECIFICATION | SqlState::INSUFFICIENT_PRIVILEGE => {
-            Problem::denied(reason)
-        }
-        SqlState::INVALID_CATALOG_NAME | SqlState::UNDEFINED_OBJECT => Problem::not_found(reason),
-        SqlState::OBJECT_IN_USE => Problem::other(format!("{reason}; stop it first")),
-        _ => Problem::other(reason),
-    }
+fn parse_json<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
+    serde_json::from_str(text)
+        .map_err(|error| Problem::other(format!("the server's answer is not that of PostgreSQL: {error}")))
 }
 
 /// Separates a lost connection (the outer error), which ends a look, from a refusal (the inner one), which

@@ -1,6 +1,7 @@
 //! The requests to Pulsar's admin interface.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use milepost_model::Timestamp;
 use milepost_positions::{Address, Cause, Problem};
@@ -13,8 +14,12 @@ use super::entry::Entry;
 use super::ledgers::Boundary;
 use super::readers::{Partition, ReaderFacts};
 use super::topic_name::{TopicName, split_partition};
+use crate::Workers;
 use crate::rest::Rest;
 
+/// The admin interface has a request for each partition. A broker accepts 1,024 at once by default, so this
+/// leaves most of that to others.
+pub(super) const REQUESTS_AT_ONCE: usize = 32;
 /// The most partitions in one look.
 pub(super) const PARTITIONS_MAX: usize = 100_000;
 
@@ -22,11 +27,15 @@ pub(super) const PARTITIONS_MAX: usize = 100_000;
 /// partition.
 pub(super) type TopicNames = Vec<(TopicName, Vec<String>)>;
 
-pub(super) struct Admin(pub(super) Rest);
+pub(super) struct Admin {
+    pub(super) rest: Rest,
+    /// The bound for the requests in flight.
+    pub(super) workers: Arc<Workers>,
+}
 
 impl Admin {
     pub(super) fn tenants(&self) -> Result<Vec<String>, Problem> {
-        self.0
+        self.rest
             .get("/admin/v2/tenants")
             .map_err(|problem| suggest_longer_address(problem, "/TENANT/NAMESPACE"))
     }
@@ -35,7 +44,7 @@ impl Admin {
     pub(super) fn namespaces(&self, tenant: &str) -> Result<Vec<String>, Problem> {
         let path = format!("/admin/v2/namespaces/{}", Address::encoded(tenant));
         let names: Vec<String> =
-            self.0.get(&path).map_err(|problem| suggest_longer_address(problem, "/NAMESPACE"))?;
+            self.rest.get(&path).map_err(|problem| suggest_longer_address(problem, "/NAMESPACE"))?;
         Ok(names.iter().filter_map(|name| name.split_once('/')).map(|(_, name)| name.to_owned()).collect())
     }
 
@@ -46,7 +55,7 @@ impl Admin {
         let prefix = format!("persistent://{tenant}/{namespace}/");
         let list_names = |path: &str| -> Result<Vec<String>, Problem> {
             let names: Vec<String> =
-                self.0.get(path).map_err(|problem| suggest_longer_address(problem, "/TOPIC"))?;
+                self.rest.get(path).map_err(|problem| suggest_longer_address(problem, "/TOPIC"))?;
             Ok(names.iter().filter_map(|name| name.strip_prefix(&prefix)).map(str::to_owned).collect())
         };
 
@@ -76,7 +85,7 @@ impl Admin {
 
     /// Returns the names of a topic's partitions, or the topic's own name if it is not partitioned.
     pub(super) fn partitions(&self, topic: &TopicName) -> Result<Vec<String>, Problem> {
-        let Partitions { partitions: count } = self.0.get(&format!("{}/partitions", topic.path()))?;
+        let Partitions { partitions: count } = self.rest.get(&format!("{}/partitions", topic.path()))?;
         if count == 0 {
             return Ok(vec![topic.name.clone()]);
         }
@@ -94,7 +103,7 @@ impl Admin {
         let query = format!(
             "getPreciseBacklog=true&subscriptionBacklogSize=true&getEarliestTimeInBacklog={with_ages}"
         );
-        let stats = match none_if_not_found(self.0.get(&format!("{path}/stats?{query}"))) {
+        let stats = match none_if_not_found(self.rest.get(&format!("{path}/stats?{query}"))) {
             Ok(Some(stats)) => stats,
             Ok(None) => return Ok(None),
             // The request fails if the broker cannot read an oldest entry. The positions matter even more
@@ -106,7 +115,7 @@ impl Admin {
             Err(problem) => return Err(problem),
         };
 
-        let Some(internal) = none_if_not_found(self.0.get(&format!("{path}/internalStats")))? else {
+        let Some(internal) = none_if_not_found(self.rest.get(&format!("{path}/internalStats")))? else {
             return Ok(None);
         };
         Partition::new(stats, internal, with_ages).map(Some)
@@ -119,17 +128,17 @@ impl Admin {
         let topic = topic.without_partition();
         let applied = |policy: &str| format!("{}/{policy}?applied=true", topic.path());
 
-        let retention = self.0.get(&applied("retention"))?;
-        let ttl: Option<i64> = self.0.get(&applied("messageTTL"))?;
-        let expiration: Option<i64> = match self.0.get(&applied("subscriptionExpirationTime")) {
+        let retention = self.rest.get(&applied("retention"))?;
+        let ttl: Option<i64> = self.rest.get(&applied("messageTTL"))?;
+        let expiration: Option<i64> = match self.rest.get(&applied("subscriptionExpirationTime")) {
             // Older versions of Pulsar have this policy only for a namespace, and answer the request for a
             // topic with an error. A denied or unanswered request says nothing about the version.
             Err(problem) if matches!(problem.cause, Cause::NotFound | Cause::Other) => {
-                self.0.get(&format!("{}/subscriptionExpirationTime", topic.namespace_path()))?
+                self.rest.get(&format!("{}/subscriptionExpirationTime", topic.namespace_path()))?
             }
             minutes => minutes?,
         };
-        let quotas: BTreeMap<String, BacklogQuota> = self.0.get(&applied("backlogQuotaMap"))?;
+        let quotas: BTreeMap<String, BacklogQuota> = self.rest.get(&applied("backlogQuotaMap"))?;
 
         // Pulsar writes 0 or -1 for a limit that is not set, which `positive` turns into `None`.
         let with_limit = |quota: &BacklogQuota, limit: i64| {
@@ -150,7 +159,7 @@ impl Admin {
     /// among the policies.
     pub(super) fn subscriptions_max(&self, topic: &TopicName) -> Result<Option<u64>, Problem> {
         for owner in [topic.without_partition().path(), topic.namespace_path()] {
-            match self.0.get::<Option<i64>>(&format!("{owner}/maxSubscriptionsPerTopic")) {
+            match self.rest.get::<Option<i64>>(&format!("{owner}/maxSubscriptionsPerTopic")) {
                 Ok(Some(limit)) => return Ok(positive(limit)),
                 Err(problem) if problem.cause == Cause::Unreachable => return Err(problem),
                 // It is safe to miss a limit: at the limit, Pulsar refuses the keeper, and nothing moves.
@@ -162,7 +171,7 @@ impl Admin {
 
     /// Reads how many acknowledged ranges the broker stores for a cursor. That needs a superuser.
     pub(super) fn ranges_max(&self) -> Result<u64, Problem> {
-        let Configuration { ranges_max } = self.0.get("/admin/v2/brokers/configuration/runtime")?;
+        let Configuration { ranges_max } = self.rest.get("/admin/v2/brokers/configuration/runtime")?;
         let number = ranges_max.parse().map_err(|_| Problem::other("it is not a number"))?;
         Ok(non_negative(number))
     }
@@ -174,30 +183,30 @@ impl Admin {
         subscription: &str,
     ) -> Result<Option<u64>, Problem> {
         let path = format!("{}/analyzeBacklog", topic.subscription_path(subscription));
-        let Analysis { messages, aborted } = self.0.ask("POST", &path)?;
+        let Analysis { messages, aborted } = self.rest.ask("POST", &path)?;
         Ok(if aborted { None } else { Some(messages) })
     }
 
     /// Returns the boundary before the first entry of this time or later.
     pub(super) fn first_entry_since(&self, topic: &TopicName, time: Timestamp) -> Result<Boundary, Problem> {
-        let id: MessageId = self.0.get(&format!("{}/messageid/{}", topic.path(), time.0.max(0)))?;
+        let id: MessageId = self.rest.get(&format!("{}/messageid/{}", topic.path(), time.0.max(0)))?;
         Ok(Boundary { ledger: id.ledger_id, next: non_negative(id.entry_id) })
     }
 
     /// Reads the entry after a boundary.
     pub(super) fn entry(&self, topic: &TopicName, at: Boundary) -> Result<Entry, Problem> {
-        self.0.get_raw(&format!("{}/ledger/{}/entry/{}", topic.path(), at.ledger, at.next)).map(Entry)
+        self.rest.get_raw(&format!("{}/ledger/{}/entry/{}", topic.path(), at.ledger, at.next)).map(Entry)
     }
 
     /// Acknowledges the first open entry, whichever entry that is when the request arrives.
     pub(super) fn skip_one(&self, topic: &TopicName, subscription: &str) -> Result<(), Problem> {
-        self.0.change("POST", &format!("{}/skip/1", topic.subscription_path(subscription)), None)
+        self.rest.change("POST", &format!("{}/skip/1", topic.subscription_path(subscription)), None)
     }
 
     /// Moves a cursor to a boundary.
     pub(super) fn reset(&self, topic: &TopicName, subscription: &str, to: Boundary) -> Result<(), Problem> {
         let path = format!("{}/resetcursor", topic.subscription_path(subscription));
-        self.0.change("POST", &path, Some(&json!({ "ledgerId": to.ledger, "entryId": to.next })))
+        self.rest.change("POST", &path, Some(&json!({ "ledgerId": to.ledger, "entryId": to.next })))
     }
 
     /// Creates a subscription at a boundary, with the replication and the properties in `facts`.
@@ -215,13 +224,13 @@ impl Admin {
         {
             body["properties"] = json!(properties);
         }
-        self.0.change("PUT", &path, Some(&body))
+        self.rest.change("PUT", &path, Some(&body))
     }
 
     /// Deletes a subscription, and returns whether it existed. Pulsar refuses while the subscription has
     /// consumers.
     pub(super) fn delete(&self, topic: &TopicName, subscription: &str) -> Result<bool, Problem> {
-        let result = self.0.change("DELETE", &topic.subscription_path(subscription), None);
+        let result = self.rest.change("DELETE", &topic.subscription_path(subscription), None);
         Ok(none_if_not_found(result)?.is_some())
     }
 }

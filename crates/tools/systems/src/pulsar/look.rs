@@ -5,8 +5,6 @@
 //! load the topics.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use milepost_positions::{Cause, Effort, Listing, Native, Problem};
@@ -17,7 +15,6 @@ use super::readers::{self, ListingFacts, Topic};
 use super::topic_name::TopicName;
 use super::{Pulsar, SYSTEM};
 
-const REQUESTS_AT_ONCE: usize = 4;
 /// After this many requests without an answer, a round of requests makes no more, because each can take the
 /// whole timeout.
 const UNANSWERED_MAX: usize = 8;
@@ -128,10 +125,10 @@ impl Pulsar {
         let list_topics = |(tenant, namespace): &(String, String)| self.admin.topics(tenant, namespace);
         let mut topics = match &self.address.path[..] {
             [tenant, namespace] => self.admin.topics(tenant, namespace)?,
-            [tenant] => list_all(&list_namespaces(tenant)?, list_topics, missing),
+            [tenant] => list_all(&self.admin, &list_namespaces(tenant)?, list_topics, missing),
             _ => {
-                let namespaces = list_all(&self.admin.tenants()?, list_namespaces, missing);
-                list_all(&namespaces, list_topics, missing)
+                let namespaces = list_all(&self.admin, &self.admin.tenants()?, list_namespaces, missing);
+                list_all(&self.admin, &namespaces, list_topics, missing)
             }
         };
 
@@ -152,10 +149,10 @@ impl Pulsar {
 
         let requests: Vec<(&TopicName, &String)> =
             names.iter().flat_map(|(topic, lanes)| lanes.iter().map(move |lane| (topic, lane))).collect();
-        let results = ask_in_parallel(&requests, |(topic, lane)| {
+        let results = self.admin.workers.ask_each(requests, UNANSWERED_MAX, |(topic, lane)| {
             // The age of a backlog costs the broker a read. Repeated looks need it only for the margin to a
             // limit of time.
-            let has_time_limit = policies[*topic].as_ref().is_ok_and(|policies| {
+            let has_time_limit = policies[topic].as_ref().is_ok_and(|policies| {
                 policies.message_ttl_seconds.is_some() || policies.quota_seconds.is_some()
             });
             let with_ages = effort == Effort::Thorough || has_time_limit;
@@ -195,7 +192,7 @@ impl Pulsar {
 
         let unknown: Vec<&TopicName> =
             names.iter().map(|(name, _)| name).filter(|name| !self.cache.has_answer_for(name)).collect();
-        let results = ask_in_parallel(&unknown, |name| self.admin.policies(name));
+        let results = self.admin.workers.ask_each(&unknown, UNANSWERED_MAX, |name| self.admin.policies(name));
         self.cache.policies.extend(unknown.into_iter().cloned().zip(results));
     }
 }
@@ -223,13 +220,16 @@ fn report_problems(topics: &[Topic], listing: &mut Listing) {
 /// Lists the children of each parent, such as the topics of each namespace, and joins the lists.
 /// A parent that was deleted meanwhile has no children. Other failures go to `missing`.
 fn list_all<Parent: Sync, Child: Send>(
+    admin: &Admin,
     parents: &[Parent],
     list_children: impl Fn(&Parent) -> Result<Vec<Child>, Problem> + Sync,
     missing: &mut Vec<Problem>,
 ) -> Vec<Child> {
     let mut children = Vec::new();
     let mut problems = Vec::new();
-    for result in ask_in_parallel(parents, |parent| none_if_not_found(list_children(parent))) {
+    for result in
+        admin.workers.ask_each(parents, UNANSWERED_MAX, |parent| none_if_not_found(list_children(parent)))
+    {
         match result {
             Ok(list) => children.extend(list.unwrap_or_default()),
             Err(problem) => problems.push(problem),
@@ -237,41 +237,6 @@ fn list_all<Parent: Sync, Child: Send>(
     }
     missing.extend(summarize(problems.iter()));
     children
-}
-
-/// Calls `ask` for each item on a few threads, and returns the results in the order of the items.
-/// Once [`UNANSWERED_MAX`] requests have had no answer, the remaining items fail without a request.
-fn ask_in_parallel<I: Sync, T: Send>(
-    items: &[I],
-    ask: impl Fn(&I) -> Result<T, Problem> + Sync,
-) -> Vec<Result<T, Problem>> {
-    let unanswered = AtomicUsize::new(0);
-    let reason_to_give_up = OnceLock::<Problem>::new();
-    let ask_unless_given_up = |item: &I| {
-        if let Some(problem) = reason_to_give_up.get() {
-            return Err(problem.clone().about("not asked, because other requests had no answer"));
-        }
-
-        let result = ask(item);
-        if let Err(problem) = &result
-            && problem.cause == Cause::Unreachable
-        {
-            let count = unanswered.fetch_add(1, Ordering::Relaxed) + 1;
-            if count >= UNANSWERED_MAX {
-                reason_to_give_up.get_or_init(|| problem.clone());
-            }
-        }
-        result
-    };
-
-    let items_per_thread = items.len().div_ceil(REQUESTS_AT_ONCE).max(1);
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = items
-            .chunks(items_per_thread)
-            .map(|share| scope.spawn(|| Vec::from_iter(share.iter().map(&ask_unless_given_up))))
-            .collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("a request does not panic")).collect()
-    })
 }
 
 /// Has the broker count the messages of a subscription's backlog in each partition, unless the backlog is
@@ -287,15 +252,21 @@ fn count_messages(admin: &Admin, topic: &mut Topic, subscription: &str) {
         return;
     }
 
+    let mut with_backlog = Vec::new();
     for (lane, partition) in &mut topic.partitions {
         let Ok(partition) = partition else { continue };
         let Some(stats) = partition.subscriptions.get(subscription) else { continue };
         if stats.msg_backlog <= 0 {
             partition.messages = Some(0);
-            continue;
+        } else {
+            with_backlog.push((topic.name.sibling(lane), partition));
         }
+    }
 
-        match admin.count_messages(&topic.name.sibling(lane), subscription) {
+    let count = |(name, _): &(TopicName, _)| admin.count_messages(name, subscription);
+    let counts = admin.workers.map_until(&with_backlog, count, Result::is_err);
+    for ((_, partition), count) in with_backlog.into_iter().zip(counts) {
+        match count {
             Ok(messages) => partition.messages = messages,
             Err(problem) => {
                 partition.unseen = Some(problem);

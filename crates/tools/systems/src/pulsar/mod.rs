@@ -20,12 +20,12 @@ use std::collections::BTreeMap;
 
 use milepost_model::Timestamp;
 use milepost_positions::{
-    Adapter, Address, Effort, Excerpt, LastCopy, Listing, Measure, Plan, Position, Problem, Reader, Target,
-    Unit, Window, keeper,
+    Adapter, Address, Effort, Excerpt, Lane, LastCopy, Listing, Measure, Plan, Position, Problem, Reader,
+    Step, Target, Unit, Window, keeper,
 };
 use serde::Deserialize as _;
 
-use self::admin::{Admin, none_if_not_found};
+use self::admin::{Admin, REQUESTS_AT_ONCE, none_if_not_found};
 use self::ledgers::Boundary;
 use self::limits::Limit;
 use self::look::SettingsCache;
@@ -62,7 +62,10 @@ fn open(address: &Address, context: &Context) -> Opened {
         )));
     }
     Ok(Box::new(Pulsar {
-        admin: Admin(Rest::new(address, context, port, "PULSAR")?),
+        admin: Admin {
+            rest: Rest::new(address, context, port, "PULSAR")?,
+            workers: context.workers(address, REQUESTS_AT_ONCE),
+        },
         address: address.clone(),
         context: context.clone(),
         cache: SettingsCache::default(),
@@ -102,15 +105,15 @@ impl Pulsar {
         time: Timestamp,
         is_chosen: impl Fn(&str) -> bool,
     ) -> Result<BTreeMap<String, Boundary>, Problem> {
-        let mut firsts = BTreeMap::new();
-        for (lane, partition) in topic.readable_partitions() {
-            // Pulsar cannot search a partition without entries.
-            if partition.ledgers.entry_count() > 0 && is_chosen(lane) {
-                firsts
-                    .insert(lane.to_owned(), self.admin.first_entry_since(&topic.name.sibling(lane), time)?);
-            }
-        }
-        Ok(firsts)
+        // Pulsar cannot search a partition without entries.
+        let searchable = topic
+            .readable_partitions()
+            .filter(|(lane, partition)| partition.ledgers.entry_count() > 0 && is_chosen(lane));
+        let firsts = self.admin.workers.try_map(searchable, |(lane, _)| {
+            let first = self.admin.first_entry_since(&topic.name.sibling(lane), time);
+            first.map(|first| (lane.to_owned(), first))
+        })?;
+        Ok(firsts.into_iter().collect())
     }
 
     /// Checks the entries that a plan brings back against the topic's TTL and quotas, if those are known.
@@ -130,28 +133,25 @@ impl Pulsar {
         }
     }
 
-    /// Refuses a plan that ends within a chunked message. A consumer drops the chunks of an incomplete one.
-    fn check_chunks(&self, plan: &Plan, topic: &Topic) -> Result<(), Problem> {
-        for step in plan.changes() {
-            let Some(to) = Boundary::from_position(&step.to) else { continue };
-            let ledgers = topic.ledgers(&step.lane)?;
-            if !skip::is_entry(ledgers, to) {
-                continue;
-            }
-            let entry = none_if_not_found(self.admin.entry(&topic.name.sibling(&step.lane), to))?;
-            let Some(before @ 1..) = entry.and_then(|entry| entry.chunk_index()) else { continue };
-            let advice = if before > ledgers.index(to) {
-                "its first chunk is deleted, so name a LEDGER:ENTRY past its last".to_owned()
-            } else {
-                let distance = Measure::exact(before, Unit::Entries);
-                format!("go to its first chunk, at least {distance} earlier, or past its last")
-            };
-            return Err(Problem::other(format!(
-                "the entry {to} of {} is within a chunked message, which the consumer would not get; {advice}",
-                step.lane
-            )));
+    /// Refuses a step that ends within a chunked message. A consumer drops the chunks of an incomplete one.
+    fn check_chunks(&self, step: &Step, topic: &Topic) -> Result<(), Problem> {
+        let Some(to) = Boundary::from_position(&step.to) else { return Ok(()) };
+        let ledgers = topic.ledgers(&step.lane)?;
+        if !skip::is_entry(ledgers, to) {
+            return Ok(());
         }
-        Ok(())
+        let entry = none_if_not_found(self.admin.entry(&topic.name.sibling(&step.lane), to))?;
+        let Some(before @ 1..) = entry.and_then(|entry| entry.chunk_index()) else { return Ok(()) };
+        let advice = if before > ledgers.index(to) {
+            "its first chunk is deleted, so name a LEDGER:ENTRY past its last".to_owned()
+        } else {
+            let distance = Measure::exact(before, Unit::Entries);
+            format!("go to its first chunk, at least {distance} earlier, or past its last")
+        };
+        Err(Problem::other(format!(
+            "the entry {to} of {} is within a chunked message, which the consumer would not get; {advice}",
+            step.lane
+        )))
     }
 
     /// Checks whether the topic's limit of subscriptions leaves room for the keeper of a plan, and adjusts
@@ -173,10 +173,11 @@ impl Pulsar {
         Ok(())
     }
 
-    /// Creates a keeper in one partition.
-    fn create_keeper(&self, partition: &TopicName, name: &str, at: Boundary) -> Result<(), Problem> {
-        self.check_not_interrupted(&partition.name)?;
-        self.admin.create(partition, name, at, &ReaderFacts::default())
+    /// Creates a keeper at the position of one lane, if the lane has one.
+    fn create_keeper(&self, topic: &TopicName, lane: &Lane, name: &str) -> Result<(), Problem> {
+        let Some(at) = Boundary::from_position(&lane.position) else { return Ok(()) };
+        self.check_not_interrupted(&lane.name)?;
+        self.admin.create(&topic.sibling(&lane.name), name, at, &ReaderFacts::default())
     }
 
     /// Deletes a subscription in these partitions, and returns whether any partition had it.
@@ -186,13 +187,9 @@ impl Pulsar {
         lanes: impl Iterator<Item = &'a String>,
         name: &str,
     ) -> Result<bool, Problem> {
-        let mut existed = false;
-        for lane in lanes {
-            if self.admin.delete(&topic.sibling(lane), name)? {
-                existed = true;
-            }
-        }
-        Ok(existed)
+        let existed =
+            self.admin.workers.change_each(lanes, |lane| self.admin.delete(&topic.sibling(lane), name))?;
+        Ok(existed.contains(&true))
     }
 }
 
@@ -213,7 +210,7 @@ impl Adapter for Pulsar {
 
         let mut plan = plan::plan(reader, target, &topic, &first_since, self.context.now())?;
         self.check_limits(&mut plan, target, &topic)?;
-        self.check_chunks(&plan, &topic)?;
+        self.admin.workers.try_map(plan.changes(), |step| self.check_chunks(step, &topic))?;
         self.apply_subscription_limit(plan, &topic)
     }
 
@@ -233,20 +230,17 @@ impl Adapter for Pulsar {
 
     fn keep(&mut self, reader: &Reader, _: &Plan, name: &str) -> Result<(), Problem> {
         let topic = subscribed_topic(&reader.address)?;
-        for (index, lane) in reader.lanes.iter().enumerate() {
-            let Some(at) = Boundary::from_position(&lane.position) else { continue };
-            if let Err(mut problem) = self.create_keeper(&topic.sibling(&lane.name), name, at) {
-                // A keeper in only some partitions would just hold storage, so it is deleted again. That
-                // includes the partition that failed, because a request without an answer may have worked.
-                let tried = reader.lanes[..=index].iter().map(|lane| &lane.name);
-                if let Err(failure) = self.delete_subscription(&topic, tried, name) {
-                    problem.message +=
-                        &format!("; the keeper {name} may exist in some partitions: {failure}");
-                }
-                return Err(problem);
-            }
+        let created =
+            self.admin.workers.change_each(&reader.lanes, |lane| self.create_keeper(&topic, lane, name));
+        let Err(mut problem) = created else { return Ok(()) };
+
+        // A keeper in only some partitions would just hold storage, so it is deleted again. That includes the
+        // partitions that failed, because a request without an answer may have worked.
+        let lanes = reader.lanes.iter().map(|lane| &lane.name);
+        if let Err(failure) = self.delete_subscription(&topic, lanes, name) {
+            problem.message += &format!("; the keeper {name} may exist in some partitions: {failure}");
         }
-        Ok(())
+        Err(problem)
     }
 
     fn apply(&mut self, reader: &Reader, target: &Target, plan: &Plan) -> Result<(), Problem> {
@@ -271,18 +265,22 @@ impl Adapter for Pulsar {
         };
         let facts: ReaderFacts = reader.native.get().or(saved_facts).unwrap_or_default();
 
-        for step in plan.changes() {
+        let write = |step: &Step| {
             self.check_not_interrupted(&step.lane)?;
             let to = Boundary::from_position(&step.to)
                 .ok_or_else(|| Problem::other(format!("the plan has no place for {}", step.lane)))?;
             let partition = topic.sibling(&step.lane);
             if step.from == Position::Never {
-                self.admin.create(&partition, name, to, &facts)?;
+                self.admin.create(&partition, name, to, &facts)
             } else {
-                self.admin.reset(&partition, name, to)?;
+                self.admin.reset(&partition, name, to)
             }
-        }
-        Ok(())
+        };
+        self.admin.workers.change_each(plan.changes(), write).map(drop)
+    }
+
+    fn can_write_beside_others(&self, _: &Plan) -> bool {
+        true
     }
 
     fn last_copy(&mut self) -> Result<Option<LastCopy>, Problem> {

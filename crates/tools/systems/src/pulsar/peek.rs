@@ -1,6 +1,8 @@
 //! Reads entries by their places. Pulsar's own peek leaves out the acknowledged entries, and creates a
 //! missing subscription.
 
+use std::ops::Range;
+
 use milepost_model::Timestamp;
 use milepost_positions::{Excerpt, Holes, Lane, Position, Problem, Progress, Reader, Window};
 
@@ -39,6 +41,13 @@ impl<'a> Backlog<'a> {
         Ok(backlogs)
     }
 
+    /// Returns the indexes of the entries around the first open one.
+    fn indexes_in(&self, window: Window) -> Range<u64> {
+        let start = self.first_open.saturating_sub(window.before.into());
+        let end = self.first_open.saturating_add(window.after.into()).min(self.ledgers.entry_count());
+        start..end
+    }
+
     /// Returns what the subscription has done with the entry at an index.
     pub(super) fn progress(&self, index: u64) -> Progress {
         if index == self.first_open {
@@ -60,17 +69,26 @@ pub(super) fn peek(
     window: Window,
     now: Timestamp,
 ) -> Result<Excerpt, Problem> {
-    let mut excerpt = Excerpt::default();
-    for backlog in Backlog::in_all_lanes(reader, topic)? {
-        let name = &backlog.lane.name;
-        let start = backlog.first_open.saturating_sub(window.before.into());
-        let end = backlog.first_open.saturating_add(window.after.into()).min(backlog.ledgers.entry_count());
+    let backlogs = Backlog::in_all_lanes(reader, topic)?;
+    let mut places = Vec::new();
+    for backlog in &backlogs {
+        let partition = topic.name.sibling(&backlog.lane.name);
+        places.extend(
+            backlog.indexes_in(window).map(|index| (partition.clone(), backlog.ledgers.boundary(index))),
+        );
+    }
+    let entries =
+        admin.workers.try_map(places, |(partition, at)| none_if_not_found(admin.entry(&partition, at)))?;
 
+    let mut entries = entries.into_iter();
+    let mut excerpt = Excerpt::default();
+    for backlog in backlogs {
+        let name = &backlog.lane.name;
         // The consumer gets the first open entry that is due.
         let mut has_next = false;
-        for index in start..end {
+        for (index, entry) in backlog.indexes_in(window).zip(entries.by_ref()) {
             let at = backlog.ledgers.boundary(index);
-            let Some(entry) = none_if_not_found(admin.entry(&topic.name.sibling(name), at))? else {
+            let Some(entry) = entry else {
                 excerpt.notes.push(format!("{name} no longer has the entry {at}"));
                 continue;
             };

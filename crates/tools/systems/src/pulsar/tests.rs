@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::rest::mock::{Mock, answer};
+use crate::workers::tests::Gate;
 
 const NAMESPACE: &str = "/admin/v2/persistent/t/n";
 const KEEPER: &str = "milepost_undo_1_0";
@@ -25,6 +26,11 @@ struct Server {
 
 impl Server {
     fn new() -> Self {
+        Self::holding(|_| {})
+    }
+
+    /// `hold` gets the path of each request, and delays its answer.
+    fn holding(hold: impl Fn(&str) + Send + Sync + 'static) -> Self {
         let stats = |backlog: u64, bytes: u64| {
             let subscription = json!({
                 "msgBacklog": backlog, "backlogSize": bytes, "earliestMsgPublishTimeInBacklog": 0, "type": "Shared",
@@ -64,6 +70,7 @@ impl Server {
         let shared = Arc::clone(&answers);
         let mock = Mock::new(move |request| {
             let (method, path) = request.line.split('?').next().unwrap().split_once(' ').unwrap();
+            hold(path);
             // The search for the TTL has the present time, whose digits a test cannot know.
             let path = match path.split_once("/messageid/") {
                 Some((partition, time)) if time.len() > 1 => &format!("{partition}/messageid/ttl"),
@@ -230,7 +237,7 @@ fn a_look_gives_up_on_a_server_that_is_down() {
         server.set(&format!("/o-partition-{index}/stats"), &[], json!(503));
     }
     assert_eq!(server.open("t/n/o").read(Effort::Routine).unwrap_err().cause, Cause::Unreachable);
-    assert!(server.mock.lines().len() < 20);
+    assert!(server.mock.lines().len() < 20 + REQUESTS_AT_ONCE);
     server.set("/o/partitions", &[], json!({ "partitions": u64::MAX }));
     assert!(server.open("t/n/o").read(Effort::Routine).unwrap_err().message.contains("more than 100000"));
 }
@@ -365,6 +372,37 @@ fn a_signal_ends_a_move_and_a_failure_leaves_no_part_of_a_keeper() {
     assert_eq!(adapter.release().unwrap_err().cause, Cause::Invalid);
     assert_eq!(server.changes().len(), expected.len());
     assert_eq!(server.open(&format!("t/n/o/{KEEPER}")).release(), Ok(()));
+}
+
+#[test]
+fn the_requests_for_all_partitions_share_their_round_trips() {
+    // The first partition is written alone, so only the others must arrive together.
+    let gate = Arc::new(Gate::new(REQUESTS_AT_ONCE - 1));
+    let held = Arc::clone(&gate);
+    let server = Server::holding(move |path| {
+        if path.contains("-partition-") && !path.contains("-partition-0/") {
+            held.pass();
+        }
+    });
+    server.set("/o/partitions", &[], json!({ "partitions": REQUESTS_AT_ONCE }));
+    for request in ["stats", "internalStats", "subscription/s/analyzeBacklog", "messageid/5"] {
+        let answer = server.answers.lock().unwrap()[format!("/o-partition-0/{request}")].clone();
+        for index in 1..REQUESTS_AT_ONCE {
+            server.set(&format!("/o-partition-{index}/{request}"), &[], answer.clone());
+        }
+    }
+
+    let mut adapter = server.open("t/n/o/s");
+    let reader = adapter.read(Effort::Thorough).unwrap().readers.remove(0);
+    assert_eq!((reader.lanes.len(), gate.round_trips()), (REQUESTS_AT_ONCE, 3));
+    adapter.peek(&reader, Window { before: 0, after: 1 }).unwrap();
+    assert_eq!(gate.round_trips(), 6);
+    let target = Target::Since(Timestamp(5));
+    let plan = adapter.plan(&reader, &target).unwrap();
+    assert_eq!(gate.round_trips(), 10);
+    adapter.keep(&reader, &plan, KEEPER).unwrap();
+    adapter.apply(&reader, &target, &plan).unwrap();
+    assert_eq!((server.changes().len(), gate.round_trips()), (2 * REQUESTS_AT_ONCE, 12));
 }
 
 #[test]

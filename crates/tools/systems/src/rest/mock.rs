@@ -15,7 +15,7 @@ pub(crate) struct Request {
     pub(crate) body: String,
 }
 
-/// A server that answers one request on each connection.
+/// A server that answers one request on each connection, each in a thread of its own.
 pub(crate) struct Mock {
     pub(crate) port: u16,
     requests: Arc<Mutex<Vec<Request>>>,
@@ -24,7 +24,7 @@ pub(crate) struct Mock {
 impl Mock {
     /// `respond` returns the whole answer; see [`answer`]. If that is empty, the server only closes the
     /// connection.
-    pub(crate) fn new(respond: impl Fn(&Request) -> String + Send + 'static) -> Self {
+    pub(crate) fn new(respond: impl Fn(&Request) -> String + Send + Sync + 'static) -> Self {
         Self::with_tls(None, respond)
     }
 
@@ -39,22 +39,24 @@ impl Mock {
 
     pub(crate) fn with_tls(
         tls: Option<Arc<ServerConfig>>,
-        respond: impl Fn(&Request) -> String + Send + 'static,
+        respond: impl Fn(&Request) -> String + Send + Sync + 'static,
     ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mock = Self { port: listener.local_addr().unwrap().port(), requests: Arc::default() };
         let requests = Arc::clone(&mock.requests);
-        let respond = move |request: Request| {
+        let respond = Arc::new(move |request: Request| {
             requests.lock().unwrap().push(request.clone());
             respond(&request)
-        };
+        });
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
+                let session = tls.clone().map(|tls| ServerConnection::new(tls).unwrap());
+                let respond = Arc::clone(&respond);
                 // A client may refuse the certificate, or leave before the end of the answer.
-                let _ = match tls.clone().map(|tls| ServerConnection::new(tls).unwrap()) {
-                    Some(session) => serve(StreamOwned::new(session, stream), &respond),
-                    None => serve(stream, &respond),
-                };
+                std::thread::spawn(move || match session {
+                    Some(session) => serve(StreamOwned::new(session, stream), &*respond),
+                    None => serve(stream, &*respond),
+                });
             }
         });
         mock

@@ -16,7 +16,7 @@ const NODES_MAX: usize = 1_000_000;
 /// The product of these two limits stays below 1,000, the number of open requests at which a server slows all
 /// its clients down.
 const GROUPS_AT_ONCE: usize = 8;
-const PARTITIONS_AT_ONCE: usize = 32;
+const NODES_AT_ONCE: usize = 32;
 /// An offset has at most twenty characters, so the rest of a larger node is not kept.
 const DATA_BYTES_MAX: usize = 64;
 /// How long the end of a session may take. After that, the server ends it by itself.
@@ -183,25 +183,27 @@ impl Session<'_> {
     /// Reads the nodes of all partitions of all topics below a group's node `offsets`. Nodes that vanish
     /// meanwhile are left out.
     async fn read_offsets(&self, path: &str) -> Result<Vec<OffsetNode>, Problem> {
-        let mut nodes = Vec::new();
-        for topic in self.list_children(path).await?.unwrap_or_default() {
-            let topic_path = format!("{path}/{topic}");
-            let names = self.list_children(&topic_path).await?.unwrap_or_default();
-            let reads = stream::iter(names).map(|name| self.read_offset(&topic_path, &topic, name));
-            let topic_nodes: Vec<Option<OffsetNode>> =
-                reads.buffered(PARTITIONS_AT_ONCE).try_collect().await?;
-            nodes.extend(topic_nodes.into_iter().flatten());
+        let topics = self.list_children(path).await?.unwrap_or_default();
+        let lists =
+            stream::iter(&topics).map(async |topic| self.list_children(&format!("{path}/{topic}")).await);
+        let lists: Vec<Option<Vec<String>>> = lists.buffered(NODES_AT_ONCE).try_collect().await?;
+
+        let mut partitions = Vec::new();
+        for (topic, names) in topics.iter().zip(lists) {
+            partitions.extend(names.into_iter().flatten().map(|name| (topic, name)));
         }
-        Ok(nodes)
+        let reads = stream::iter(partitions).map(|(topic, name)| self.read_offset(path, topic, name));
+        let nodes: Vec<Option<OffsetNode>> = reads.buffered(NODES_AT_ONCE).try_collect().await?;
+        Ok(nodes.into_iter().flatten().collect())
     }
 
     async fn read_offset(
         &self,
-        parent: &str,
+        offsets_path: &str,
         topic: &str,
         name: String,
     ) -> Result<Option<OffsetNode>, Problem> {
-        let path = format!("{parent}/{name}");
+        let path = format!("{offsets_path}/{topic}/{name}");
         let Some((data, stat)) = self.ask(&path, self.client.get_data(&path)).await? else { return Ok(None) };
         let data = data[..data.len().min(DATA_BYTES_MAX)].to_vec();
         Ok(Some(OffsetNode { topic: topic.to_owned(), name, data, modified_ms: stat.mtime }))

@@ -1,10 +1,12 @@
 use milepost_model::Timestamp;
 use milepost_positions::{Cause, Effect, HazardKind, Measure, Plan, Problem, Saved, Target, Undo, Unit};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
+use crate::kinesis::api::{CALLS_AT_ONCE, Call, Failure, Service};
 use crate::kinesis::search::Search;
 use crate::kinesis::stream::Cursor;
+use crate::workers::tests::Gate;
 
 fn planned(fake: &Fake, target: &Target) -> Result<(Kcl, Reader, Plan), Problem> {
     let mut kcl = open(fake, APP);
@@ -223,4 +225,34 @@ fn a_move_stops_at_a_changed_lease_or_a_signal_and_can_be_finished() {
     kcl.context.stop.set();
     assert!(kcl.apply(&before, &Target::Earliest, &plan).unwrap_err().message.starts_with("interrupted"));
     assert_eq!(moved(&fake, &Target::Earliest).changes().count(), 1);
+}
+
+/// Holds the writes until several of them are in flight.
+struct Held {
+    fake: Fake,
+    gate: Gate,
+}
+
+impl Service for Held {
+    fn send(&self, call: Call<'_>, request: &Value) -> Result<Vec<u8>, Failure> {
+        // The first lease is written alone.
+        if call.action() == "UpdateItem" && request["Key"]["leaseKey"]["S"] != shard(0) {
+            self.gate.pass();
+        }
+        self.fake.send(call, request)
+    }
+}
+
+#[test]
+fn the_writes_of_many_leases_share_their_round_trips() {
+    let fake = ten_records();
+    for number in 1..=2 * CALLS_AT_ONCE {
+        fake.shard(number, None, [HOUR]);
+        fake.lease(&shard(number), &sequence(1));
+    }
+    let (mut kcl, before, plan) = planned(&fake, &Target::Earliest).unwrap();
+    let held = Arc::new(Held { fake: fake.clone(), gate: Gate::new(CALLS_AT_ONCE) });
+    kcl.service = held.clone();
+    kcl.apply(&before, &Target::Earliest, &plan).unwrap();
+    assert_eq!((fake.count("UpdateItem"), held.gate.round_trips()), (1 + 2 * CALLS_AT_ONCE, 2));
 }

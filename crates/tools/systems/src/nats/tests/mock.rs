@@ -11,6 +11,8 @@ use crate::Context;
 
 pub(super) enum Reply {
     Json(Value),
+    /// The answer is sent only after the next one that is not held.
+    Held(Value),
     Denied,
     Silence,
     Close,
@@ -54,6 +56,7 @@ fn serve(mut socket: TcpStream, answer: &mut dyn FnMut(&str, &Value) -> Reply) -
     socket.set_nodelay(true)?;
     socket.write_all(b"INFO {\"version\":\"2.9.10\",\"max_payload\":1048576,\"headers\":true}\r\n")?;
     let (mut input, mut line, mut sid) = (BufReader::new(socket.try_clone()?), String::new(), String::new());
+    let mut held = String::new();
     while input.read_line(&mut line)? > 0 {
         let reply = match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["PING"] => "PONG\r\n".to_owned(),
@@ -64,15 +67,23 @@ fn serve(mut socket: TcpStream, answer: &mut dyn FnMut(&str, &Value) -> Reply) -
             ["PUB", subject, inbox, size] => {
                 let mut body = vec![0; size.parse::<usize>().unwrap() + 2];
                 input.read_exact(&mut body)?;
+                let message = |json: Value| {
+                    let text = json.to_string();
+                    format!("MSG {inbox} {sid} {}\r\n{text}\r\n", text.len())
+                };
                 match answer(
                     subject.trim_start_matches("$JS.API."),
                     &serde_json::from_slice(&body).unwrap_or_default(),
                 ) {
-                    Reply::Json(json) => {
-                        let text = json.to_string();
-                        format!("MSG {inbox} {sid} {}\r\n{text}\r\n", text.len())
+                    Reply::Json(json) => message(json) + &std::mem::take(&mut held),
+                    Reply::Held(json) => {
+                        held.push_str(&message(json));
+                        String::new()
                     }
-                    Reply::Denied => format!("-ERR 'Permissions Violation for Publish to \"{subject}\"'\r\n"),
+                    Reply::Denied => format!(
+                        "-ERR 'Permissions Violation for Publish to \"{subject}\"'\r\n{}",
+                        std::mem::take(&mut held)
+                    ),
                     Reply::Silence => String::new(),
                     Reply::Close => return Ok(()),
                 }

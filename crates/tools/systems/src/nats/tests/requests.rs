@@ -6,11 +6,11 @@ use milepost_positions::{Address, Cause, Effort, Listing, Target};
 use serde_json::{Value, json};
 
 use super::super::api::PAGES_MAX;
-use super::super::look::ROUTINE_LOOKUPS_MAX;
+use super::super::look::{ROUTINE_LOOKUPS_MAX, STREAMS_AT_ONCE};
 use super::mock::{Mock, Reply};
 use super::{SECOND_NS, TIME, consumer, done, stream};
-use crate::Context;
 use crate::retry::tests::without_retries;
+use crate::{Context, Workers};
 
 /// The page at the asked offset of the consumers with these numbers. Each is at its own position.
 fn page(numbers: std::ops::Range<u64>, body: &Value) -> Reply {
@@ -138,15 +138,50 @@ fn one_stream_hides_no_other() {
 #[test]
 fn a_look_gives_up_when_no_stream_answers() {
     let mock = Mock::new(|call, _| {
-        let named = |number| stream(&json!({ "config": { "name": format!("S{number}") } }));
+        let named = |number| stream(&json!({ "config": { "name": format!("S{number:02}") } }));
         Reply::Json(match call {
-            "STREAM.LIST" => json!({ "total": 9, "streams": Vec::from_iter((0..9).map(named)) }),
+            "STREAM.LIST" => json!({ "total": 90, "streams": Vec::from_iter((0..90).map(named)) }),
             _ => json!({ "error": { "code": 503, "err_code": 10008 } }),
         })
     });
     let listing = mock.open("", &without_retries()).read(Effort::Routine).unwrap();
-    assert!(listing.missing[3].message.contains("from S3 on were not read"));
-    assert_eq!(mock.calls().len(), 4);
+    assert!(listing.missing[STREAMS_AT_ONCE].message.contains("from S32 on were not read"));
+    assert_eq!(mock.calls().len(), 1 + STREAMS_AT_ONCE);
+}
+
+#[test]
+fn the_streams_share_a_round_trip_and_a_denial_fails_only_its_own() {
+    let mut list_count = 0;
+    let mock = Mock::new(move |call, _| {
+        if call == "STREAM.LIST" {
+            let named = |number| stream(&json!({ "config": { "name": format!("S{number}") } }));
+            let streams = Vec::from_iter((0..STREAMS_AT_ONCE).map(named));
+            return Reply::Json(json!({ "total": STREAMS_AT_ONCE, "streams": streams }));
+        }
+        list_count += 1;
+        if list_count == STREAMS_AT_ONCE {
+            return Reply::Denied;
+        }
+        Reply::Held(json!({ "total": 1, "consumers": [consumer(&json!({}))] }))
+    });
+    let listing = look(&mock, "");
+    let causes: Vec<Cause> = listing.missing.iter().map(|problem| problem.cause).collect();
+    assert_eq!((listing.readers.len(), causes), (STREAMS_AT_ONCE - 1, vec![Cause::Denied]));
+}
+
+#[test]
+fn the_adapters_of_a_command_share_a_round_trip_on_one_connection() {
+    const ADAPTERS: usize = 7;
+    let mut call_count = 0;
+    let mock = Mock::new(move |call, _| {
+        let answer = if call == "STREAM.INFO.A" { stream(&json!({})) } else { consumer(&json!({})) };
+        call_count += 1;
+        if call_count % ADAPTERS == 0 { Reply::Json(answer) } else { Reply::Held(answer) }
+    });
+    let context = Context::default();
+    let mut adapters = [(); ADAPTERS].map(|()| mock.open("/A/c", &context));
+    Workers::new(ADAPTERS).try_map(&mut adapters, |adapter| adapter.read(Effort::Routine)).unwrap();
+    assert_eq!(mock.calls().len(), 2 * ADAPTERS);
 }
 
 #[test]
