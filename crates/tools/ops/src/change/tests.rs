@@ -239,7 +239,9 @@ fn after_a_fault_at_any_step_the_outcome_is_true_and_an_undo_leads_back() {
     let clean = Bench::new();
     clean.succeed(reset(&["a", "b"], 50));
     let calls = lock(&clean.world).calls.clone();
-    assert_eq!(calls.join(" "), "read plan read plan read read keep apply read keep apply read");
+    // The two readers are planned side by side.
+    assert!(["read plan read plan", "read read plan plan"].contains(&calls[..4].join(" ").as_str()));
+    assert_eq!(calls[4..].join(" "), "read read keep apply read keep apply read");
     let mut seen = Vec::new();
     for fault in (0..calls.len()).flat_map(|index| FAULTS.map(|fault| (index, fault))) {
         let bench = Bench::new();

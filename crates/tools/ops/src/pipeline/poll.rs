@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use milepost_doctor::Finding;
 use milepost_model::Timestamp;
 use milepost_positions::rules::{Rule, Survey};
 use milepost_positions::{Adapter, Address, Cause, Effort, Listing, Problem, Reader};
-use milepost_systems::{Opened, System};
+use milepost_systems::{Opened, System, Workers};
 
 use super::Pipeline;
 use crate::Error;
@@ -234,23 +233,10 @@ fn reread_overtaken(
 
 /// Reads all addresses on a few threads, and returns the results in the order of the adapters.
 fn read_all(adapters: &mut [(Address, Opened)], effort: Effort) -> Vec<Result<Listing, Problem>> {
-    let mut results: Vec<_> = adapters.iter().map(|_| Err(Problem::other("it was not read"))).collect();
-    let threads = adapters.len().min(THREADS_MAX);
-    let queue = Mutex::new(adapters.iter_mut().zip(&mut results));
-    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
-    thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                while let Some(((_, adapter), result)) = next() {
-                    *result = match adapter {
-                        Ok(adapter) => adapter.read(effort),
-                        Err(problem) => Err(problem.clone()),
-                    };
-                }
-            });
-        }
-    });
-    results
+    Workers::new(THREADS_MAX).map(adapters, |(_, adapter)| match adapter {
+        Ok(adapter) => adapter.read(effort),
+        Err(problem) => Err(problem.clone()),
+    })
 }
 
 /// Runs work on another thread, and waits for its result. At a signal it abandons the thread, so the work

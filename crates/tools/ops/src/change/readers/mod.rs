@@ -11,7 +11,10 @@
 
 mod planning;
 mod reader_move;
+#[cfg(test)]
+mod tests;
 mod warnings;
+mod writing;
 
 use std::collections::BTreeSet;
 
@@ -20,6 +23,7 @@ use milepost_positions::{
     Cause, Consent, Effect, Obstacle, ObstacleKind, Plan, Problem, Record, Saved, Step, Undo, keeper,
     mask_passwords,
 };
+use milepost_systems::Workers;
 
 use crate::change::read_before;
 use crate::change::steps::{Capture, Document, Notice, Report, Steps};
@@ -32,6 +36,9 @@ use crate::{Code, Error, Remark, Remedy};
 use reader_move::Move;
 
 pub(super) use planning::Choice;
+
+/// How many readers are planned, checked, written or read back at the same time.
+const READERS_AT_ONCE: usize = 32;
 
 pub(super) struct ReaderChange {
     pipeline: Pipeline,
@@ -118,16 +125,25 @@ impl ReaderChange {
             return;
         }
 
+        let mut used = Vec::new();
         for planned in &self.moves {
             let Some(address) = planned.saved_keeper() else { continue };
-            let command = keepers::command(&address, &self.pipeline);
             if planned.plan.keeper_stays.is_some() {
+                let command = keepers::command(&address, &self.pipeline);
                 report
                     .keepers
                     .push(format!("the old keeper stays, and can fill the disk; to release it: {command}"));
-                continue;
+            } else {
+                used.push(address);
             }
-            match keepers::release(&self.pipeline, &address) {
+        }
+
+        let pipeline = &self.pipeline;
+        let releases =
+            Workers::new(READERS_AT_ONCE).map(&used, |address| keepers::release(pipeline, address));
+        for (address, release) in used.iter().zip(releases) {
+            let command = keepers::command(address, pipeline);
+            match release {
                 Ok(()) => report.keepers.push(format!("released the keeper {address}")),
                 // A keeper that is gone needs no release.
                 Err(problem) if problem.cause == Cause::NotFound => {}
@@ -240,11 +256,11 @@ impl Steps for ReaderChange {
     }
 
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
-        for planned in changed(&mut self.moves) {
-            if let Err(problem) = planned.recheck(&self.options) {
-                return Err(problem.about(format!("nothing was changed: {}", planned.reader.address)).into());
-            }
-        }
+        Workers::new(READERS_AT_ONCE).try_map(changed(&mut self.moves), |planned| {
+            let checked = planned.recheck(&self.options);
+            checked
+                .map_err(|problem| problem.about(format!("nothing was changed: {}", planned.reader.address)))
+        })?;
         Ok(())
     }
 
@@ -285,16 +301,9 @@ impl Steps for ReaderChange {
         }))
     }
 
-    /// Writes one reader after the other. A problem or a stop ends the write before the next reader.
     fn write(&mut self, notify: &mut dyn FnMut(Notice)) {
-        let problems = self.problems.insert(Vec::new());
-        for planned in changed(&mut self.moves) {
-            if !problems.is_empty() || self.pipeline.session.stop.is_set() {
-                break;
-            }
-            let found = planned.write(&self.pipeline, notify);
-            problems.extend(found.into_iter().map(|problem| problem.about(&planned.reader.address)));
-        }
+        let moves = changed(&mut self.moves).collect();
+        self.problems = Some(writing::write_all(moves, &self.pipeline, notify));
     }
 
     fn conclude(&mut self, state: State, report: &mut Report) {

@@ -11,9 +11,10 @@ use milepost_positions::{
     Activity, Adapter, Address, Cause, Effect, Effort, Plan, Position, Problem, Reader, Saved, Target, Undo,
     keeper,
 };
+use milepost_systems::Workers;
 
 use super::reader_move::{Move, only_reader};
-use super::{ReaderChange, warnings};
+use super::{READERS_AT_ONCE, ReaderChange, warnings};
 use crate::addresses::check_one;
 use crate::change::unread::only_back_note;
 use crate::change::{Options, keepers};
@@ -59,18 +60,25 @@ impl ReaderChange {
         let mut change = Self::without_moves(pipeline, options);
         add_skip_targets(session, &mut wanted);
 
-        let mut problems = Vec::new();
-        for (address, target) in wanted {
-            check_movable(&address)?;
-            let planned = change.plan_reader(&address, target, choice, |adapter, reader, target| {
-                adapter.plan(reader, target)
-            })?;
+        for (address, _) in &wanted {
+            check_movable(address)?;
+        }
+        let plans = Workers::new(READERS_AT_ONCE).try_map(wanted, |(address, target)| {
+            let planned =
+                plan_reader(pipeline, options, &address, target, choice, |adapter, reader, target| {
+                    adapter.plan(reader, target)
+                })?;
             if session.stop.is_set() {
                 return Err(Error::Stopped);
             }
+            Ok(planned.map_err(|problem| problem.about(address)))
+        })?;
+
+        let mut problems = Vec::new();
+        for planned in plans {
             match planned {
                 Ok(planned) => change.add(planned),
-                Err(problem) => problems.push(problem.about(address)),
+                Err(problem) => problems.push(problem),
             }
         }
 
@@ -98,11 +106,15 @@ impl ReaderChange {
         let mut change = Self::without_moves(pipeline, options);
         // `Target::Shift(1)` only stands for the skip in the checks and the output. The adapter plans the
         // real step.
-        let mut planned = change
-            .plan_reader(address, Target::Shift(1), Choice::Named, move |adapter, reader, _| {
-                adapter.plan_skip(reader, offset.as_deref())
-            })?
-            .map_err(|problem| problem.about(address))?;
+        let mut planned = plan_reader(
+            pipeline,
+            options,
+            address,
+            Target::Shift(1),
+            Choice::Named,
+            move |adapter, reader, _| adapter.plan_skip(reader, offset.as_deref()),
+        )?
+        .map_err(|problem| problem.about(address))?;
 
         // The undo must leave the other lanes alone.
         if planned.reader.lanes.len() > 1 {
@@ -132,51 +144,52 @@ impl ReaderChange {
         // An empty file stands in for the target, because with a file, too, only the steps say where each
         // lane goes.
         let target = Target::File(String::new());
-        let planned = change
-            .plan_reader(address, target, Choice::Named, move |adapter, reader, _| {
+        let planned =
+            plan_reader(pipeline, options, address, target, Choice::Named, move |adapter, reader, _| {
                 plan_lanes(adapter, reader)
             })?
             .map_err(|problem| problem.about(address))?;
         change.add(planned);
         Ok(change)
     }
+}
 
-    /// Reads a reader, and plans its move with `plan_lanes`. The outer error ends the whole
-    /// change, and the inner problem concerns only this reader.
-    fn plan_reader(
-        &self,
-        address: &Address,
-        mut target: Target,
-        choice: Choice,
-        plan_lanes: impl Fn(&mut dyn Adapter, &Reader, &Target) -> Result<Plan, Problem> + Send + 'static,
-    ) -> Result<Result<Move, Problem>, Error> {
-        let stop = &self.pipeline.session.stop;
-        let mut adapter = self.pipeline.open(address).map_err(|problem| problem.about(address))?;
-        let (listing, mut adapter) =
-            run_until_stopped(stop, move || (adapter.read(Effort::BeforeMove), adapter))?;
-        let mut reader = match only_reader(listing, address) {
-            Ok(reader) => reader,
-            Err(problem) => return Ok(Err(problem)),
-        };
-        let mut is_partial = keep_chosen_lanes(&mut reader, &mut target, self.options.lanes(), choice)?;
+/// Reads a reader, and plans its move with `plan_lanes`. The outer error ends the whole
+/// change, and the inner problem concerns only this reader.
+fn plan_reader(
+    pipeline: &Pipeline,
+    options: &Options,
+    address: &Address,
+    mut target: Target,
+    choice: Choice,
+    plan_lanes: impl Fn(&mut dyn Adapter, &Reader, &Target) -> Result<Plan, Problem> + Send + 'static,
+) -> Result<Result<Move, Problem>, Error> {
+    let stop = &pipeline.session.stop;
+    let mut adapter = pipeline.open(address).map_err(|problem| problem.about(address))?;
+    let (listing, mut adapter) =
+        run_until_stopped(stop, move || (adapter.read(Effort::BeforeMove), adapter))?;
+    let mut reader = match only_reader(listing, address) {
+        Ok(reader) => reader,
+        Err(problem) => return Ok(Err(problem)),
+    };
+    let mut is_partial = keep_chosen_lanes(&mut reader, &mut target, options.lanes(), choice)?;
 
-        let only_back = self.options.only_back;
-        run_until_stopped(stop, move || {
-            target.check(&reader)?;
-            let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
-            // Only a first plan shows which lanes would skip records. The real one is then made without them.
-            if only_back {
-                let lane_count = reader.lanes.len();
-                plan = without_skips(&mut reader, &target, plan, |reader, target| {
-                    plan_lanes(&mut *adapter, reader, target)
-                })?;
-                if reader.lanes.len() < lane_count {
-                    is_partial = true;
-                }
+    let only_back = options.only_back;
+    run_until_stopped(stop, move || {
+        target.check(&reader)?;
+        let mut plan = plan_lanes(&mut *adapter, &reader, &target)?;
+        // Only a first plan shows which lanes would skip records. The real one is then made without them.
+        if only_back {
+            let lane_count = reader.lanes.len();
+            plan = without_skips(&mut reader, &target, plan, |reader, target| {
+                plan_lanes(&mut *adapter, reader, target)
+            })?;
+            if reader.lanes.len() < lane_count {
+                is_partial = true;
             }
-            Ok(Move { adapter, reader, is_partial, target, plan, keeper: None, results: BTreeMap::new() })
-        })
-    }
+        }
+        Ok(Move { adapter, reader, is_partial, target, plan, keeper: None, results: BTreeMap::new() })
+    })
 }
 
 /// Tells each restore that has a keeper how far its move has skipped, if the log of operations has that move.

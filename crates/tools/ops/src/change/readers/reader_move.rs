@@ -5,11 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use milepost_client::Stop;
 use milepost_positions::{
     Adapter, Address, Cause, Effort, Hazard, Listing, Plan, Position, Problem, Reader, Step, Target,
 };
-use milepost_systems::Connections;
 
 use crate::change::steps::Notice;
 use crate::change::{Options, keepers};
@@ -31,6 +29,23 @@ pub(super) struct Move {
     pub(super) keeper: Option<String>,
     /// The result of each lane that changes, by name; empty unless the move was tried.
     pub(super) results: BTreeMap<String, LaneResult>,
+}
+
+/// How the system has answered the write of a move.
+pub(super) enum Written {
+    Accepted,
+    /// Without its keeper the move could not be undone, so it was not tried.
+    NoKeeper(Problem),
+    Failed(Problem),
+}
+
+impl Written {
+    pub(super) const fn problem(&self) -> Option<&Problem> {
+        match self {
+            Self::Accepted => None,
+            Self::NoKeeper(problem) | Self::Failed(problem) => Some(problem),
+        }
+    }
 }
 
 /// What the read-back has found in one lane.
@@ -135,56 +150,54 @@ impl Move {
         Ok(())
     }
 
-    /// Makes the keeper, moves the reader, and reads its positions back. Returns the problems of these steps
-    /// in their order.
-    pub(super) fn write(&mut self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) -> Vec<Problem> {
-        // Without its keeper the move could not be undone, so it is not tried.
-        if let Err(problem) = self.make_keeper(pipeline, notify) {
-            let mut problems = vec![problem];
-            problems.extend(self.read_back(pipeline).err());
-            return problems;
+    /// Gives the user the command that releases the keeper before that is made, in case this program is
+    /// killed.
+    pub(super) fn announce_keeper(&self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) {
+        if let Some(name) = &self.keeper {
+            notify(Notice::Keeper(self.release_command(&self.reader.address.sibling(name), pipeline)));
         }
-
-        let write_problem = self.adapter.apply(&self.reader, &self.target, &self.plan).err();
-        let read_problem = self.read_back(pipeline).err();
-
-        let mut release_problem = None;
-        if let Some(name) = &self.keeper
-            && self.state() == State::Unchanged
-        {
-            // A request without an answer may still take effect, so only a refusal shows that the keeper
-            // protects nothing.
-            let has_refusal =
-                write_problem.as_ref().is_some_and(|problem| problem.cause != Cause::Unreachable);
-            let is_refused = has_refusal && !pipeline.session.stop.is_set();
-            release_problem = release_unused(pipeline, &self.reader.address.sibling(name), is_refused).err();
-        }
-        [write_problem, read_problem, release_problem].into_iter().flatten().collect()
     }
 
-    /// Makes the keeper, if the move has one. The user first gets the command that releases it, in case this
-    /// program is killed.
-    fn make_keeper(&mut self, pipeline: &Pipeline, notify: &mut dyn FnMut(Notice)) -> Result<(), Problem> {
+    /// Makes the keeper, if the move has one, and moves the reader.
+    pub(super) fn write(&mut self) -> Written {
+        if let Some(name) = &self.keeper
+            && let Err(problem) = self.adapter.keep(&self.reader, &self.plan, name)
+        {
+            let message =
+                format!("cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one");
+            return Written::NoKeeper(Problem { message, ..problem });
+        }
+        match self.adapter.apply(&self.reader, &self.target, &self.plan) {
+            Ok(()) => Written::Accepted,
+            Err(problem) => Written::Failed(problem),
+        }
+    }
+
+    /// Deals with the keeper of a reader that the read-back has found unmoved.
+    pub(super) fn release_unused_keeper(
+        &self,
+        pipeline: &Pipeline,
+        written: &Written,
+    ) -> Result<(), Problem> {
         let Some(name) = &self.keeper else { return Ok(()) };
-        notify(Notice::Keeper(self.release_command(&self.reader.address.sibling(name), pipeline)));
-        self.adapter.keep(&self.reader, &self.plan, name).map_err(|problem| Problem {
-            message: format!(
-                "cannot make the keeper: {problem}; --no-snapshot --irreversible moves without one"
-            ),
-            ..problem
-        })
+        if self.state() != State::Unchanged {
+            return Ok(());
+        }
+
+        // A request without an answer may still take effect, so only a refusal shows that the keeper protects
+        // nothing.
+        let has_refusal = match written {
+            Written::NoKeeper(_) => return Ok(()),
+            Written::Accepted => false,
+            Written::Failed(problem) => problem.cause != Cause::Unreachable,
+        };
+        let is_refused = has_refusal && !pipeline.session.stop.is_set();
+        release_unused(pipeline, &self.reader.address.sibling(name), is_refused)
     }
 
     /// Reads the positions with a new adapter, and stores the result of each lane. Only this decides what
     /// a move has done.
-    fn read_back(&mut self, pipeline: &Pipeline) -> Result<(), Problem> {
-        // The user must learn the result after a signal too, so this read has a stop of its own.
-        let mut pipeline = pipeline.clone();
-        if pipeline.session.stop.is_set() {
-            // The shared connections obey the signal.
-            pipeline.connections = Connections::default();
-        }
-        pipeline.session.stop = Stop::default();
+    pub(super) fn read_back(&mut self, pipeline: &Pipeline) -> Result<(), Problem> {
         let address = &self.reader.address;
         let now = pipeline
             .open(address)
