@@ -39,13 +39,15 @@ pub(super) struct Received {
     /// The ends of the logs that have returned nothing, although neither a quota nor a limit of size was in
     /// the way.
     pub(super) empty: Vec<(TopicPartition, Offset)>,
+    pub(super) is_throttled: bool,
 }
 
 /// Decodes a response.
 pub(super) fn read(answer: Answer<'_>, isolation: Isolation) -> Result<Received, ClientError> {
     let response: FetchResponse<'_> = answer.decode()?;
-    let mut received = Received { results: partition_results(&response)?, empty: Vec::new() };
-    if response.throttle_time_ms > 0 {
+    let is_throttled = response.throttle_time_ms > 0;
+    let mut received = Received { results: partition_results(&response)?, empty: Vec::new(), is_throttled };
+    if is_throttled {
         return Ok(received);
     }
 

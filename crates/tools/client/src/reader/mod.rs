@@ -1,6 +1,7 @@
 //! Reads partitions: there is one unanswered Fetch to each leader, and batches are returned as they arrive.
 //!
-//! The reader has its own connections, because a Fetch waits at the broker and would delay other requests.
+//! The reader begins on the sockets of the [`Cluster`], with Fetches that do not wait. Once no leader has
+//! records, it opens sockets of its own, because a Fetch that waits at the broker would delay other requests.
 //! Each Fetch requests at most [`ANSWER_BYTES`] of records. [`Isolation`] decides whether uncommitted records
 //! of transactions are returned. Markers are not records and are skipped.
 
@@ -24,7 +25,8 @@ use crate::connection::Connection;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::isolation::Isolation;
-use crate::metadata::OFFSETS_TOPIC;
+use crate::metadata::{Metadata, OFFSETS_TOPIC};
+use crate::metadata_cache::AGE_MAX;
 use crate::offsets;
 use crate::options::Options;
 use crate::topic_partition::{TopicPartition, by_topic};
@@ -112,7 +114,7 @@ impl Position {
     }
 }
 
-/// The reader's own connection to one leader.
+/// The reader's connection to one leader.
 #[derive(Debug)]
 struct Fetcher {
     connection: Connection,
@@ -121,11 +123,21 @@ struct Fetcher {
     answer_deadline: Option<Deadline>,
 }
 
+/// How the reader fetches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    /// On the sockets of the cluster, without waiting at the broker.
+    CatchingUp,
+    /// On its own sockets, where a Fetch may wait for records.
+    Waiting,
+}
+
 /// Reads partitions from given offsets on.
 #[derive(Debug)]
 pub struct Reader {
     options: Options,
     isolation: Isolation,
+    mode: Mode,
     positions: BTreeMap<TopicPartition, Position>,
     fetchers: BTreeMap<Address, Fetcher>,
     /// The partition that comes first in a Fetch. It changes each time, so that every partition is served.
@@ -142,6 +154,7 @@ impl Reader {
         Self {
             options: options.clone(),
             isolation,
+            mode: Mode::CatchingUp,
             positions: BTreeMap::new(),
             fetchers: BTreeMap::new(),
             turn: 0,
@@ -217,6 +230,7 @@ impl Reader {
             }
             Err(error) if error.is_transient() => {
                 // Any leader may have changed, so the next poll looks them all up again.
+                cluster.known().metadata_cache.clear();
                 for position in self.positions.values_mut() {
                     position.leader = None;
                 }
@@ -234,17 +248,16 @@ impl Reader {
     fn poll_once(&mut self, cluster: &mut Cluster, deadline: Deadline) -> Result<Polled, ClientError> {
         let begin = self.options.clock.instant();
         self.find_leaders(cluster)?;
-        self.send_fetches()?;
+        self.send_fetches(cluster)?;
+        if self.mode == Mode::CatchingUp && !self.positions.is_empty() {
+            return self.receive_round(cluster, deadline);
+        }
         loop {
             let addresses: Vec<Address> = self.fetchers.keys().cloned().collect();
             let leader_deadline =
                 if addresses.len() > 1 { deadline.or_after(WAIT_PER_LEADER) } else { deadline };
             for address in &addresses {
-                let Received { results, empty } = self.receive(address, leader_deadline)?;
-                for (partition, end) in empty {
-                    let Some(position) = self.positions.get_mut(&partition) else { continue };
-                    position.note_empty_answer(&partition.topic, end, self.options.clock.instant());
-                }
+                let results = self.receive(address, leader_deadline)?;
                 let polled = self.apply_results(cluster, results)?;
                 if !polled.is_empty() {
                     return Ok(polled);
@@ -263,8 +276,25 @@ impl Reader {
             if is_over || self.positions.values().any(|position| position.leader.is_none()) {
                 return Ok(Polled::default());
             }
-            self.send_fetches()?;
+            self.send_fetches(cluster)?;
         }
+    }
+
+    /// Waits for all leaders, because an abandoned Fetch would cost the cluster its socket.
+    fn receive_round(&mut self, cluster: &mut Cluster, deadline: Deadline) -> Result<Polled, ClientError> {
+        let addresses: Vec<Address> = self.fetchers.keys().cloned().collect();
+        let mut results = Vec::new();
+        for address in &addresses {
+            results.extend(self.receive(address, deadline)?);
+        }
+        let polled = self.apply_results(cluster, results)?;
+
+        let has_answer = self.fetchers.values().any(|fetcher| fetcher.answer_deadline.is_none());
+        if polled.is_empty() && has_answer {
+            self.mode = Mode::Waiting;
+            self.fetchers.clear();
+        }
+        Ok(polled)
     }
 
     /// Looks up the leaders of all partitions if any is unknown, and closes the connections that are no
@@ -275,7 +305,16 @@ impl Reader {
         }
         let mut names: Vec<&str> = self.positions.keys().map(|partition| &*partition.topic).collect();
         names.dedup();
-        let metadata = cluster.fresh_metadata(Some(&names))?;
+        let has_leaders = |metadata: &Metadata| {
+            self.positions
+                .keys()
+                .all(|partition| metadata.leader(&partition.topic, partition.partition).is_ok())
+        };
+        let cached = cluster.known().metadata_cache.get(&names, cluster.clock().instant(), AGE_MAX);
+        let metadata = match cached.filter(has_leaders) {
+            Some(metadata) => metadata,
+            None => cluster.fresh_metadata(Some(&names))?,
+        };
         for (partition, position) in &mut self.positions {
             position.leader = Some(metadata.leader(&partition.topic, partition.partition)?.clone());
         }
@@ -287,14 +326,19 @@ impl Reader {
     }
 
     /// Opens the missing connections to leaders at the same time.
-    fn connect_to_leaders(&mut self) -> Result<(), ClientError> {
+    fn connect_to_leaders(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
         let leaders = self.positions.values().filter_map(|position| position.leader.as_ref());
         let missing: BTreeSet<&Address> =
             leaders.filter(|leader| !self.fetchers.contains_key(*leader)).collect();
         let mut attempts: Vec<_> = missing.into_iter().map(|leader| (leader, None)).collect();
-        let options = &self.options;
+        let Self { options, mode, .. } = &*self;
+        let Cluster { pool, options: cluster_options, .. } = cluster;
         run_at_once(&mut attempts, |(leader, opened)| {
-            *opened = Some(Connection::open(leader, options, Deadline::after(options.timeout)));
+            let deadline = Deadline::after(options.timeout);
+            *opened = Some(match mode {
+                Mode::CatchingUp => pool.connect(leader, cluster_options, deadline),
+                Mode::Waiting => Connection::open(leader, options, deadline),
+            });
         });
 
         let mut outcome = Ok(());
@@ -311,8 +355,8 @@ impl Reader {
     }
 
     /// Sends a Fetch to every leader without an unanswered one.
-    fn send_fetches(&mut self) -> Result<(), ClientError> {
-        self.connect_to_leaders()?;
+    fn send_fetches(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
+        self.connect_to_leaders(cluster)?;
         let mut by_leader: BTreeMap<&Address, Vec<(&TopicPartition, Offset)>> = BTreeMap::new();
         for (partition, position) in &self.positions {
             if let Some(leader) = &position.leader {
@@ -329,7 +373,7 @@ impl Reader {
             // The first partitions can fill a response, so each Fetch begins with another partition.
             let first = self.turn % partitions.len();
             partitions.rotate_left(first);
-            if let Err(error) = fetcher.send(&partitions) {
+            if let Err(error) = fetcher.send(&partitions, self.mode) {
                 self.fetchers.remove(leader);
                 return Err(error);
             }
@@ -339,13 +383,29 @@ impl Reader {
 
     /// Returns a leader's answer, or nothing if it has not arrived by the deadline. After an error, the
     /// connection is closed.
-    fn receive(&mut self, address: &Address, deadline: Deadline) -> Result<Received, ClientError> {
-        let Some(fetcher) = self.fetchers.get_mut(address) else { return Ok(Received::default()) };
-        let outcome = fetcher.receive(deadline);
-        if outcome.is_err() {
-            self.fetchers.remove(address);
+    fn receive(
+        &mut self,
+        address: &Address,
+        deadline: Deadline,
+    ) -> Result<Vec<PartitionResult>, ClientError> {
+        let Some(fetcher) = self.fetchers.get_mut(address) else { return Ok(Vec::new()) };
+        let Received { results, empty, is_throttled } = match fetcher.receive(deadline) {
+            Ok(received) => received,
+            Err(error) => {
+                self.fetchers.remove(address);
+                return Err(error);
+            }
+        };
+        // The broker ignores a throttled socket for a while, so the cluster's other requests need a new one.
+        if is_throttled && self.mode == Mode::CatchingUp {
+            fetcher.connection.retire();
         }
-        outcome
+
+        for (partition, end) in empty {
+            let Some(position) = self.positions.get_mut(&partition) else { continue };
+            position.note_empty_answer(&partition.topic, end, self.options.clock.instant());
+        }
+        Ok(results)
     }
 
     /// Advances the positions after the fetched batches, and handles errors.
@@ -378,6 +438,7 @@ impl Reader {
                     if let Some(position) = self.positions.get_mut(&partition) {
                         position.leader = None;
                     }
+                    cluster.known().metadata_cache.clear();
                     let code = ErrorCode::NotLeaderOrFollower;
                     transient = Some(ClientError::refused(partition.to_string(), code, None));
                 }
@@ -420,7 +481,7 @@ impl Reader {
 }
 
 impl Fetcher {
-    fn send(&mut self, partitions: &[(&TopicPartition, Offset)]) -> Result<(), ClientError> {
+    fn send(&mut self, partitions: &[(&TopicPartition, Offset)], mode: Mode) -> Result<(), ClientError> {
         let version = self.connection.version(ApiKey::Fetch)?;
         if self.isolation == Isolation::ReadCommitted && version < ISOLATION_FROM {
             let what = format!("{} cannot read committed records only", self.connection.address());
@@ -439,7 +500,7 @@ impl Fetcher {
             ..FetchTopic::default()
         });
         let request = FetchRequest {
-            max_wait_ms: WAIT_MS,
+            max_wait_ms: if mode == Mode::Waiting { WAIT_MS } else { 0 },
             min_bytes: 1,
             max_bytes: ANSWER_BYTES,
             isolation_level: self.isolation.on_the_wire(),
