@@ -208,6 +208,12 @@ impl From<PemError> for ClientError {
 }
 
 impl ClientError {
+    /// Whether a broker has refused an offset that lies outside of its log.
+    #[must_use]
+    pub fn is_outside_log(&self) -> bool {
+        self.code() == Some(ErrorCode::OffsetOutOfRange)
+    }
+
     /// The error for a refused request.
     pub(crate) fn refused(what: impl Into<String>, code: ErrorCode, message: Option<&str>) -> Self {
         Self::Refused { what: what.into(), code, message: message.map(str::to_owned) }

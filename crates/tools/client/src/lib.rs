@@ -40,6 +40,7 @@ mod options;
 pub mod pattern;
 mod producer;
 pub mod quotas;
+pub mod ranges;
 mod read_back;
 mod reader;
 pub mod record_counts;

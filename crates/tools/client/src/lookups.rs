@@ -33,9 +33,13 @@ pub(crate) const ANSWER_BYTES: i32 = 4 << 20;
 /// How long a broker may wait for records in each attempt. Tiered storage needs time. The attempts are few,
 /// because compaction can leave a log without any batch before its end.
 const WAITS_MS: [i32; 4] = [0, 250, 1000, 4000];
+/// The pause before a thorough search repeats its last attempt, in case the broker has not waited.
+const REPEAT_PAUSE: Duration = Duration::from_millis(250);
 
 /// The offsets to look up in each partition.
 pub(crate) type Offsets = BTreeMap<TopicPartition, BTreeSet<Offset>>;
+/// The size of the Fetch at each such offset, in bytes.
+pub(crate) type Sizes = BTreeMap<TopicPartition, BTreeMap<Offset, i32>>;
 /// The result at each offset of a partition; `None` if the log ends before anything is found.
 pub(crate) type PerOffset<T> = BTreeMap<Offset, Result<Option<T>, ClientError>>;
 /// Finds something in the batches of the lookup at an offset; `None` if it must be looked for after them.
@@ -48,6 +52,15 @@ pub(crate) struct Portion {
     pub(crate) bytes: i32,
 }
 
+/// How long a search goes on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effort {
+    /// It gives up after a few empty answers, and takes at most the time of one operation.
+    Brief,
+    /// It gives up when nothing has arrived for the time of an operation.
+    Thorough,
+}
+
 /// Fetches from each offset on, until `read` finds something.
 pub(crate) fn read_at_each<T: Send>(
     cluster: &mut Cluster,
@@ -55,16 +68,32 @@ pub(crate) fn read_at_each<T: Send>(
     portion: Portion,
     read: Read<'_, T>,
 ) -> Result<PerPartition<PerOffset<T>>, ClientError> {
+    let with_size =
+        |offsets: &BTreeSet<Offset>| offsets.iter().map(|offset| (*offset, portion.bytes)).collect();
+    let sizes = asked.iter().map(|(partition, offsets)| (partition.clone(), with_size(offsets))).collect();
+    search(cluster, &sizes, portion.isolation, Effort::Brief, read)
+}
+
+/// Like [`read_at_each`], with a size for each lookup. If `read` returns [`ClientError::Stopped`], so does the
+/// search.
+pub(crate) fn search<T: Send>(
+    cluster: &mut Cluster,
+    asked: &Sizes,
+    isolation: Isolation,
+    effort: Effort,
+    read: Read<'_, T>,
+) -> Result<PerPartition<PerOffset<T>>, ClientError> {
+    let end_of_work = cluster.end_of_work;
     each_partition(cluster, asked, |connection, partitions, deadline, found| {
         let mut lookups = Vec::new();
         for &(partition, offsets) in partitions {
-            for (rank, &offset) in offsets.iter().enumerate() {
-                lookups.push(Lookup { partition, rank, offset, from: offset, result: None });
+            for (rank, (&offset, &bytes)) in offsets.iter().enumerate() {
+                lookups.push(Lookup { partition, rank, offset, from: offset, bytes, result: None });
             }
         }
         // A Fetch may name a partition only once.
         lookups.sort_by_key(|lookup| lookup.rank);
-        let outcome = Search { portion, read, deadline }.run(connection, &mut lookups);
+        let outcome = Search { isolation, effort, read, deadline, end_of_work }.run(connection, &mut lookups);
 
         let mut by_partition: BTreeMap<&TopicPartition, PerOffset<T>> = BTreeMap::new();
         for Lookup { partition, offset, result, .. } in lookups {
@@ -112,14 +141,39 @@ struct Lookup<'a, T> {
     offset: Offset,
     /// Where the next Fetch begins.
     from: Offset,
+    bytes: i32,
     result: Option<Result<Option<T>, ClientError>>,
+}
+
+/// Splits lookups into Fetches of at most `count_max`, whose answers have room for all of them.
+fn split<'s, 'l, 'p, T>(
+    mut lookups: &'s mut [&'l mut Lookup<'p, T>],
+    count_max: usize,
+) -> Vec<&'s mut [&'l mut Lookup<'p, T>]> {
+    let mut parts = Vec::new();
+    while !lookups.is_empty() {
+        let mut count = 1;
+        let mut bytes = lookups[0].bytes;
+        while count < count_max.min(lookups.len())
+            && bytes.saturating_add(lookups[count].bytes) <= ANSWER_BYTES
+        {
+            bytes += lookups[count].bytes;
+            count += 1;
+        }
+        let (part, rest) = lookups.split_at_mut(count);
+        parts.push(part);
+        lookups = rest;
+    }
+    parts
 }
 
 /// The lookups at one broker.
 struct Search<'a, T> {
-    portion: Portion,
+    isolation: Isolation,
+    effort: Effort,
     read: Read<'a, T>,
     deadline: Deadline,
+    end_of_work: Option<Deadline>,
 }
 
 /// What the answers of one round have brought.
@@ -133,7 +187,7 @@ struct Round {
 impl<T> Search<'_, T> {
     /// Repeats the Fetches until every lookup has a result, or the attempts are used up. Only the end of a
     /// log proves that there is no record: an empty answer does not.
-    fn run(&self, connection: &mut Connection, lookups: &mut [Lookup<'_, T>]) -> Result<(), ClientError> {
+    fn run(&mut self, connection: &mut Connection, lookups: &mut [Lookup<'_, T>]) -> Result<(), ClientError> {
         let mut attempt = 0;
         let mut is_first_round = true;
         while attempt < WAITS_MS.len() {
@@ -145,7 +199,7 @@ impl<T> Search<'_, T> {
             let is_shared = attempt > 0 || (is_first_round && open.len() > ALONE_MAX);
             let part_size = if is_shared { PARTITIONS_PER_REQUEST } else { 1 };
             let ranks = open.chunk_by_mut(|lookup, next| lookup.rank == next.rank);
-            let mut parts: Vec<_> = ranks.flat_map(|rank| rank.chunks_mut(part_size)).collect();
+            let mut parts: Vec<_> = ranks.flat_map(|rank| split(rank, part_size)).collect();
             let round = self.round(connection, &mut parts, WAITS_MS[attempt])?;
 
             if self.is_too_long(round.throttle) {
@@ -156,6 +210,11 @@ impl<T> Search<'_, T> {
             } else if !round.throttle.is_zero() {
                 // A quota explains the empty answer, so this attempt does not count.
                 backoff::sleep(round.throttle, connection.stop())?;
+            } else if attempt == WAITS_MS.len() - 1
+                && self.effort == Effort::Thorough
+                && !self.is_too_long(2 * REPEAT_PAUSE)
+            {
+                backoff::sleep(REPEAT_PAUSE, connection.stop())?;
             } else if !(is_first_round && is_shared) {
                 attempt += 1;
             }
@@ -173,7 +232,7 @@ impl<T> Search<'_, T> {
 
     /// Sends one Fetch for each part, and then reads their answers.
     fn round(
-        &self,
+        &mut self,
         connection: &mut Connection,
         parts: &mut [&mut [&mut Lookup<'_, T>]],
         wait_ms: i32,
@@ -189,7 +248,12 @@ impl<T> Search<'_, T> {
                 connection.send(&self.request(parts[sent], wait_ms), version, self.deadline)?;
                 sent += 1;
             }
-            self.take_answer(connection.receive(self.deadline)?, parts[answered], &mut round)?;
+            let answer = connection.receive(self.deadline)?;
+            let has_progressed = self.take_answer(answer, parts[answered], &mut round.throttle)?;
+            round.has_progressed |= has_progressed;
+            if has_progressed && self.effort == Effort::Thorough {
+                self.deadline = Deadline::no_later_than(self.end_of_work, self.deadline.whole());
+            }
             // The broker ignores the connection during the pause, and with it the remaining Fetches.
             if self.is_too_long(round.throttle) {
                 break;
@@ -203,13 +267,13 @@ impl<T> Search<'_, T> {
     }
 
     fn request<'p>(&self, part: &[&mut Lookup<'p, T>], max_wait_ms: i32) -> FetchRequest<'p> {
-        let partition = |(index, from): (PartitionIndex, Offset)| FetchPartition {
+        let partition = |(index, (from, bytes)): (PartitionIndex, (Offset, i32))| FetchPartition {
             partition: index.0,
             fetch_offset: from.0,
-            partition_max_bytes: self.portion.bytes,
+            partition_max_bytes: bytes,
             ..FetchPartition::default()
         };
-        let topics = by_topic(part.iter().map(|lookup| (lookup.partition, lookup.from)));
+        let topics = by_topic(part.iter().map(|lookup| (lookup.partition, (lookup.from, lookup.bytes))));
         let topics = topics.into_iter().map(|(topic, offsets)| FetchTopic {
             topic,
             partitions: offsets.into_iter().map(partition).collect(),
@@ -220,22 +284,24 @@ impl<T> Search<'_, T> {
             // A broker waits for records only if the request demands some bytes.
             min_bytes: i32::from(max_wait_ms > 0),
             max_bytes: ANSWER_BYTES,
-            isolation_level: self.portion.isolation.on_the_wire(),
+            isolation_level: self.isolation.on_the_wire(),
             topics: topics.collect(),
             ..FetchRequest::default()
         }
     }
 
+    /// Returns whether the answer has brought a lookup further. `throttle` grows to the pause that it demands.
     fn take_answer(
         &self,
         answer: Answer<'_>,
         part: &mut [&mut Lookup<'_, T>],
-        round: &mut Round,
-    ) -> Result<(), ClientError> {
+        throttle: &mut Duration,
+    ) -> Result<bool, ClientError> {
         let response: FetchResponse<'_> = answer.decode()?;
-        let throttle = Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0));
-        round.throttle = round.throttle.max(throttle);
+        *throttle =
+            Duration::from_millis(u64::try_from(response.throttle_time_ms).unwrap_or(0)).max(*throttle);
 
+        let mut has_progressed = false;
         for result in answer::partition_results(&response)? {
             let (PartitionResult::Refused { partition, .. } | PartitionResult::Records { partition, .. }) =
                 &result;
@@ -243,24 +309,28 @@ impl<T> Search<'_, T> {
                 |lookup: &&mut &mut Lookup<'_, T>| lookup.partition == partition && lookup.result.is_none();
             let Some(lookup) = part.iter_mut().find(is_asked) else { continue };
             let from = lookup.from;
-            lookup.result = self.advance(lookup, result).transpose().map(|result| result.map(Some));
-            round.has_progressed |= lookup.result.is_some() || lookup.from > from;
+            let outcome = self.advance(lookup, result);
+            if matches!(outcome, Err(ClientError::Stopped)) {
+                return Err(ClientError::Stopped);
+            }
+            lookup.result = outcome.transpose().map(|result| result.map(Some));
+            has_progressed |= lookup.result.is_some() || lookup.from > from;
         }
 
         for topic in &response.responses {
             for result in &topic.partitions {
                 let partition = TopicPartition::new(topic.topic, PartitionIndex(result.partition_index));
-                let end = answer::readable_end(result, self.portion.isolation);
+                let end = answer::readable_end(result, self.isolation);
                 let Some(lookup) = part.iter_mut().find(|lookup| *lookup.partition == partition) else {
                     continue;
                 };
                 if lookup.result.is_none() && (Offset::ZERO..=lookup.from).contains(&end) {
                     lookup.result = Some(Ok(None));
-                    round.has_progressed = true;
+                    has_progressed = true;
                 }
             }
         }
-        Ok(())
+        Ok(has_progressed)
     }
 
     /// Returns what the answer for a partition has. Otherwise the lookup goes on after its batches.

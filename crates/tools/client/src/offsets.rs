@@ -1,6 +1,6 @@
 //! Finds the first and last offsets of partitions, and offsets by time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milepost_model::{LeaderEpoch, Offset, PartitionIndex, Timestamp};
@@ -148,6 +148,32 @@ pub fn look_up_times(
     asked: &BTreeMap<TopicPartition, Vec<Timestamp>>,
 ) -> Result<PerPartition<Vec<Option<Found>>>, ClientError> {
     repeat_rejected(cluster, asked, search_times)
+}
+
+/// The first record at or after some times in some partitions.
+pub type FoundAtTimes = BTreeMap<(TopicPartition, Timestamp), Result<Option<Found>, ClientError>>;
+
+/// Like [`look_up_times`], for pairs that may repeat. Each gets a result.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub fn look_up_each_time(
+    cluster: &mut Cluster,
+    pairs: impl IntoIterator<Item = (TopicPartition, Timestamp)>,
+) -> Result<FoundAtTimes, ClientError> {
+    let mut asked: BTreeMap<TopicPartition, Vec<Timestamp>> = BTreeMap::new();
+    for (partition, time) in BTreeSet::from_iter(pairs) {
+        asked.entry(partition).or_default().push(time);
+    }
+
+    let mut found = FoundAtTimes::new();
+    for (partition, results) in look_up_times(cluster, &asked)? {
+        for (index, time) in asked[&partition].iter().enumerate() {
+            let result = results.as_ref().map(|results| results[index]).map_err(Clone::clone);
+            found.insert((partition.clone(), *time), result);
+        }
+    }
+    Ok(found)
 }
 
 fn search_times(

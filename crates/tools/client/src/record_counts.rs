@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use milepost_model::Offset;
-use milepost_wire::ErrorCode;
 
 use crate::cluster::Cluster;
 use crate::error::ClientError;
@@ -72,8 +71,7 @@ pub fn in_ranges(
                 }
                 // The start of the first range is deleted or damaged, but the log may have the later ones.
                 Some(Err(error))
-                    if matches!(error, ClientError::Damaged { .. })
-                        || error.code() == Some(ErrorCode::OffsetOutOfRange) =>
+                    if matches!(error, ClientError::Damaged { .. }) || error.is_outside_log() =>
                 {
                     counters.retain(|counter| counter.unread.start > starts[partition]);
                 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 
 use milepost_model::{Offset, Timestamp};
-use milepost_wire::ErrorCode;
 
 use crate::cluster::Cluster;
 use crate::error::ClientError;
@@ -201,7 +200,7 @@ fn look_up_each(
                         }
                     }
                 }
-                Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
+                Err(error) if error.is_outside_log() => {
                     nexts.extend(round[&partition].iter().map(|offset| (*offset, Next::Unknown(None))));
                 }
                 // Such an error concerns the whole partition, so it is the answer for all its offsets.
@@ -217,11 +216,7 @@ fn look_up_each(
 }
 
 fn unknown(error: ClientError) -> Next {
-    if error.code() == Some(ErrorCode::OffsetOutOfRange) {
-        Next::Unknown(None)
-    } else {
-        Next::Unknown(Some(error))
-    }
+    if error.is_outside_log() { Next::Unknown(None) } else { Next::Unknown(Some(error)) }
 }
 
 /// Returns the lowest offset, and each that is at least `distance` above the last returned one.

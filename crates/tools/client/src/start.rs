@@ -6,7 +6,7 @@ use milepost_model::{Offset, Timestamp};
 
 use crate::cluster::Cluster;
 use crate::error::ClientError;
-use crate::offsets::{self, Moment};
+use crate::offsets::{self, Bounds};
 use crate::topic_partition::TopicPartition;
 
 /// Where to begin in every partition.
@@ -28,21 +28,47 @@ pub enum Start {
 ///
 /// # Errors
 /// [`ClientError::OutOfRange`] if a partition does not have the requested offset, and any error of
-/// [`offsets::list`].
+/// [`bounds`].
 pub fn positions(
     cluster: &mut Cluster,
     partitions: &[TopicPartition],
     start: Start,
 ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-    let since = match start {
-        Start::Since(time) => {
-            let asked = partitions.iter().map(|partition| (partition.clone(), Moment::Time(time))).collect();
-            offsets::list(cluster, &asked)?
+    let logs = bounds(cluster, partitions)?;
+    positions_in(cluster, &logs, start)
+}
+
+/// The first and last offsets of these partitions.
+///
+/// # Errors
+/// If a partition does not exist, or its leader does not answer in time.
+pub fn bounds(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, Bounds>, ClientError> {
+    let found = offsets::bounds(cluster, partitions.iter().cloned())?;
+    found.into_iter().map(|(partition, bounds)| Ok((partition, bounds?))).collect()
+}
+
+/// Like [`positions`], in logs with known bounds. Only a time takes a request.
+///
+/// # Errors
+/// Those of [`positions`].
+pub fn positions_in(
+    cluster: &mut Cluster,
+    logs: &BTreeMap<TopicPartition, Bounds>,
+    start: Start,
+) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+    let mut since = BTreeMap::new();
+    if let Start::Since(time) = start {
+        let asked = logs.keys().map(|partition| (partition.clone(), vec![time])).collect();
+        for (partition, found) in offsets::look_up_times(cluster, &asked)? {
+            since.insert(partition, found?.pop().flatten().map(|found| found.offset));
         }
-        _ => BTreeMap::new(),
-    };
-    let ends = offsets::ends(cluster, partitions)?;
-    let position = |(partition, (first, end)): (TopicPartition, (Offset, Offset))| {
+    }
+    let position = |(partition, log): (&TopicPartition, &Bounds)| {
+        let first = log.start.offset;
+        let end = log.end.offset;
         let offset = match start {
             Start::Earliest => first,
             Start::Latest => end,
@@ -56,11 +82,11 @@ pub fn positions(
                 });
             }
             Start::BeforeEnd(count) => Offset(end.0.saturating_sub(count)).max(first),
-            Start::Since(_) => since.get(&partition).copied().flatten().unwrap_or(end),
+            Start::Since(_) => since.get(partition).copied().flatten().unwrap_or(end),
         };
-        Ok((partition, offset))
+        Ok((partition.clone(), offset))
     };
-    ends.into_iter().map(position).collect()
+    logs.iter().map(position).collect()
 }
 
 /// All partitions of these topics, or only the one with this number.

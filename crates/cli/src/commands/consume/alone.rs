@@ -22,26 +22,27 @@ pub(super) fn run(consume: &Consume) -> Result<(), Failure> {
     let mut cluster = consume.cluster.connect()?;
     let isolation = consume.isolation();
     let partitions = chosen_partitions(consume, &mut cluster)?;
+    let logs = start::bounds(&mut cluster, &partitions)?;
     let has_end = consume.until_end || consume.until.is_some();
     let mut printer = Printer::new(consume);
     printer.until = match consume.until {
         None => BTreeMap::new(),
         Some(Start::At(offset)) => partitions.iter().map(|partition| (partition.clone(), offset)).collect(),
-        Some(place) => start::positions(&mut cluster, &partitions, place)?,
+        Some(place) => start::positions_in(&mut cluster, &logs, place)?,
     };
 
     // In each partition, the command stops at the present end of the log, or at --until if that comes first.
     let mut ends = BTreeMap::new();
     let mut cut_short = None;
     if has_end {
-        let found = ends::find(&mut cluster, partitions.iter().cloned(), &printer.until, isolation)?;
+        let found = ends::in_logs(&logs, &printer.until, isolation);
         ends = found.offsets;
         cut_short = found.cut_short;
     }
 
     let mut reader = Reader::new(cluster.options(), isolation);
     let starts = match consume.from.as_ref().unwrap_or(&StartingPoint::InLog(Start::Earliest)) {
-        StartingPoint::InLog(from) => start::positions(&mut cluster, &partitions, *from)?,
+        StartingPoint::InLog(from) => start::positions_in(&mut cluster, &logs, *from)?,
         StartingPoint::Past(past) => past_positions(consume, &mut cluster, &partitions, past)?,
     };
     reader.assign(starts);

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use milepost_client::{Cluster, Isolation, TopicPartition, offsets};
+use milepost_client::offsets::Bounds;
+use milepost_client::{Cluster, Isolation, TopicPartition, start};
 use milepost_kafka_admin::few;
 use milepost_model::Offset;
 
@@ -22,11 +23,20 @@ pub(super) fn find(
     until: &BTreeMap<TopicPartition, Offset>,
     isolation: Isolation,
 ) -> Result<Ends, Failure> {
+    let logs = start::bounds(cluster, &Vec::from_iter(partitions))?;
+    Ok(in_logs(&logs, until, isolation))
+}
+
+/// Like [`find`], in logs with known bounds.
+pub(super) fn in_logs(
+    logs: &BTreeMap<TopicPartition, Bounds>,
+    until: &BTreeMap<TopicPartition, Offset>,
+    isolation: Isolation,
+) -> Ends {
     let mut offsets = BTreeMap::new();
     let mut open = Vec::new();
-    for (partition, bounds) in offsets::bounds(cluster, partitions)? {
-        let bounds = bounds?;
-        let mut end = until.get(&partition).map_or(bounds.end.offset, |until| bounds.end.offset.min(*until));
+    for (partition, bounds) in logs {
+        let mut end = until.get(partition).map_or(bounds.end.offset, |until| bounds.end.offset.min(*until));
         if isolation == Isolation::ReadCommitted
             && let Some(stable_end) = bounds.stable_end
             && stable_end < end
@@ -34,7 +44,7 @@ pub(super) fn find(
             open.push(format!("{partition} at offset {stable_end}"));
             end = stable_end;
         }
-        offsets.insert(partition, end);
+        offsets.insert(partition.clone(), end);
     }
 
     let mut cut_short = None;
@@ -45,5 +55,5 @@ pub(super) fn find(
             few(open.iter().map(String::as_str))
         ));
     }
-    Ok(Ends { offsets, cut_short })
+    Ends { offsets, cut_short }
 }

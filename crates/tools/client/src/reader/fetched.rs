@@ -154,28 +154,46 @@ impl Fetched {
         &self,
         mut take: impl FnMut(&Record<'_>) -> Result<ControlFlow<()>, E>,
     ) -> Result<ControlFlow<()>, E> {
-        let has_readable_records =
-            |batch: &BatchView<'_>| !batch.is_control() && !self.aborted.contains(&batch.base_offset());
-        for batch in self.batches().filter(has_readable_records) {
-            let fail = |source| unreadable(&self.partition, batch.base_offset(), source);
-            let records = batch.records().map_err(fail)?;
-            for record in &records {
-                let record = record.map_err(fail)?;
-                if record.offset < self.from {
-                    continue;
-                }
-                let record = Record {
-                    partition: &self.partition,
-                    offset: record.offset,
-                    timestamp: non_negative(record.timestamp.0).map(Timestamp),
-                    key: record.key,
-                    value: record.value,
-                    headers: record.headers,
-                    leader_epoch: leader_epoch(&batch),
-                };
-                if take(&record)?.is_break() {
-                    return Ok(ControlFlow::Break(()));
-                }
+        for batch in self.batches().filter(|batch| !self.is_aborted(batch)) {
+            if self.each_in(&batch, &mut take)?.is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Whether one of these batches belongs to a transaction that the broker has reported as aborted.
+    pub(crate) fn is_aborted(&self, batch: &BatchView<'_>) -> bool {
+        self.aborted.contains(&batch.base_offset())
+    }
+
+    /// Like [`Fetched::each`], for one of these batches, even an aborted one.
+    pub(crate) fn each_in<E: From<ClientError>>(
+        &self,
+        batch: &BatchView<'_>,
+        take: &mut impl FnMut(&Record<'_>) -> Result<ControlFlow<()>, E>,
+    ) -> Result<ControlFlow<()>, E> {
+        if batch.is_control() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        let fail = |source| unreadable(&self.partition, batch.base_offset(), source);
+        let records = batch.records().map_err(fail)?;
+        for record in &records {
+            let record = record.map_err(fail)?;
+            if record.offset < self.from {
+                continue;
+            }
+            let record = Record {
+                partition: &self.partition,
+                offset: record.offset,
+                timestamp: non_negative(record.timestamp.0).map(Timestamp),
+                key: record.key,
+                value: record.value,
+                headers: record.headers,
+                leader_epoch: leader_epoch(batch),
+            };
+            if take(&record)?.is_break() {
+                return Ok(ControlFlow::Break(()));
             }
         }
         Ok(ControlFlow::Continue(()))
