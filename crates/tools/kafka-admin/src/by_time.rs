@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
-use milepost_client::offsets::{self, Found, Moment};
+use milepost_client::offsets::{self, Found, FoundAtTimes};
 use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, stamps};
 use milepost_model::{Offset, Timestamp};
 
@@ -194,74 +194,85 @@ fn read_range_if_undated(place: &Place) -> Option<(Offset, Offset)> {
     if place.record_time.is_none() && start < offset && offset <= end { Some((start, offset)) } else { None }
 }
 
-/// Finds the landmarks in these logs. Their ends must be from before this call, so that no new record lies
-/// before an end.
-pub(crate) fn translate(
-    cluster: &mut Cluster,
-    landmarks: &BTreeMap<TopicPartition, Landmark>,
-    logs: &Logs,
-) -> Result<BTreeMap<TopicPartition, Result<Found, Reason>>, ClientError> {
-    let mut moments = BTreeMap::new();
-    for (partition, landmark) in landmarks {
-        if let Landmark::Next(time) | Landmark::Previous(time) = landmark {
-            moments.insert(partition.clone(), Moment::Time(*time));
-        }
-    }
-    let mut answers = offsets::look_up(cluster, &moments)?;
-
-    let mut translated = BTreeMap::new();
-    for (partition, landmark) in landmarks {
-        let log = logs
-            .get(partition)
-            .cloned()
-            .unwrap_or_else(|| Err(Reason::other(format!("no data about {partition}"))));
-        let found = log.and_then(|log| match (answers.remove(partition), landmark) {
-            (Some(Ok(Some(found))), _) => Ok(found),
-            // No record is that late, so the next one will be written at the end.
-            (Some(Ok(None)), _) => Ok(log.end),
-            (Some(Err(error)), _) => Err(Reason::from(error)),
-            (None, Landmark::Unknown(why)) if log.start.offset < log.end.offset => Err(Reason {
-                message: format!(
-                    "{partition}: cannot find the position by time: {why}; set it with group reset"
-                ),
-                cause: why.cause.clone(),
-            }),
-            // The group has read nothing, or the log is empty and has only one position.
-            (None, _) => Ok(log.start),
-        });
-        translated.insert(partition.clone(), found);
-    }
-
-    step_past_read_records(cluster, landmarks, &mut translated)?;
-    Ok(translated)
+/// What a cluster has at the times of some landmarks.
+#[derive(Debug, Default)]
+pub struct Translator {
+    found: FoundAtTimes,
+    /// The offsets that directly precede the record at a [`Landmark::Previous`], and have a record.
+    preceding: BTreeSet<(TopicPartition, Offset)>,
 }
 
-/// Advances by one offset each translation that has landed on a record with the time of a
-/// [`Landmark::Previous`], because the group has read that record. This is certain only if another record
-/// directly precedes it. Otherwise the log may have lost the record that the group has read, and the found
-/// one may be a later record of the same millisecond.
-fn step_past_read_records(
-    cluster: &mut Cluster,
-    landmarks: &BTreeMap<TopicPartition, Landmark>,
-    translated: &mut BTreeMap<TopicPartition, Result<Found, Reason>>,
-) -> Result<(), ClientError> {
-    let mut preceding_offsets = BTreeMap::new();
-    for (partition, found) in translated.iter() {
-        let Ok(found) = found else { continue };
-        let is_read_record =
-            found.timestamp.is_some_and(|time| landmarks[partition] == Landmark::Previous(time));
-        if is_read_record && found.offset > Offset::ZERO {
-            preceding_offsets.insert(partition.clone(), Offset(found.offset.0 - 1));
+impl Translator {
+    /// Looks up the landmarks of any number of groups together, each in its partition of this cluster.
+    ///
+    /// # Errors
+    /// If the cluster does not answer.
+    pub fn look_up<'a>(
+        cluster: &mut Cluster,
+        landmarks: impl IntoIterator<Item = (&'a TopicPartition, &'a Landmark)>,
+    ) -> Result<Self, ClientError> {
+        let mut times = Vec::new();
+        let mut previous_times = Vec::new();
+        for (partition, landmark) in landmarks {
+            match landmark {
+                Landmark::Next(time) => times.push((partition.clone(), *time)),
+                Landmark::Previous(time) => previous_times.push((partition.clone(), *time)),
+                Landmark::Start | Landmark::Unknown(_) => {}
+            }
         }
+        let found = offsets::look_up_each_time(cluster, times.into_iter().chain(previous_times.clone()))?;
+
+        let mut asked: BTreeMap<TopicPartition, BTreeSet<Offset>> = BTreeMap::new();
+        for place in previous_times {
+            if let Some(Ok(Some(first))) = found.get(&place)
+                && first.timestamp == Some(place.1)
+                && first.offset > Offset::ZERO
+            {
+                asked.entry(place.0).or_default().insert(first.offset.plus(-1));
+            }
+        }
+        let mut stamps = stamps::first_at_each(cluster, asked)?;
+        stamps.retain(|(_, offset), stamp| stamp.offset == *offset);
+        Ok(Self { found, preceding: stamps.into_keys().collect() })
     }
 
-    for (partition, stamp) in stamps::first_at(cluster, &preceding_offsets)? {
-        if let Ok(Some(stamp)) = stamp
-            && let Some(Ok(found)) = translated.get_mut(&partition)
-            && stamp.offset == preceding_offsets[&partition]
-        {
+    /// Returns the position of a landmark that was looked up. The ends of the logs must be from before that
+    /// lookup, so that no new record lies before an end.
+    ///
+    /// # Errors
+    /// If the log cannot be read, or nothing identifies the position.
+    pub fn translate(
+        &self,
+        partition: &TopicPartition,
+        landmark: &Landmark,
+        logs: &Logs,
+    ) -> Result<Found, Reason> {
+        let no_data = || Reason::other(format!("no data about {partition}"));
+        let log = logs.get(partition).ok_or_else(no_data)?.clone()?;
+        let time = match landmark {
+            Landmark::Next(time) | Landmark::Previous(time) => *time,
+            Landmark::Unknown(why) if log.start.offset < log.end.offset => {
+                return Err(Reason {
+                    message: format!(
+                        "{partition}: cannot find the position by time: {why}; set it with group reset"
+                    ),
+                    cause: why.cause.clone(),
+                });
+            }
+            // The group has read nothing, or the log is empty and has only one position.
+            Landmark::Start | Landmark::Unknown(_) => return Ok(log.start),
+        };
+        let answer = self.found.get(&(partition.clone(), time)).ok_or_else(no_data)?;
+        // If no record is that late, the next one will be written at the end.
+        let Some(mut found) = answer.clone()? else { return Ok(log.end) };
+
+        // The group has read the record with the time of a `Previous`. This is certain only if another record
+        // directly precedes it. Otherwise the log may have lost the record that the group has read, and the
+        // found one may be a later record of the same millisecond.
+        let is_read = matches!(landmark, Landmark::Previous(_)) && found.timestamp == Some(time);
+        if is_read && self.preceding.contains(&(partition.clone(), found.offset.plus(-1))) {
             found.offset = Offset(found.offset.0.saturating_add(1));
         }
+        Ok(found)
     }
-    Ok(())
 }

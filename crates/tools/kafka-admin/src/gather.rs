@@ -294,8 +294,9 @@ pub fn copy(
     left_out.extend(unknown(group, copied.keys()));
     let logs = gathered.logs_of(copied.keys());
 
-    for (partition, answer) in by_time::translate(cluster, &landmarks, &logs)? {
-        let found = match answer {
+    let translator = by_time::Translator::look_up(cluster, &landmarks)?;
+    for (partition, landmark) in landmarks {
+        let found = match translator.translate(&partition, &landmark, &logs) {
             Ok(found) => found,
             Err(why) => {
                 left_out.entry(partition).or_insert(why);
@@ -303,7 +304,7 @@ pub fn copy(
             }
         };
         if let Some(Ok(log)) = logs.get(&partition)
-            && landmarks[&partition].is_missed(&found, log.start.offset)
+            && landmark.is_missed(&found, log.start.offset)
         {
             doubts.insert(partition.clone(), Doubt::OtherRecord);
         }

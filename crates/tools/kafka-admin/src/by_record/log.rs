@@ -64,10 +64,10 @@ pub(super) trait Log {
     fn end(&self, isolation: Isolation) -> Offset;
 
     /// Returns an offset before which all records are older than this time.
-    fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal>;
+    async fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal>;
 
     /// Passes the records in a range of offsets to `take`, in order.
-    fn read(
+    async fn read(
         &mut self,
         range: Range<Offset>,
         isolation: Isolation,
@@ -75,22 +75,23 @@ pub(super) trait Log {
     ) -> Result<(), Refusal>;
 
     /// Reads the committed records from this offset to the end.
-    fn read_from(&mut self, from: Offset, take: &mut Take<'_>) -> Result<(), Refusal> {
-        self.read(from..self.end(Isolation::ReadCommitted), Isolation::ReadCommitted, take)
+    async fn read_from(&mut self, from: Offset, take: &mut Take<'_>) -> Result<(), Refusal> {
+        self.read(from..self.end(Isolation::ReadCommitted), Isolation::ReadCommitted, take).await
     }
 
     /// Returns the first committed record at or after this offset.
-    fn first(&mut self, from: Offset) -> Result<Option<(Offset, Fingerprint)>, Refusal> {
+    async fn first(&mut self, from: Offset) -> Result<Option<(Offset, Fingerprint)>, Refusal> {
         let mut first = None;
         self.read_from(from, &mut |offset, record| {
             first = Some((offset, record));
             ControlFlow::Break(())
-        })?;
+        })
+        .await?;
         Ok(first)
     }
 
     /// Returns the last `count` committed records before the offset `end`, or all of them if there are fewer.
-    fn last(&mut self, mut end: Offset, count: u16) -> Result<Vec<Fingerprint>, Refusal> {
+    async fn last(&mut self, mut end: Offset, count: u16) -> Result<Vec<Fingerprint>, Refusal> {
         let mut records = Vec::new();
         let mut step = i64::from(count);
 
@@ -102,7 +103,8 @@ pub(super) trait Log {
             self.read(from..end, Isolation::ReadCommitted, &mut |_, record| {
                 earlier.push(record);
                 ControlFlow::Continue(())
-            })?;
+            })
+            .await?;
 
             earlier.append(&mut records);
             records = earlier;

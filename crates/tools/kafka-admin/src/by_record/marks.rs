@@ -20,7 +20,7 @@ const RECORDS_MAX: u16 = 1_000;
 const DISTANCES: [i64; 5] = [10, 100, 1_000, 10_000, 100_000];
 
 /// What identifies a position in a mirror of its log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Marks {
     version: u32,
     offset: i64,
@@ -33,16 +33,20 @@ pub struct Marks {
 impl Marks {
     /// Reads the marks of a position from the source: one that ends at the position, and one for each of the
     /// [`DISTANCES`].
-    pub(super) fn take(log: &mut dyn Log, position: Offset, partition_count: usize) -> Result<Self, Refusal> {
+    pub(super) async fn take(
+        log: &mut impl Log,
+        position: Offset,
+        partition_count: usize,
+    ) -> Result<Self, Refusal> {
         if !(log.start()..=log.end(Isolation::ReadUncommitted)).contains(&position) {
             return Err(Refusal::OutsideSource(position));
         }
 
         // A mark has only committed records, even if the group has read into an open transaction.
         let end = position.min(log.end(Isolation::ReadCommitted));
-        let mut marks = vec![newest_mark(log, end)?];
+        let mut marks = vec![newest_mark(log, end).await?];
         for distance in DISTANCES {
-            marks.push(log.last(Offset(end.0.saturating_sub(distance)), RECORDS)?);
+            marks.push(log.last(Offset(end.0.saturating_sub(distance)), RECORDS).await?);
         }
         // In a short log, the older marks lie before the first record, and so are empty.
         marks.retain(|mark| !mark.is_empty());
@@ -70,13 +74,13 @@ impl Marks {
 
 /// Reads the mark that ends at `end`. If all of its records have the same timestamp, a short mark could match
 /// too early among the records of that millisecond. The mark then covers all of them, up to [`RECORDS_MAX`].
-fn newest_mark(log: &mut dyn Log, end: Offset) -> Result<Vec<Fingerprint>, Refusal> {
-    let short = log.last(end, RECORDS)?;
+async fn newest_mark(log: &mut impl Log, end: Offset) -> Result<Vec<Fingerprint>, Refusal> {
+    let short = log.last(end, RECORDS).await?;
     if tail_with_same_time(&short).len() < RECORDS.into() {
         return Ok(short);
     }
 
-    let long = log.last(end, RECORDS_MAX)?;
+    let long = log.last(end, RECORDS_MAX).await?;
     Ok(tail_with_same_time(&long).to_vec())
 }
 

@@ -31,8 +31,8 @@
 //! 42, from where a consumer gets D first. If D were equal to B, that rule would stop at 41, and the group
 //! would read B again: [`Precision::Ambiguous`].
 //!
-//! `search` has the rules, and sees logs only through a trait. `remote` reads real logs. `ops` calls this
-//! module for copies and exports.
+//! `search` has the rules, and sees logs only through a trait. `remote` runs the searches in real
+//! clusters, where `waves` lets them advance together. `ops` calls this module for copies and exports.
 
 mod answer;
 mod log;
@@ -41,7 +41,8 @@ mod marks;
 mod model_tests;
 mod remote;
 mod search;
+mod waves;
 
 pub use answer::{Located, Match, Precision, Proof, Refusal};
 pub use marks::Marks;
-pub use remote::{Limits, Remote};
+pub use remote::{Limits, MarksByPosition, Sought, locate, read_marks};

@@ -3,6 +3,8 @@
 
 use std::fmt;
 use std::ops::Range;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 
 use fastrand::Rng;
 use milepost_client::Isolation;
@@ -68,7 +70,7 @@ impl Log for Memory {
         Offset(self.stable_end.filter(|_| isolation == Isolation::ReadCommitted).unwrap_or(self.end))
     }
 
-    fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal> {
+    async fn since(&mut self, time_ms: i64) -> Result<Offset, Refusal> {
         Ok(Offset(
             self.records
                 .iter()
@@ -77,7 +79,7 @@ impl Log for Memory {
         ))
     }
 
-    fn read(
+    async fn read(
         &mut self,
         range: Range<Offset>,
         isolation: Isolation,
@@ -90,6 +92,14 @@ impl Log for Memory {
         _ = visible.try_for_each(|record| take(Offset(record.offset), record.print));
         Ok(())
     }
+}
+
+/// A search in memory never pauses.
+fn finish<T>(search: impl Future<Output = T>) -> T {
+    let Poll::Ready(result) = pin!(search).poll(&mut Context::from_waker(Waker::noop())) else {
+        panic!("the search has paused")
+    };
+    result
 }
 
 #[derive(Clone, Debug)]
@@ -164,16 +174,16 @@ impl Case {
             source.delete_before(rng.i64(0..=position));
         }
         source.stable_end = (!is_plain && one_in(rng, 5)).then(|| rng.i64(source.start..=source.end));
-        let marks = Marks::take(&mut source, Offset(position), 1).unwrap();
+        let marks = finish(Marks::take(&mut source, Offset(position), 1)).unwrap();
         Self { source, target, policy, position, marks, is_plain }
     }
 
     fn copy(mut self) -> Result<Located, Refusal> {
-        locate(&self.marks, &mut self.target, &self.policy, Some(&mut self.source))
+        finish(locate(&self.marks, &mut self.target, &self.policy, Some(&mut self.source)))
     }
 
     fn import(mut self) -> Result<Located, Refusal> {
-        locate(&self.marks, &mut self.target, &self.policy, None)
+        finish(locate(&self.marks, &mut self.target, &self.policy, None::<&mut Memory>))
     }
 
     fn is_unread(&self, record: &Record) -> bool {
@@ -234,8 +244,8 @@ fn the_model_catches_weaker_rules() {
     type Rule = fn(Case) -> Option<Offset>;
     let rules: [(&str, Rule); 6] = [
         ("the time of the next record", |mut case| {
-            let (_, next) = case.source.first(Offset(case.position)).ok()??;
-            case.target.since(next.time_ms).ok().filter(|_| !case.policy.has_append_time)
+            let (_, next) = finish(case.source.first(Offset(case.position))).ok()??;
+            finish(case.target.since(next.time_ms)).ok().filter(|_| !case.policy.has_append_time)
         }),
         ("marks in a compacted target", |mut case| {
             case.policy.gaps = None;
@@ -243,7 +253,7 @@ fn the_model_catches_weaker_rules() {
         }),
         ("marks wherever the target begins", |mut case| {
             let is_complete = case.policy.gaps.is_none() && !case.policy.has_append_time;
-            after_mark(case.marks.marks.first()?, &mut case.target).ok()?.filter(|_| is_complete)
+            finish(after_mark(case.marks.marks.first()?, &mut case.target)).ok()?.filter(|_| is_complete)
         }),
         ("only 8 unread records", |mut case| {
             case.source.records.retain(|record| record.offset < case.position + 8);

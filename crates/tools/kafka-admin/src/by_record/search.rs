@@ -37,17 +37,17 @@ impl Policy {
 
 /// Finds the offset in the target that corresponds to the position of the marks. The caller must open the
 /// source after the target, so that the source has every record that was mirrored.
-pub(super) fn locate(
+pub(super) async fn locate(
     marks: &Marks,
-    target: &mut dyn Log,
+    target: &mut impl Log,
     policy: &Policy,
-    source: Option<&mut dyn Log>,
+    source: Option<&mut impl Log>,
 ) -> Result<Located, Refusal> {
     if policy.has_append_time && policy.gaps.is_some() {
         return Err(Refusal::HashAlone("is compacted"));
     }
 
-    let by_marks = locate_by_marks(marks, target, policy);
+    let by_marks = locate_by_marks(marks, target, policy).await;
     let Some(source) = source else { return by_marks };
 
     // An exact match of a mark is preferred: equal records do not stop that search early, and it need not
@@ -58,7 +58,7 @@ pub(super) fn locate(
         return by_marks;
     }
 
-    match locate_by_unread(marks, target, policy, source) {
+    match locate_by_unread(marks, target, policy, source).await {
         // These refusals only say that the second rule has found nothing. They do not contradict an answer of
         // the first.
         Err(Refusal::NotMirrored | Refusal::EmptySource | Refusal::TooLong(_)) if by_marks.is_ok() => {
@@ -71,10 +71,10 @@ pub(super) fn locate(
 /// Returns the offset after the newest mark that the target has. A complete target has each mark before the
 /// first unread record, so the first match cannot lie after that record. Refuses a target that may not be
 /// complete.
-fn locate_by_marks(marks: &Marks, target: &mut dyn Log, policy: &Policy) -> Result<Located, Refusal> {
+async fn locate_by_marks(marks: &Marks, target: &mut impl Log, policy: &Policy) -> Result<Located, Refusal> {
     let needs_source = |why: &str| Err(Refusal::NeedsSource(why.to_owned()));
     let start = target.start();
-    let first_record = target.first(start)?;
+    let first_record = target.first(start).await?;
 
     // Without marks, the group is before the first record of the source. The start of the target is the same
     // place if both logs begin at 0. If the source has deleted records, that is certain only for an empty
@@ -103,7 +103,7 @@ fn locate_by_marks(marks: &Marks, target: &mut dyn Log, policy: &Policy) -> Resu
     }
 
     for (index, mark) in marks.marks.iter().enumerate() {
-        if let Some(offset) = after_mark(mark, target)? {
+        if let Some(offset) = after_mark(mark, target).await? {
             // Only the newest mark ends at the position. If only an older one matches, the mirror lags.
             let precision = if index == 0 { Precision::Found } else { Precision::Behind };
             return Ok(Located { offset, precision, proof: Proof::Mark });
@@ -114,20 +114,25 @@ fn locate_by_marks(marks: &Marks, target: &mut dyn Log, policy: &Policy) -> Resu
 
 /// Returns the offset after the first occurrence of a mark in the target. The records of the mark must occur
 /// in order, but others may lie between them, such as aborted records that the mirror copied.
-pub(super) fn after_mark(mark: &[Fingerprint], target: &mut dyn Log) -> Result<Option<Offset>, Refusal> {
+pub(super) async fn after_mark(
+    mark: &[Fingerprint],
+    target: &mut impl Log,
+) -> Result<Option<Offset>, Refusal> {
     let mut unmatched = mark;
     let mut found = None;
-    let from = target.since(oldest_ms(mark))?;
-    target.read_from(from, &mut |offset, record| {
-        if let Some(rest) = unmatched.strip_prefix(&[record]) {
-            unmatched = rest;
-        }
-        if !unmatched.is_empty() {
-            return ControlFlow::Continue(());
-        }
-        found = Some(after(offset));
-        ControlFlow::Break(())
-    })?;
+    let from = target.since(oldest_ms(mark)).await?;
+    target
+        .read_from(from, &mut |offset, record| {
+            if let Some(rest) = unmatched.strip_prefix(&[record]) {
+                unmatched = rest;
+            }
+            if !unmatched.is_empty() {
+                return ControlFlow::Continue(());
+            }
+            found = Some(after(offset));
+            ControlFlow::Break(())
+        })
+        .await?;
     Ok(found)
 }
 
@@ -160,20 +165,20 @@ struct TargetScan {
 /// Goes through the target up to the first record that equals an unread one, and returns the offset after the
 /// last read record before that. Unknown records between the two stay unread, because they may be unread
 /// records that the mirror has changed.
-fn locate_by_unread(
+async fn locate_by_unread(
     marks: &Marks,
-    target: &mut dyn Log,
+    target: &mut impl Log,
     policy: &Policy,
-    source: &mut dyn Log,
+    source: &mut impl Log,
 ) -> Result<Located, Refusal> {
     let position = marks.position();
-    let records = read_source(marks, policy, source)?;
+    let records = read_source(marks, policy, source).await?;
 
     // A target that sets its own timestamps may date a record earlier than the source does, because its clock
     // may be behind.
     let skew_ms = if policy.has_append_time { SKEW_MS } else { 0 };
-    let scan_start = target.since(records.since_ms.saturating_sub(skew_ms))?;
-    let scan = scan_target(target, scan_start, &records, policy)?;
+    let scan_start = target.since(records.since_ms.saturating_sub(skew_ms)).await?;
+    let scan = scan_target(target, scan_start, &records, policy).await?;
 
     // If no read record precedes the first unread one, the target may begin too late, and lack records that
     // the group has yet to read. Any of these shows that it begins early enough:
@@ -186,8 +191,8 @@ fn locate_by_unread(
         let start = target.start();
         let begins_early_enough = records.read.contains(&first_unread)
             || (policy.gaps.is_some() && start == Offset::ZERO && position == Offset::ZERO)
-            || target.first(start)?.is_some_and(|(first_offset, _)| first_offset < scan_start)
-            || source.first(position)?.is_some_and(|(_, next)| policy.comparable(next) == first_unread);
+            || target.first(start).await?.is_some_and(|(first_offset, _)| first_offset < scan_start)
+            || source.first(position).await?.is_some_and(|(_, next)| policy.comparable(next) == first_unread);
         if !begins_early_enough {
             return Err(Refusal::BeginsLater);
         }
@@ -196,7 +201,7 @@ fn locate_by_unread(
     // Without timestamps, a record of another producer can look like one that the group has read. So the
     // proof assumes that only the mirror wrote to the target, and an unknown last record speaks against that.
     if policy.has_append_time
-        && let Some(last) = target.last(target.end(Isolation::ReadCommitted), 1)?.pop()
+        && let Some(last) = target.last(target.end(Isolation::ReadCommitted), 1).await?.pop()
     {
         let last = policy.comparable(last);
         if !records.read.contains(&last) && !records.unread.contains(&last) {
@@ -213,7 +218,11 @@ fn locate_by_unread(
 
 /// Reads the records that the group has not read, and the records that it has read since the oldest of their
 /// timestamps.
-fn read_source(marks: &Marks, policy: &Policy, source: &mut dyn Log) -> Result<SourceRecords, Refusal> {
+async fn read_source(
+    marks: &Marks,
+    policy: &Policy,
+    source: &mut impl Log,
+) -> Result<SourceRecords, Refusal> {
     let position = marks.position();
     let newest_mark = marks.marks.first().map_or(&[][..], Vec::as_slice);
 
@@ -223,42 +232,45 @@ fn read_source(marks: &Marks, policy: &Policy, source: &mut dyn Log) -> Result<S
     let unread = collect_fingerprints(source, lag, |record| {
         since_ms = since_ms.min(record.time_ms);
         policy.comparable(record)
-    })?;
+    })
+    .await?;
     if unread.is_empty() && newest_mark.is_empty() {
         return Err(Refusal::EmptySource);
     }
 
-    let recent = source.since(since_ms)?..position;
-    let read = collect_fingerprints(source, recent, |record| policy.comparable(record))?;
+    let recent = source.since(since_ms).await?..position;
+    let read = collect_fingerprints(source, recent, |record| policy.comparable(record)).await?;
     let last_read = newest_mark.last().map(|record| policy.comparable(*record));
     Ok(SourceRecords { unread, read, last_read, since_ms })
 }
 
 /// Reads the target from the offset `from` up to the first record that equals an unread one.
-fn scan_target(
-    target: &mut dyn Log,
+async fn scan_target(
+    target: &mut impl Log,
     from: Offset,
     records: &SourceRecords,
     policy: &Policy,
 ) -> Result<TargetScan, Refusal> {
     let mut scan = TargetScan::default();
-    target.read_from(from, &mut |offset, record| {
-        let record = policy.comparable(record);
-        if records.unread.contains(&record) {
-            scan.first_unread = Some(record);
-            return ControlFlow::Break(());
-        }
+    target
+        .read_from(from, &mut |offset, record| {
+            let record = policy.comparable(record);
+            if records.unread.contains(&record) {
+                scan.first_unread = Some(record);
+                return ControlFlow::Break(());
+            }
 
-        let is_read = records.read.contains(&record);
-        if is_read {
-            scan.after_read = Some(after(offset));
-        }
-        if records.last_read == Some(record) {
-            scan.has_last_read = true;
-        }
-        scan.ends_with_unknown = !is_read;
-        ControlFlow::Continue(())
-    })?;
+            let is_read = records.read.contains(&record);
+            if is_read {
+                scan.after_read = Some(after(offset));
+            }
+            if records.last_read == Some(record) {
+                scan.has_last_read = true;
+            }
+            scan.ends_with_unknown = !is_read;
+            ControlFlow::Continue(())
+        })
+        .await?;
     Ok(scan)
 }
 
@@ -291,8 +303,8 @@ fn scan_precision(scan: &TargetScan, records: &SourceRecords, policy: &Policy) -
 
 /// Collects the fingerprints of a range, each passed through `convert`. The result includes the records of
 /// open and aborted transactions, because MirrorMaker copies them by default.
-fn collect_fingerprints(
-    log: &mut dyn Log,
+async fn collect_fingerprints(
+    log: &mut impl Log,
     range: Range<Offset>,
     mut convert: impl FnMut(Fingerprint) -> Fingerprint,
 ) -> Result<HashSet<Fingerprint>, Refusal> {
@@ -300,7 +312,8 @@ fn collect_fingerprints(
     log.read(range, Isolation::ReadUncommitted, &mut |_, record| {
         fingerprints.insert(convert(record));
         ControlFlow::Continue(())
-    })?;
+    })
+    .await?;
     Ok(fingerprints)
 }
 

@@ -1,8 +1,8 @@
 //! Adds to an export what an import by record needs.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use milepost_kafka_admin::by_record::{Limits, Refusal, Remote};
+use milepost_kafka_admin::by_record::{self, Limits, Refusal};
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_kafka_admin::{Reason, shown_name};
 
@@ -13,22 +13,20 @@ use crate::{Error, Session};
 ///
 /// It fails if records exist and cannot be read, because the source may be gone at the time of the import.
 pub fn add_fingerprints(session: &Session, snapshot: &mut Snapshot) -> Result<(), Error> {
+    let places = snapshot.rows.iter().filter_map(|row| row.place.as_ref());
+    let positions: BTreeSet<_> = places
+        .filter_map(|place| Some((place.partition.clone(), place.committed.as_ref()?.offset)))
+        .collect();
     let mut cluster = session.connect()?;
-    let mut remote = Remote::new(&mut cluster, Limits::DEFAULT_READ_MIB);
-    // Several groups may be at one offset, whose marks are then read only once.
-    let mut marks_by_position = BTreeMap::new();
+    let progress = session.reporter.progress("reading partitions", positions.len());
+    let marks = by_record::read_marks(&mut cluster, &positions, Limits::DEFAULT_READ_MIB, &progress)?;
+    drop(progress);
+
     let mut notes = Vec::new();
-    let progress = session.reporter.progress("reading partitions", snapshot.rows.len());
     for row in &mut snapshot.rows {
-        progress(1);
         let Some(place) = &mut row.place else { continue };
-        let Some(offset) = place.committed.as_ref().map(|committed| committed.offset) else { continue };
-        let found = marks_by_position
-            .entry((place.partition.clone(), offset))
-            .or_insert_with(|| remote.marks(&place.partition, offset));
-        if session.stop.is_set() {
-            return Err(Error::Stopped);
-        }
+        let Some(committed) = &place.committed else { continue };
+        let found = &marks[&(place.partition.clone(), committed.offset)];
 
         let lacking = format!("{} {}: no fingerprints", shown_name(&row.group), place.partition);
         match found {
@@ -45,7 +43,6 @@ pub fn add_fingerprints(session: &Session, snapshot: &mut Snapshot) -> Result<()
             Err(why) => notes.push(format!("{lacking}: {why}")),
         }
     }
-    drop(progress);
     session.note_few(&notes);
     Ok(())
 }

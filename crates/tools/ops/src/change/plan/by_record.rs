@@ -3,11 +3,11 @@
 //! Such a copy finds each position in a mirror, whose offsets differ, by its *marks*: the timestamps and
 //! hashes of some records before it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::by_record::{Limits, Located, Match, Precision, Refusal, Remote};
+use milepost_kafka_admin::by_record::{self, Limits, Located, Match, Precision, Refusal, Sought};
 use milepost_kafka_admin::gather::Source;
 use milepost_kafka_admin::{Cause, NameMap, shown_name};
 
@@ -19,40 +19,33 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The offsets to copy, by target group and source partition.
 type Groups = BTreeMap<String, BTreeMap<TopicPartition, Source>>;
 
+/// A source partition with a position that has marks, and is not found yet.
+type Pending<'a> = (&'a TopicPartition, &'a mut Source);
+
 /// Finds where each source position lies in the cluster `to`, and stores that in [`Source::located`].
 ///
 /// It repeats the search for positions that the mirror has not reached, for as long as `limits.wait` allows.
 /// Without the source cluster `from`, the search has only the marks that a file has saved.
 pub(super) fn locate(
     session: &Session,
-    from: Option<&mut Cluster>,
+    mut from: Option<&mut Cluster>,
     to: &mut Cluster,
     groups: &mut Groups,
     map: &NameMap,
     limits: Limits,
 ) -> Result<(), Error> {
-    let mut pending: Vec<_> = groups.values_mut().flatten().collect();
-    let mut from = from.map(|cluster| Remote::new(cluster, limits.read_mib));
+    if let Some(from) = &mut from {
+        add_marks(session, from, groups, limits)?;
+    }
+    let mut pending: Vec<Pending<'_>> = groups.values_mut().flatten().collect();
+    // Somebody may have edited the offset in the file. The saved marks then describe another position.
+    pending.retain(|(_, source)| {
+        source.marks.as_ref().is_some_and(|marks| marks.position() == source.committed.offset)
+    });
+
     let mut deadline = None;
     loop {
-        let mut target = Remote::new(to, limits.read_mib);
-        let progress = session.reporter.progress("searching partitions", pending.len());
-        for (partition, source) in &mut pending {
-            source.located = search(from.as_mut(), &mut target, partition, source, map);
-            if session.stop.is_set() {
-                return Err(Error::Stopped);
-            }
-            // Each further partition would wait as long for the cluster that does not answer.
-            if let Err(Refusal::Unreadable(why)) = &source.located
-                && why.cause == Cause::Unreachable
-            {
-                return Err(why.clone().into());
-            }
-            progress(1);
-        }
-        drop(progress);
-        drop(target);
-
+        search(session, from.as_deref_mut(), to, &mut pending, map, limits)?;
         pending.retain(|(_, source)| awaits_mirror(source));
         if pending.is_empty() {
             break;
@@ -87,24 +80,60 @@ fn awaits_mirror(source: &Source) -> bool {
     matches!(source.located, Err(Refusal::NotMirrored) | Ok(Located { precision: Precision::Behind, .. }))
 }
 
-/// Searches the target for one position. The marks, which describe the records before the position, are read
-/// from the source only once.
-fn search(
-    mut from: Option<&mut Remote<'_>>,
-    target: &mut Remote<'_>,
-    partition: &TopicPartition,
-    source: &mut Source,
-    map: &NameMap,
-) -> Result<Located, Refusal> {
-    let position = source.committed.offset;
-    if source.marks.is_none()
-        && let Some(from) = &mut from
-    {
-        source.marks = Some(from.marks(partition, position)?);
+/// Reads the marks that the positions lack. A position that gets none keeps the reason in [`Source::located`].
+fn add_marks(
+    session: &Session,
+    from: &mut Cluster,
+    groups: &mut Groups,
+    limits: Limits,
+) -> Result<(), Error> {
+    let unmarked: Vec<_> =
+        groups.values_mut().flatten().filter(|(_, source)| source.marks.is_none()).collect();
+    let positions: BTreeSet<_> =
+        unmarked.iter().map(|(partition, source)| ((*partition).clone(), source.committed.offset)).collect();
+    let progress = session.reporter.progress("reading partitions", positions.len());
+    let found = by_record::read_marks(from, &positions, limits.read_mib, &progress)?;
+
+    for (partition, source) in unmarked {
+        match &found[&(partition.clone(), source.committed.offset)] {
+            Ok(marks) => source.marks = Some(marks.clone()),
+            Err(refusal) => source.located = Err(refusal.clone()),
+        }
+        check_reachable(source)?;
     }
-    // Somebody may have edited the offset in the file. The saved marks then describe another position.
-    let marks = source.marks.as_ref().filter(|marks| marks.position() == position).ok_or(Refusal::NoMarks)?;
-    target.locate(&map.apply(partition), marks, from.map(|from| (from, partition)))
+    Ok(())
+}
+
+/// Searches the target once for all these positions.
+fn search(
+    session: &Session,
+    from: Option<&mut Cluster>,
+    to: &mut Cluster,
+    pending: &mut [Pending<'_>],
+    map: &NameMap,
+    limits: Limits,
+) -> Result<(), Error> {
+    let mut positions = Vec::new();
+    for (partition, source) in &*pending {
+        let marks = source.marks.as_ref().expect("only positions with marks are pending");
+        positions.push(Sought { marks, source: partition, target: map.apply(partition) });
+    }
+    let progress = session.reporter.progress("searching partitions", positions.len());
+    let answers = by_record::locate(to, from, &positions, limits.read_mib, &progress)?;
+
+    for ((_, source), answer) in pending.iter_mut().zip(answers) {
+        source.located = answer;
+        check_reachable(source)?;
+    }
+    Ok(())
+}
+
+/// A broker that does not answer ends the command, because a plan would lack all of its partitions.
+fn check_reachable(source: &Source) -> Result<(), Error> {
+    match &source.located {
+        Err(Refusal::Unreadable(why)) if why.cause == Cause::Unreachable => Err(why.clone().into()),
+        _ => Ok(()),
+    }
 }
 
 /// Tells the user what the searches assume, which positions may repeat records, and which were not found.
