@@ -282,6 +282,33 @@ def test_an_avro_key_is_found_in_any_partition(shop: Shop) -> None:
     assert ran.code == 1 and "could not decode 4 keys" in ran.err, ran
 
 
+def test_a_header_and_a_text_in_an_avro_value_are_found(shop: Shop) -> None:
+    service = Service(shop, "ticket")
+    service.reset(0)
+    fields = [{"name": "id", "type": "long"}, {"name": "mail", "type": "string"}]
+    with registry.running() as schemas:
+        serializer = AvroSerializer(SchemaRegistryClient({"url": schemas.url}), json.dumps({"type": "record", "name": "Order", "fields": fields}))
+        producer = Producer({"bootstrap.servers": shop.server.bootstrap})
+        for number, mail in ((4710, "ada@example.com"), (4711, "bob@example.com"), (4712, "ada@example.com")):
+            value = serializer({"id": number, "mail": mail}, SerializationContext(service.name, MessageField.VALUE))
+            producer.produce(service.name, value=value, headers=[("span", b"first"), ("span", number.to_bytes(2))])
+        assert producer.flush(PATIENCE_SECONDS) == 0
+        search = ("trace", service.name, "--format", "json", *shop.alice)
+
+        def offsets(*flags: str) -> list[int]:
+            return [record["offset"] for record in shop.cli.run(*search, *flags, "--schema-registry", schemas.url).json()["records"]]
+
+        # Only the decoded value has the digits of a number.
+        assert offsets("--value", "4711") == [1]
+        assert offsets("--value", "ada@") == [0, 2]
+        assert offsets("--header", "span=first") == [0, 1, 2]
+        assert offsets("--header", f"span={4712:#x}", "--value", "ada@") == [2]
+
+    ran = shop.cli.run(*search, "--value", "bob@")
+    assert ran.code == 1 and "could not decode 2 values" in ran.err, ran
+    assert [record["offset"] for record in json.loads(ran.out)["records"]] == [1]
+
+
 def test_the_guide(kafka_server: Any, pytestconfig: pytest.Config, tmp_path: pathlib.Path) -> None:
     server = kafka_server(dict(SETTINGS))
     reader = Reader(pytestconfig.getoption("--cli"), server, tmp_path)

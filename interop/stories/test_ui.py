@@ -190,14 +190,14 @@ def test_the_records_that_a_reset_has_passed_are_skipped_and_not_read(page: Page
     def trace(kind: str, record: str) -> Locator:
         page.goto(reader)
         page.get_by_label("Look for").select_option(label=kind)
-        page.get_by_label("Key or offset").fill(record)
+        page.get_by_label("Text or offset").fill(record)
         page.get_by_role("button", name="Trace").click()
         return page.locator(".traced")
 
     expect(trace("an offset in orders:0", "39").locator(".chip")).to_have_text("committed")
     expect(page.locator("main")).to_contain_text("does not prove that the application has processed the record")
     expect(trace("an offset in orders:0", "40").locator(".chip")).to_have_text("skipped")
-    expect(trace("a key in orders", "order-42")).to_contain_text(re.compile("offset 42.*skipped.*milepost group undo billing --event"))
+    expect(trace("a text in orders", "order-42")).to_contain_text(re.compile("offset 42.*skipped.*milepost group undo billing --event"))
     assert barriers(page) == []
 
 

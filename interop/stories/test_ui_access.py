@@ -57,6 +57,8 @@ QUESTIONS = [
     {"lane": "minutes:0", "offset": "1"},
     {"lane": "minutes:0", "record": "1"},
     {"lane": "minutes", "record": "key"},
+    {"lane": "minutes", "record": "ticket=17", "part": "header"},
+    {"lane": "minutes", "record": "with-acme", "part": "value"},
     {"lane": "minutes:0", "skip": "1"},
     {"skip": "1"},
     {"lane": "minutes", "to": "earliest", "live": "true"},
@@ -106,7 +108,7 @@ def test_no_route_shows_a_record_that_the_roles_hide(cli: Cli, own_server: Serve
         wire.create_topic(connection, "minutes")
         mark = MARK.encode()
         # A view repeats the key that a person searches for, so that key has no mark.
-        marked = batches.batch([mark] * 5, keys=[mark] * 4 + [b"key"], headers=[(mark, mark)])
+        marked = batches.batch([mark] * 5, keys=[mark] * 4 + [b"key"], headers=[(mark, mark), (b"ticket", b"17")])
         assert wire.produce(connection, "minutes", 0, marked)[0] == wire.NO_ERROR
         team.commit(connection, "payments-z", {("payments-in", 0): 4})
         team.commit(connection, "board", {("minutes", 0): 1})
@@ -126,6 +128,8 @@ def test_no_route_shows_a_record_that_the_roles_hide(cli: Cli, own_server: Serve
         web.log_in("root", "secret")
         wait_until(lambda: MARK in web.get("/reader?name=payments-z&lane=minutes:0")[1])
         assert routes_with_mark(web) >= {"/reader", "/record", "/trace", "/plan", "/api/peek", "/api/plan"}
+        for search in ("record=ticket%3D17&part=header", "record=with-acme&part=value"):
+            assert web.get(f"/trace?name=board&lane=minutes&{search}")[1].count(TRACED) == 5
         for user in ("ann", "bob", "max", "eve"):
             web.log_in(user, "secret")
             assert routes_with_mark(web) == set(), user

@@ -1,9 +1,12 @@
 //! `milepost trace`: what each group has done with a record.
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use milepost_kafka_admin::{TopicFilter, shown_name};
 use milepost_model::{Offset, Timestamp};
-use milepost_ops::inspect::trace::{self, KeyQuery, Query, SEARCHED_MS, SEARCHED_RECORDS, Sought};
+use milepost_ops::inspect::trace::{
+    self, Criteria, HeaderCriterion, Query, SEARCHED_MS, SEARCHED_RECORDS, SearchQuery, Sought,
+};
 
 use super::group::select::FilterFlags;
 use super::group::words;
@@ -18,7 +21,9 @@ use crate::table::{Cell, Column};
 const EXAMPLES: &str = "\
 Examples:
   milepost trace orders:2 1234
-  milepost trace orders --key order-17 --since -6h";
+  milepost trace orders --key order-17 --since -6h
+  milepost trace orders --header trace-id=4bf92f35
+  milepost trace orders --value ada@example.com";
 
 const HELP: &str = "\
 ANSWER:
@@ -33,21 +38,23 @@ shortened; --format wide has them whole.
 
 A group that no longer exists gets a row only if you name it with --group.
 
-A search by key finds only the records that the log still has, so none that retention or compaction has removed.
+A record must match all of --key, --header and --value. A search finds only the records that the log still has, so none that retention or compaction has removed.
 
 The exit code is 1 if a search is incomplete or finds nothing, or if a group cannot be read. The answers do not change it.";
 
 /// The flags of `trace`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, after_long_help = format!("{EXAMPLES}\n\n{HELP}"))]
-#[command(override_usage = "milepost trace [OPTIONS] <TOPIC[:P]> <OFFSET|--key <KEY>>")]
-#[command(group(ArgGroup::new("sought").required(true).args(["offset", "key"])))]
+#[command(
+    override_usage = "milepost trace [OPTIONS] <TOPIC[:P]> <OFFSET|--key <KEY>|--header <NAME=VALUE>|--value <TEXT>>"
+)]
+#[command(group(ArgGroup::new("sought").required(true).multiple(true).args(["offset", "key", "headers", "value"])))]
 pub(crate) struct Trace {
-    /// Partition of the record, such as orders:2; with --key, its topic
+    /// Partition of the record, such as orders:2; for a search, its topic
     #[arg(value_name = "TOPIC[:P]")]
     topic: TopicFilter,
     /// Offset of the record
-    #[arg(value_parser = clap::value_parser!(i64).range(0..))]
+    #[arg(value_parser = clap::value_parser!(i64).range(0..), conflicts_with_all = ["key", "headers", "value"])]
     offset: Option<i64>,
     /// Trace the records with this key
     ///
@@ -55,6 +62,16 @@ pub(crate) struct Trace {
     /// search reads all partitions, because producers partition in different ways.
     #[arg(long, short, value_name = "KEY", allow_hyphen_values = true)]
     key: Option<String>,
+    /// Trace the records with this header; repeat it for several
+    ///
+    /// The name and the whole value must be equal. Write a binary value in hex after 0x.
+    #[arg(long = "header", value_name = "NAME=VALUE")]
+    headers: Vec<HeaderCriterion>,
+    /// Trace the records whose value contains this text
+    ///
+    /// A value with a schema is searched as the JSON that `milepost consume --decode` prints. Case matters.
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = NonEmptyStringValueParser::new())]
+    value: Option<String>,
     /// Search from this time on, such as -6h or 2026-01-31T12:00Z [default: -1d]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = history_time, conflicts_with = "offset")]
     since: Option<Timestamp>,
@@ -84,14 +101,16 @@ pub(crate) struct Trace {
 
 impl Trace {
     fn sought(&self, now: Timestamp) -> Result<Sought, Failure> {
-        let Some(key) = &self.key else {
-            return Ok(Sought::Offset(Offset(self.offset.expect("clap demands an offset or a key"))));
-        };
+        if let Some(offset) = self.offset {
+            return Ok(Sought::Offset(Offset(offset)));
+        }
         let since = self.since.unwrap_or(self.until.unwrap_or(now).plus_ms(-SEARCHED_MS));
         if self.until.is_some_and(|until| until <= since) {
             return Err(Failure::Usage("--until is not after --since; give a later time".to_owned()));
         }
-        Ok(Sought::Key(KeyQuery { key: key.clone(), since, until: self.until, limit: self.limit }))
+        let criteria =
+            Criteria { key: self.key.clone(), headers: self.headers.clone(), value: self.value.clone() };
+        Ok(Sought::Content(SearchQuery { criteria, since, until: self.until, limit: self.limit }))
     }
 }
 

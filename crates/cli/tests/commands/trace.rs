@@ -214,3 +214,31 @@ fn a_search_finds_a_key_in_all_partitions_and_says_when_it_is_cut_short() {
     assert_eq!(serde_json::from_str::<Value>(&cut.stdout).unwrap()["search"]["is_complete"], false);
     run(&server, "trace t --key a --limit 14").ok();
 }
+
+#[test]
+fn a_search_finds_a_whole_header_or_a_part_of_a_value() {
+    let server = server();
+    read_four(&server);
+    let records = [
+        json!({"key": "a", "value": "paid (1.5 €)", "headers": [{"key": "id", "value": "7=x"}]}),
+        json!({"key": "b", "value": "paid (125 €)", "headers": [{"key": "id", "value": "7"}]}),
+        json!({"key": "b", "value": null, "headers": [{"key": "other", "value": "7"}, {"key": "id", "value": null}]}),
+    ];
+    let lines = records.map(|record| record.to_string()).join("\n");
+    server.run_with(&["produce", "t", "--partition", "1", "--format", "json"], &lines).ok();
+
+    let found = |flags: &str| {
+        run(&server, &format!("trace t {flags} --format csv --columns offset --no-headers")).lines()
+    };
+    assert_eq!(found("--header id=7"), ["1"]);
+    assert_eq!(found("--header id=7=x"), ["0"]);
+    assert_eq!(found("--value paid"), ["0", "1"]);
+    assert_eq!(found("--value (1.5"), ["0"]);
+    assert_eq!(found("--value paid --key b"), ["1"]);
+
+    let both = run(&server, "trace t --header id=7 --header other=7");
+    assert_says(&both, 1, &[r#"found no header "id=7" together with a header "other=7" in 13 records"#]);
+    assert_says(&run(&server, "trace t --value Paid"), 1, &[r#"found no value with "Paid""#]);
+    assert_says(&run(&server, "trace t --header id"), 2, &["NAME=VALUE"]);
+    assert_says(&run(&server, "trace t:1 0 --value paid"), 2, &["cannot be used with"]);
+}

@@ -13,6 +13,14 @@ pub struct Window {
     pub to: Offset,
 }
 
+impl Window {
+    /// Whether the window has this offset.
+    #[must_use]
+    pub fn has(self, offset: Offset) -> bool {
+        (self.from..self.to).contains(&offset)
+    }
+}
+
 /// Returns the offsets to show around a position: up to `before` offsets before it, and up to `after` offsets
 /// from it on. A position outside the log counts as being at the nearest end.
 #[must_use]

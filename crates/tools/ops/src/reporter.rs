@@ -10,7 +10,7 @@ use crate::Remark;
 const NOTES_MAX: usize = 100;
 
 /// Advances a long step by so many units. Dropping it ends the step.
-pub type Progress = Box<dyn Fn(usize)>;
+pub type Progress = Box<dyn Fn(usize) + Send + Sync>;
 
 /// Shows how far a reading of `__consumer_offsets` has come. Dropping it ends the reading's display.
 pub type LogProgress = Box<dyn Fn(log_reader::Progress)>;

@@ -50,7 +50,9 @@ pub use notify::{Notifications, Webhooks};
 pub use people::{Access, LogIn, Network, Reach, RecordPermit, Roles, SignOn};
 pub use rustls::sign::CertifiedKey;
 pub use server::{Options, Page};
-pub use source::{Apply, Backend, Cause, Change, Document, Excerpt, Grant, Polling, Problem, Search, Traced};
+pub use source::{
+    Apply, Backend, Cause, Change, Document, Excerpt, Grant, Polling, Problem, RecordPart, Search, Traced,
+};
 pub use stepped::SteppedPage;
 
 /// Locks a mutex, also a poisoned one. That is safe because no holder leaves its value half changed.

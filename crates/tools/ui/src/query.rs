@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ChangeRequest;
 use crate::change_request::{Begin, Delete};
 use crate::model::{Key, Period};
+use crate::{ChangeRequest, RecordPart};
 
 /// The charts reach at most to the year 2100.
 const TIME_MAX_MS: i64 = 4_102_444_800_000;
@@ -30,15 +30,17 @@ pub(crate) struct Query {
     /// The topic whose partitions a reader shows.
     pub(crate) topic: Option<String>,
     pub(crate) lane: Option<String>,
-    /// The offset or the key of a record to trace.
+    /// The offset of a record to trace, or the text to search for.
     pub(crate) record: Option<String>,
+    /// Where that text is searched; by default in the key.
+    pub(crate) part: Option<RecordPart>,
     /// The offset of the record to show whole; by default the next one.
     pub(crate) offset: Option<String>,
     /// The id of an operation.
     pub(crate) id: Option<String>,
     /// The rule whose findings to acknowledge or silence.
     pub(crate) rule: Option<String>,
-    /// How far back the charts reach, or the search for a key.
+    /// How far back the charts reach, or the search for a record.
     pub(crate) span: Option<Span>,
     /// The range to which the charts are zoomed, in milliseconds since 1970. It overrides `span`.
     pub(crate) from: Option<i64>,

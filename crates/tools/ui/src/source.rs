@@ -240,12 +240,27 @@ impl<'a> Excerpt<'a> {
 /// What a trace looks for.
 #[derive(Clone, Copy, Debug)]
 pub struct Search<'a> {
-    /// A partition for an offset, or a topic for a key.
+    /// A partition for an offset, or a topic for a search.
     pub lane: &'a str,
-    /// The offset or the key, as it was typed.
+    /// The offset or the searched text, as it was typed.
     pub text: &'a str,
-    /// How far back a key is sought.
+    /// Where a search looks for the text.
+    pub part: RecordPart,
+    /// How far back a search reaches.
     pub span_ms: i64,
+}
+
+/// The part of a record in which a trace searches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RecordPart {
+    /// As `trace --key`.
+    #[default]
+    Key,
+    /// As `trace --header`.
+    Header,
+    /// As `trace --value`.
+    Value,
 }
 
 /// The commands whose documents the page serves.

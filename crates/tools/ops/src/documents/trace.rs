@@ -11,20 +11,20 @@ use super::{Problem, VERSION};
 /// The limit of every answer. A view says it once.
 pub const COMMIT_IS_NO_PROOF: &str = "a commit does not prove that the application has processed the record";
 
-/// What each group has done with a record, or with the records of a key.
+/// What each group has done with a record, or with the records of a search.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct Trace {
     /// Version of the document.
     version: u32,
     /// The records, by partition and offset.
     pub records: Vec<Record>,
-    /// What a search by key has read; null for an offset.
+    /// What a search has read; null for an offset.
     pub search: Option<Search>,
     /// What could not be read, and why a search has found nothing or is incomplete.
     pub errors: Vec<Problem>,
 }
 
-/// What a search by key has read.
+/// What a search has read.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct Search {
     /// The beginning of its span, in milliseconds since 1970.
@@ -34,7 +34,7 @@ pub struct Search {
     pub until_ms: Option<i64>,
     /// Number of records that it has read.
     pub records: u64,
-    /// Whether it has compared the key of each record between its beginning and its end.
+    /// Whether it has compared each record between its beginning and its end.
     pub is_complete: bool,
 }
 

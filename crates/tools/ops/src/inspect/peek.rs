@@ -1,17 +1,19 @@
 //! The records just before and after a committed offset.
+//!
+//! One pass over each partition serves the records that are shown, and the comparison of the values ahead.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::collections::BTreeMap;
 
-use milepost_client::{Cluster, Isolation, TopicPartition};
+use milepost_client::ranges::{Cursor, Flow, Visible, Visit};
+use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::peek::{Window, window};
 use milepost_kafka_admin::{
     GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, is_selected, shown_name,
 };
 use milepost_model::{Offset, Timestamp};
 
-use super::peek_shapes::{self, Shapes, first_unusual};
-use super::windows::{read_windows, read_windows_while};
+use super::peek_shapes::{Classifier, Shape, compared_windows, first_unusual};
+use super::windows::{read_what_is_readable, read_windows};
 use crate::decoding::{Decoder, Side};
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
 use crate::documents::record::Header;
@@ -59,8 +61,18 @@ struct Excerpt {
     is_committed: bool,
     standing: PositionStatus,
     log: LogFacts,
+    /// The offset around which records are shown.
+    centre: Offset,
+    /// The offsets that are shown.
     window: Window,
     records: Vec<FetchedRecord>,
+    /// The offsets whose values are compared. It is empty where the group has no lag.
+    compared: Window,
+    shapes: Vec<(Offset, Shape)>,
+    /// The shapes that have occurred from the position on.
+    unread_shapes: Vec<Shape>,
+    /// The records after the window that are the first unread ones of their shapes. One may be unusual.
+    candidates: Vec<FetchedRecord>,
 }
 
 struct FetchedRecord {
@@ -80,6 +92,9 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
     let name = query.group;
     check_groups(session, &[name])?;
     let mut cluster = session.connect()?;
+    let history_topics =
+        if query.reads_history { tracks::topics_to_locate(session, &mut cluster)? } else { Vec::new() };
+    cluster.locate(&[name], &history_topics)?;
     let group = gather::group(&mut cluster, name)?;
     let read_at = session.clock.now();
     if let Some(reason) = &group.unknown {
@@ -94,30 +109,23 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
         return Err(Error::Failed(format!("{}: the group has no committed offsets there", shown_name(name))));
     }
 
-    let windows = excerpts.iter().map(|(partition, excerpt)| (partition.clone(), excerpt.window)).collect();
-    read_windows(&mut cluster, windows, Isolation::ReadUncommitted, |record| {
-        if let Some(excerpt) = excerpts.get_mut(record.partition) {
-            excerpt.records.push(FetchedRecord::new(record));
-        }
-    })?;
-    for (partition, excerpt) in &mut excerpts {
-        excerpt.read_across_gap(&mut cluster, partition, query)?;
-    }
-    mark_hidden_records(&mut cluster, &mut excerpts)?;
+    let error_ahead = read_records(session, &mut cluster, query, &mut excerpts)?;
     if query.reads_history && !group.is_share() {
         add_outcomes(session, &mut cluster, (&group, read_at), &mut excerpts)?;
     }
-
-    let shapes = read_shapes(session, &mut cluster, &excerpts)?;
+    // A corrupt batch further on may be just what blocks the consumer.
+    if let Some(error) = error_ahead {
+        session.note(&format!("cannot read the records further ahead: {error}"));
+    }
 
     let mut decoder = Decoder::with_budget(session, DECODED_BYTES_MAX);
     let mut document = GroupPeek::new(name, Vec::new(), &errors);
     for (partition, mut excerpt) in excerpts {
-        let unusual = shapes.get(&partition).and_then(|values| first_unusual(values, excerpt.position));
+        let unusual = first_unusual(&excerpt.shapes, excerpt.position);
         if query.adds_unusual
             && let Some((offset, _)) = &unusual
         {
-            excerpt.include(&mut cluster, &partition, *offset)?;
+            excerpt.include(*offset);
         }
         if query.is_for_people && query.centre.is_none() {
             if let Some(note) = excerpt.outside_log_note(&partition) {
@@ -173,24 +181,100 @@ fn add_outcomes(
     Ok(())
 }
 
-/// Reads how the values around each position decode, wherever the group has lag.
-fn read_shapes(
+/// Fills the excerpts. Returns why some of the records that are only compared could not be read.
+fn read_records(
     session: &Session,
     cluster: &mut Cluster,
-    excerpts: &BTreeMap<TopicPartition, Excerpt>,
-) -> Result<Shapes, Error> {
+    query: &Query<'_>,
+    excerpts: &mut BTreeMap<TopicPartition, Excerpt>,
+) -> Result<Option<ClientError>, Error> {
     let lagging = excerpts.iter().filter(|(_, excerpt)| excerpt.position < excerpt.log.end.offset);
     let positions =
         lagging.map(|(partition, excerpt)| (partition.clone(), (excerpt.position, excerpt.log))).collect();
+    let compared = compared_windows(&positions);
 
-    let mut shapes = Shapes::new();
-    match peek_shapes::read(session, cluster, &positions, &mut shapes, || ControlFlow::Continue(())) {
-        Ok(()) => {}
-        Err(Error::Stopped) => return Err(Error::Stopped),
-        // A corrupt batch further on may be just what blocks the consumer.
-        Err(error) => session.note(&format!("cannot read the records further ahead: {error}")),
+    let mut windows = Vec::new();
+    for (partition, excerpt) in excerpts.iter_mut() {
+        if let Some(compared) = compared.get(partition) {
+            excerpt.compared = *compared;
+        }
+        windows.extend(excerpt.windows_to_read().into_iter().map(|window| (partition.clone(), window)));
     }
-    Ok(shapes)
+
+    let mut classifier = Classifier::new(session);
+    let mut error_ahead = None;
+    for visible in [Visible::Stable, Visible::All] {
+        let parts = parts_for(visible, &windows, excerpts);
+        let failed = read_what_is_readable(cluster, parts, visible, |visit| {
+            let Some(excerpt) = excerpts.get_mut(visit.record.partition) else { return Flow::EndRange };
+            excerpt.show_if_wanted(visit, windows[visit.cursor].1, query);
+            if excerpt.compared.has(visit.record.offset) && !visit.is_aborted {
+                excerpt.compare(visit, classifier.shape(visit.record));
+            }
+            Flow::Continue
+        })?;
+
+        let mut behind_errors = Vec::new();
+        for Cursor { partition, unread, error, .. } in failed {
+            let Some(error) = error else { continue };
+            let shown = excerpts[&partition].window;
+            if shown.has(unread.start) {
+                return Err(error.into());
+            }
+            // The group may just have skipped a corrupt batch, which must not hide the records after it.
+            if unread.contains(&shown.from) {
+                behind_errors.push((partition, Window { from: shown.from, to: shown.to.min(unread.end) }));
+            }
+            error_ahead.get_or_insert(error);
+        }
+        read_windows(cluster, behind_errors, visible, |visit| {
+            if let Some(excerpt) = excerpts.get_mut(visit.record.partition) {
+                excerpt.show(visit);
+            }
+            Flow::Continue
+        })?;
+    }
+
+    read_across_gaps(cluster, query, excerpts)?;
+    Ok(error_ahead)
+}
+
+/// Extends each window to the next record, if compaction or markers have left none from the centre on.
+fn read_across_gaps(
+    cluster: &mut Cluster,
+    query: &Query<'_>,
+    excerpts: &mut BTreeMap<TopicPartition, Excerpt>,
+) -> Result<(), Error> {
+    for visible in [Visible::Stable, Visible::All] {
+        let mut rests = Vec::new();
+        for (partition, excerpt) in excerpts.iter().filter(|(_, excerpt)| excerpt.lacks_next(query)) {
+            rests.push((partition.clone(), Window { from: excerpt.window.to, to: excerpt.log.end.offset }));
+        }
+        read_windows(cluster, parts_for(visible, &rests, excerpts), visible, |visit| {
+            if let Some(excerpt) = excerpts.get_mut(visit.record.partition) {
+                excerpt.show(visit);
+            }
+            Flow::EndRange
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns the part of each window before the last stable offset, or for [`Visible::All`] the rest. Only a
+/// reader of committed records learns which are aborted, and it gets nothing from that offset on.
+fn parts_for(
+    visible: Visible,
+    windows: &[(TopicPartition, Window)],
+    excerpts: &BTreeMap<TopicPartition, Excerpt>,
+) -> Vec<(TopicPartition, Window)> {
+    let mut parts = Vec::new();
+    for (partition, Window { from, to }) in windows.iter().cloned() {
+        let border = excerpts[&partition].log.stable_end.unwrap_or(from).min(to).max(from);
+        let part =
+            if visible == Visible::All { Window { from: border, to } } else { Window { from, to: border } };
+        parts.push((partition, part));
+    }
+    parts
 }
 
 /// Returns an excerpt without records for each selected partition that has an offset or records, and why the
@@ -210,14 +294,19 @@ fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicParti
         match &facts.log {
             Ok(log) => {
                 let position = facts.position.next().unwrap_or(log.start.offset);
-                let window = window(query.centre.unwrap_or(position), log, query.before, query.after);
+                let centre = query.centre.unwrap_or(position);
                 let excerpt = Excerpt {
                     position,
                     is_committed,
                     standing: facts.standing(),
                     log: *log,
-                    window,
+                    centre,
+                    window: window(centre, log, query.before, query.after),
                     records: Vec::new(),
+                    compared: Window { from: position, to: position },
+                    shapes: Vec::new(),
+                    unread_shapes: Vec::new(),
+                    candidates: Vec::new(),
                 };
                 excerpts.insert(facts.partition.clone(), excerpt);
             }
@@ -227,78 +316,66 @@ fn empty_excerpts(query: &Query<'_>, group: &GroupFacts) -> (BTreeMap<TopicParti
     (excerpts, errors)
 }
 
-/// Marks the records that consumers with `isolation.level=read_committed` do not get. It finds them by
-/// reading again as those do.
-fn mark_hidden_records(
-    cluster: &mut Cluster,
-    excerpts: &mut BTreeMap<TopicPartition, Excerpt>,
-) -> Result<(), Error> {
-    // Such a consumer gets nothing from the last stable offset on, so a longer window would never be done.
-    let mut stable_windows = BTreeMap::new();
-    for (partition, excerpt) in excerpts.iter() {
-        let Some(stable_end) = excerpt.log.stable_end else { continue };
-        let window = Window { from: excerpt.window.from, to: stable_end.min(excerpt.window.to) };
-        stable_windows.insert(partition.clone(), window);
-    }
-
-    let mut visible: BTreeSet<(TopicPartition, Offset)> = BTreeSet::new();
-    read_windows(cluster, stable_windows, Isolation::ReadCommitted, |record| {
-        visible.insert((record.partition.clone(), record.offset));
-    })?;
-
-    for (partition, excerpt) in excerpts {
-        let Some(stable_end) = excerpt.log.stable_end else { continue };
-        for record in &mut excerpt.records {
-            if !visible.contains(&(partition.clone(), record.offset)) {
-                record.hidden = Some(Hidden::at(record.offset, stable_end));
-            }
-        }
-    }
-    Ok(())
-}
-
 impl Excerpt {
     fn passed_records(&self) -> impl Iterator<Item = &FetchedRecord> {
         self.records.iter().filter(|record| record.offset < self.position)
     }
 
-    /// Extends the window to the next record, if compaction or markers have left none from the centre on.
-    fn read_across_gap(
-        &mut self,
-        cluster: &mut Cluster,
-        partition: &TopicPartition,
-        query: &Query<'_>,
-    ) -> Result<(), Error> {
-        let centre = query.centre.unwrap_or(self.position);
-        let has_next = self.records.iter().any(|record| record.offset >= centre);
-        if has_next || query.after == 0 || self.window.to >= self.log.end.offset {
-            return Ok(());
+    /// Returns the shown and the compared offsets, as one window if they touch.
+    fn windows_to_read(&self) -> Vec<Window> {
+        let Self { window, compared, .. } = *self;
+        if compared.from >= compared.to {
+            vec![window]
+        } else if compared.to < window.from || window.to < compared.from {
+            vec![window, compared]
+        } else {
+            vec![Window { from: window.from.min(compared.from), to: window.to.max(compared.to) }]
         }
-
-        let rest = [(partition.clone(), Window { from: self.window.to, to: self.log.end.offset })].into();
-        read_windows_while(cluster, rest, Isolation::ReadUncommitted, |record| {
-            self.records.push(FetchedRecord::new(record));
-            self.window.to = record.offset.plus(1);
-            ControlFlow::Break(())
-        })
     }
 
-    /// Adds the record at this offset, if it lies after the window.
-    fn include(
-        &mut self,
-        cluster: &mut Cluster,
-        partition: &TopicPartition,
-        offset: Offset,
-    ) -> Result<(), Error> {
+    /// Whether the query wants a record from the centre on, and none is shown yet.
+    fn lacks_next(&self, query: &Query<'_>) -> bool {
+        query.after > 0 && self.records.last().is_none_or(|record| record.offset < self.centre)
+    }
+
+    /// Shows a record of the window, or the first one after a gap. `read` is the window that it comes from.
+    fn show_if_wanted(&mut self, visit: Visit<'_>, read: Window, query: &Query<'_>) {
+        let offset = visit.record.offset;
+        let follows_window = read.from <= self.window.to && self.window.to <= offset;
+        if self.window.has(offset) || (follows_window && self.lacks_next(query)) {
+            self.show(visit);
+        }
+    }
+
+    fn show(&mut self, Visit { record, is_aborted, .. }: Visit<'_>) {
+        let mut shown = FetchedRecord::new(record);
+        if let Some(stable_end) = self.log.stable_end
+            && (is_aborted || stable_end <= record.offset)
+        {
+            shown.hidden = Some(Hidden::at(record.offset, stable_end));
+        }
+        self.records.push(shown);
+        self.window.to = self.window.to.max(record.offset.plus(1));
+    }
+
+    fn compare(&mut self, Visit { record, .. }: Visit<'_>, shape: Shape) {
+        self.shapes.push((record.offset, shape));
+        if record.offset < self.position || self.unread_shapes.contains(&shape) {
+            return;
+        }
+        self.unread_shapes.push(shape);
+        if record.offset >= self.window.to {
+            self.candidates.push(FetchedRecord::new(record));
+        }
+    }
+
+    /// Adds the unusual record at this offset, if it lies after the window.
+    fn include(&mut self, offset: Offset) {
         // Without a record from the position on, the added one would pass for the next.
         let has_next = self.records.iter().any(|record| record.offset >= self.position);
-        if offset < self.window.to || !has_next {
-            return Ok(());
+        if offset >= self.window.to && has_next {
+            self.records.extend(self.candidates.extract_if(.., |record| record.offset == offset));
         }
-        let windows = [(partition.clone(), Window { from: offset, to: offset.plus(1) })].into();
-        read_windows(cluster, windows, Isolation::ReadCommitted, |record| {
-            self.records.push(FetchedRecord::new(record));
-        })
     }
 
     /// Returns a note if the committed offset is not in the log. The excerpt then has the nearest records.

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use milepost_client::{Cluster, Isolation, TopicPartition};
+use milepost_client::ranges::{Flow, Visible};
+use milepost_client::{Cluster, Record, TopicPartition};
 use milepost_kafka_admin::LogFacts;
 use milepost_kafka_admin::peek::{Window, window};
 use milepost_model::Offset;
 
-use super::windows::read_windows_while;
+use super::windows::read_windows;
 use crate::decoding::{Decoder, Side};
 use crate::documents::content::Content;
 use crate::{Error, Session};
@@ -70,8 +71,20 @@ pub(crate) fn read(
     cluster: &mut Cluster,
     positions: &BTreeMap<TopicPartition, (Offset, LogFacts)>,
     shapes: &mut Shapes,
-    goes_on: impl Fn() -> ControlFlow<()>,
+    goes_on: impl Fn() -> ControlFlow<()> + Sync,
 ) -> Result<(), Error> {
+    let mut classifier = Classifier::new(session);
+    read_windows(cluster, compared_windows(positions), Visible::Committed, |visit| {
+        let record = visit.record;
+        shapes.entry(record.partition.clone()).or_default().push((record.offset, classifier.shape(record)));
+        if goes_on().is_break() { Flow::EndAll } else { Flow::Continue }
+    })
+}
+
+/// Returns the offsets around each position whose values are compared.
+pub(super) fn compared_windows(
+    positions: &BTreeMap<TopicPartition, (Offset, LogFacts)>,
+) -> BTreeMap<TopicPartition, Window> {
     let count = i64::try_from(positions.len()).unwrap_or(i64::MAX);
     let ahead = COMPARED_AHEAD_MAX.min(COMPARED_TOTAL_MAX / count.max(1));
     let mut windows = BTreeMap::new();
@@ -79,15 +92,22 @@ pub(crate) fn read(
         let Window { from, to } = window(*position, log, COMPARED_BEFORE, ahead);
         windows.insert(partition.clone(), Window { from, to: to.min(log.stable_end.unwrap_or(from)) });
     }
+    windows
+}
 
-    // Only the records that are shown get notes about their decoding.
-    let mut decoder = Decoder::new(&session.with_notes().0);
-    read_windows_while(cluster, windows, Isolation::ReadCommitted, |record| {
-        let decoded = decoder.decode(&record.partition.topic, Side::Value, record.value);
-        let shape = Shape::classify(record.value.map(|value| Content::new(value).with_decoded(&decoded)));
-        shapes.entry(record.partition.clone()).or_default().push((record.offset, shape));
-        goes_on()
-    })
+/// Tells how values decode.
+pub(super) struct Classifier(Decoder);
+
+impl Classifier {
+    pub(super) fn new(session: &Session) -> Self {
+        // Only the records that are shown get notes about their decoding.
+        Self(Decoder::new(&session.with_notes().0))
+    }
+
+    pub(super) fn shape(&mut self, record: &Record<'_>) -> Shape {
+        let decoded = self.0.decode(&record.partition.topic, Side::Value, record.value);
+        Shape::classify(record.value.map(|value| Content::new(value).with_decoded(&decoded)))
+    }
 }
 
 /// Returns the first unusual value from `position` on, and says how it differs.

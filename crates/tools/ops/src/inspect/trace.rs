@@ -1,33 +1,39 @@
-//! What each group has done with one record, or with the records of one key.
+//! What each group has done with one record, or with the records that a search finds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 
-use milepost_client::{Cluster, Isolation, TopicPartition, start};
+use milepost_client::ranges::{Flow, Visible};
+use milepost_client::{Branch, Cluster, TopicPartition, start};
 use milepost_kafka_admin::collect::{self, GROUPS_AT_ONCE};
 use milepost_kafka_admin::peek::Window;
 use milepost_kafka_admin::{GroupFacts, LogFacts, Position, Reason, TopicFilter};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
-use super::key_search::{self, Match};
+use super::record_search::{self, Match};
 use super::trace_answers::Answering;
 use super::trace_members::{self, Memberships};
 use super::windows::read_windows;
 use crate::documents::group_peek::Hidden;
-use crate::documents::trace::{Record, State, Trace};
+use crate::documents::trace::{Record, Search, State, Trace};
 use crate::log::events::Causes;
-use crate::recorded::tracks;
+use crate::recorded::{Found, tracks};
 use crate::select::Selection;
 use crate::{Error, Session, quote};
 
-pub use super::key_search::{KeyQuery, SEARCHED_MS, SEARCHED_RECORDS};
+pub use super::record_match::{Criteria, HeaderCriterion};
+pub use super::record_search::{SEARCHED_MS, SEARCHED_RECORDS, SearchQuery};
+
+/// How many groups are collected together. Only the partitions of one topic are kept of each.
+const GROUPS_PER_PART: usize = 4 * GROUPS_AT_ONCE;
 
 /// Which records of a topic to trace.
 #[derive(Clone, Debug)]
 pub enum Sought {
     /// The record at this offset.
     Offset(Offset),
-    /// The records with a key.
-    Key(KeyQuery),
+    /// The records with some content.
+    Content(SearchQuery),
 }
 
 /// What to trace.
@@ -46,38 +52,74 @@ type Logs = BTreeMap<TopicPartition, LogFacts>;
 pub fn trace(session: &Session, query: &Query) -> Result<(Trace, Vec<Reason>), Error> {
     let (session, selection) = query.selection.resolve_groups(session)?;
     let mut cluster = session.connect()?;
-    let logs = read_logs(&mut cluster, &query.topic)?;
+    let selection = Selection { all: !selection.is_by_name(), ..selection };
+    let topic = query.topic.topic.as_str();
+    let mut topics = tracks::topics_to_locate(&session, &mut cluster)?;
+    topics.push(topic);
+    cluster.locate(&selection.names.iter().map(String::as_str).collect::<Vec<_>>(), &topics)?;
 
-    let (mut records, search, mut errors) = match &query.sought {
-        Sought::Offset(offset) => {
-            (vec![record_at(&session, &mut cluster, &logs, *offset)?], None, Vec::new())
-        }
-        Sought::Key(key) => {
-            let (matches, search, errors) = key_search::search(&session, &mut cluster, &logs, key)?;
-            let mut records = Vec::new();
-            for found in matches {
-                records.push(existing_record(&session, &mut cluster, &logs[&found.partition], &found)?);
+    // The groups are listed while the records are read. The notes of the list wait until it is needed.
+    let (listing_session, listing_notes) = session.with_notes();
+    thread::scope(|scope| {
+        let listing = cluster.spawn(scope, |cluster| selection.names(&listing_session, cluster));
+        let logs = read_logs(&mut cluster, &query.topic)?;
+        let Findings { mut records, search, mut errors } =
+            find_records(&session, &mut cluster, &logs, &query.sought)?;
+
+        if !records.is_empty() {
+            let (names, refusals) = listing.join()?;
+            for note in listing_notes.take() {
+                session.note(&note);
             }
-            (records, Some(search), errors)
+            errors.extend(refusals.iter().map(Reason::from));
+            let groups = collect_groups(&mut cluster, &selection, &names, topic, &mut errors)?;
+            errors.extend(add_answers(&session, &mut cluster, &logs, &groups, &mut records)?);
         }
-    };
+        Ok((Trace::new(records, search, &errors), errors))
+    })
+}
 
-    if !records.is_empty() {
-        let groups = find_groups(&session, &mut cluster, &selection, &query.topic.topic, &mut errors)?;
-        errors.extend(add_answers(&session, &mut cluster, &logs, &groups, &mut records)?);
+/// The records to trace, still without the answers of groups.
+struct Findings {
+    records: Vec<Record>,
+    search: Option<Search>,
+    errors: Vec<Reason>,
+}
+
+fn find_records(
+    session: &Session,
+    cluster: &mut Cluster,
+    logs: &Logs,
+    sought: &Sought,
+) -> Result<Findings, Error> {
+    match sought {
+        Sought::Offset(offset) => {
+            let record = record_at(session, cluster, logs, *offset)?;
+            Ok(Findings { records: vec![record], search: None, errors: Vec::new() })
+        }
+        Sought::Content(query) => {
+            let (matches, search, errors) = record_search::search(session, cluster, logs, query)?;
+            let records = with_states(session, cluster, logs, &matches)?;
+            Ok(Findings { records, search: Some(search), errors })
+        }
     }
-    Ok((Trace::new(records, search, &errors), errors))
 }
 
 fn read_logs(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Logs, Error> {
-    let topic = std::slice::from_ref(&filter.topic);
-    let mut partitions = Vec::new();
-    if filter.partitions.is_empty() {
-        partitions = start::partitions(cluster, topic, None)?;
-    }
+    let metadata = cluster.metadata(Some(&[&filter.topic]))?;
+    let mut partitions = match metadata.partitions_of(&filter.topic) {
+        // A new topic may have no leaders yet.
+        Err(error) if error.is_transient() => {
+            start::partitions(cluster, std::slice::from_ref(&filter.topic), None)?
+        }
+        partitions => partitions?,
+    };
     for index in &filter.partitions {
-        partitions.extend(start::partitions(cluster, topic, Some(*index))?);
+        if partitions.iter().all(|partition| partition.partition != *index) {
+            metadata.leader(&filter.topic, *index)?;
+        }
     }
+    partitions.retain(|partition| filter.takes(partition));
     collect::logs(cluster, partitions)?.into_iter().map(|(partition, log)| Ok((partition, log?))).collect()
 }
 
@@ -98,24 +140,48 @@ fn record_at(session: &Session, cluster: &mut Cluster, logs: &Logs, offset: Offs
         return Ok(missing_record(partition, offset, State::Deleted));
     }
 
-    match read_one(cluster, partition, offset, Isolation::ReadUncommitted)? {
-        Some(found) => existing_record(session, cluster, log, &found),
-        None => Ok(missing_record(partition, offset, State::Absent)),
-    }
+    // Only a reader of committed records learns which are aborted, and it gets nothing from the last stable
+    // offset on.
+    let visible = if is_stable(log, offset) { Visible::Stable } else { Visible::All };
+    let mut traced = missing_record(partition, offset, State::Absent);
+    read_windows(cluster, [(partition.clone(), only(offset))], visible, |visit| {
+        let found = Match { partition: partition.clone(), offset, timestamp: visit.record.timestamp };
+        traced = existing_record(session, log, &found, visit.is_aborted);
+        Flow::EndRange
+    })?;
+    Ok(traced)
 }
 
-fn read_one(
+fn is_stable(log: &LogFacts, offset: Offset) -> bool {
+    log.stable_end.is_some_and(|stable_end| offset < stable_end)
+}
+
+fn only(offset: Offset) -> Window {
+    Window { from: offset, to: offset.plus(1) }
+}
+
+/// Reads the records of a search again as a reader of committed records does, to see which are aborted.
+fn with_states(
+    session: &Session,
     cluster: &mut Cluster,
-    partition: &TopicPartition,
-    offset: Offset,
-    isolation: Isolation,
-) -> Result<Option<Match>, Error> {
-    let windows = [(partition.clone(), Window { from: offset, to: offset.plus(1) })].into();
-    let mut found = None;
-    read_windows(cluster, windows, isolation, |record| {
-        found = Some(Match { partition: partition.clone(), offset, timestamp: record.timestamp });
+    logs: &Logs,
+    matches: &[Match],
+) -> Result<Vec<Record>, Error> {
+    let stable = matches.iter().filter(|found| is_stable(&logs[&found.partition], found.offset));
+    let windows = stable.map(|found| (found.partition.clone(), only(found.offset)));
+    let mut aborted = BTreeSet::new();
+    read_windows(cluster, windows, Visible::Stable, |visit| {
+        if visit.is_aborted {
+            aborted.insert((visit.record.partition.clone(), visit.record.offset));
+        }
+        Flow::EndRange
     })?;
-    Ok(found)
+
+    let record = |found: &Match| {
+        let is_aborted = aborted.contains(&(found.partition.clone(), found.offset));
+        existing_record(session, &logs[&found.partition], found, is_aborted)
+    };
+    Ok(matches.iter().map(record).collect())
 }
 
 fn missing_record(partition: &TopicPartition, offset: Offset, state: State) -> Record {
@@ -130,18 +196,11 @@ fn missing_record(partition: &TopicPartition, offset: Offset, state: State) -> R
     }
 }
 
-fn existing_record(
-    session: &Session,
-    cluster: &mut Cluster,
-    log: &LogFacts,
-    found: &Match,
-) -> Result<Record, Error> {
+fn existing_record(session: &Session, log: &LogFacts, found: &Match, is_aborted: bool) -> Record {
     let Match { partition, offset, timestamp } = found;
     let mut state = State::Present;
-    // A reader of committed records gets nothing from the last stable offset on, and would wait there.
     if let Some(stable_end) = log.stable_end
-        && (stable_end <= *offset
-            || read_one(cluster, partition, *offset, Isolation::ReadCommitted)?.is_none())
+        && (is_aborted || stable_end <= *offset)
     {
         state = match Hidden::at(*offset, stable_end) {
             Hidden::Aborted => State::Aborted,
@@ -150,28 +209,24 @@ fn existing_record(
     }
 
     let flags = format!(" --from {offset} --until {}{}", offset.plus(1), session.cluster_flags());
-    Ok(Record {
+    Record {
         timestamp: timestamp.map(|time| time.0),
         print: Some(quote::command("consume", [partition.to_string().as_str()], &flags)),
         ..missing_record(partition, *offset, state)
-    })
+    }
 }
 
 /// Returns the named groups, or else the selected ones that read the topic.
-fn find_groups(
-    session: &Session,
+fn collect_groups(
     cluster: &mut Cluster,
     selection: &Selection,
+    names: &[String],
     topic: &str,
     errors: &mut Vec<Reason>,
 ) -> Result<Vec<GroupFacts>, Error> {
-    let selection = Selection { all: !selection.is_by_name(), ..selection.clone() };
-    let (names, refusals) = selection.names(session, cluster)?;
-    errors.extend(refusals.iter().map(Reason::from));
-
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut groups = Vec::new();
-    for part in names.chunks(GROUPS_AT_ONCE) {
+    for part in names.chunks(GROUPS_PER_PART) {
         for group in collect::groups_in_topics(cluster, part, &[topic.to_owned()])? {
             if let Some(reason) = unreadable(&group) {
                 errors.push(reason);
@@ -215,29 +270,37 @@ fn add_answers(
 
     let oldest = records.iter().map(|record| record.timestamp.map(Timestamp)).min().flatten();
     let with_history = groups.iter().filter(|group| !group.is_share());
-    let recorded = tracks::load(session, cluster, with_history, &logs, oldest, read_at)?;
+    let (recorded, own_histories) = thread::scope(|scope| {
+        // Only the history of a single group has its rebalances.
+        let mut loads = Vec::new();
+        if (2..=trace_members::GROUPS_MAX).contains(&groups.len()) {
+            for group in with_history.clone() {
+                let name = group.group.as_str();
+                loads.push(cluster.spawn(scope, move |cluster| {
+                    Ok((name, trace_members::load(session, cluster, name, oldest, read_at)?))
+                }));
+            }
+        }
+        let recorded = tracks::load(session, cluster, with_history, &logs, oldest, read_at)?;
+        let own_histories: Result<BTreeMap<&str, Found>, Error> =
+            loads.into_iter().map(Branch::join).collect();
+        Ok::<_, Error>((recorded, own_histories?))
+    })?;
+    let recorded_groups: BTreeSet<_> = recorded.found.history.groups().collect();
     let causes = Causes::read(session, cluster, &recorded.found.history)?;
 
     let mut errors = Vec::new();
     for group in groups {
-        let is_recorded = recorded.found.history.groups().any(|name| name == group.group);
         if let Some(absence) = group.absence()
-            && !is_recorded
+            && !recorded_groups.contains(group.group.as_str())
         {
             errors.push(absence);
             continue;
         }
         let tracks = recorded.tracks(group, &logs);
-        // Only the history of a single group has its rebalances.
-        let own_history;
-        let memberships = if groups.len() == 1 {
-            Some(Memberships::new(&recorded.found, group, read_at))
-        } else if groups.len() <= trace_members::GROUPS_MAX && !group.is_share() {
-            own_history = trace_members::load(session, cluster, &group.group, oldest, read_at)?;
-            Some(Memberships::new(&own_history, group, read_at))
-        } else {
-            None
-        };
+        let own_history =
+            if groups.len() == 1 { Some(&recorded.found) } else { own_histories.get(group.group.as_str()) };
+        let memberships = own_history.map(|found| Memberships::new(found, group, read_at));
         let answering = Answering { session, recorded: &recorded, causes: &causes, group, memberships };
         for record in &mut *records {
             let partition = TopicPartition::new(record.topic.as_str(), PartitionIndex(record.partition));

@@ -1,75 +1,59 @@
 //! Reads the records in ranges of offsets.
 
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
-use std::time::Duration;
-
-use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition};
+use milepost_client::ranges::{self, Cursor, Flow, Visible, Visit};
+use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
 use milepost_kafka_admin::peek::Window;
 
 use crate::Error;
 
-/// How long to wait for records before checking for a stop.
-const WAIT: Duration = Duration::from_millis(500);
-
-/// Passes each record in these windows to `on_record`.
+/// Passes the records in these windows to `on_record`, until that ends them. It fails if a window cannot be
+/// read.
 pub(super) fn read_windows(
     cluster: &mut Cluster,
-    windows: BTreeMap<TopicPartition, Window>,
-    isolation: Isolation,
-    mut on_record: impl FnMut(&Record<'_>),
+    windows: impl IntoIterator<Item = (TopicPartition, Window)>,
+    visible: Visible,
+    on_record: impl FnMut(Visit<'_>) -> Flow + Send,
 ) -> Result<(), Error> {
-    read_windows_while(cluster, windows, isolation, |record| {
-        on_record(record);
-        ControlFlow::Continue(())
-    })
+    let unread = read_what_is_readable(cluster, windows, visible, on_record)?;
+    match unread.into_iter().find_map(|cursor| cursor.error) {
+        Some(error) => Err(error.into()),
+        None => Ok(()),
+    }
 }
 
-/// Passes the records in these windows to `on_record`, until that breaks. The start of a window advances with
-/// each fetch, until the window is empty.
-pub(super) fn read_windows_while(
+/// Like [`read_windows`], but returns the rest of each window that cannot be read, with its error.
+pub(super) fn read_what_is_readable(
     cluster: &mut Cluster,
-    mut windows: BTreeMap<TopicPartition, Window>,
-    isolation: Isolation,
-    mut on_record: impl FnMut(&Record<'_>) -> ControlFlow<()>,
-) -> Result<(), Error> {
-    let starts = |windows: &BTreeMap<TopicPartition, Window>| {
-        windows.iter().map(|(partition, window)| (partition.clone(), window.from)).collect::<Vec<_>>()
-    };
-    let mut reader = Reader::new(cluster.options(), isolation);
-    windows.retain(|_, window| window.from < window.to);
-    reader.assign(starts(&windows));
-
-    let ends = windows.iter().map(|(partition, window)| (partition.clone(), window.to)).collect();
-    while !reader.has_reached(&ends) {
-        reader.check_progress(&ends)?;
-        // A broker answers without records for as long as a consumer with the same login uses up their quota.
-        if cluster.deadline().left().is_none() {
-            let lacks = "the records, and no time is left; a quota or slow storage can cause this".to_owned();
-            return Err(ClientError::Incomplete { what: "Fetch".to_owned(), lacks }.into());
+    windows: impl IntoIterator<Item = (TopicPartition, Window)>,
+    visible: Visible,
+    mut on_record: impl FnMut(Visit<'_>) -> Flow + Send,
+) -> Result<Vec<Cursor>, Error> {
+    let mut cursors: Vec<Cursor> = windows
+        .into_iter()
+        .map(|(partition, window)| Cursor::new(partition, window.from..window.to))
+        .collect();
+    while cursors.iter().any(Cursor::is_open) {
+        if ranges::read_round(cluster, &mut cursors, visible, &mut on_record)?.is_break() {
+            break;
         }
+        pass_deleted_records(cluster, &mut cursors)?;
+    }
+    cursors.retain(|cursor| cursor.error.is_some());
+    Ok(cursors)
+}
 
-        for fetched in reader.poll(cluster, WAIT)?.fetched {
-            let Some(window) = windows.get_mut(fetched.partition()) else { continue };
-            let mut flow = ControlFlow::Continue(());
-            let _ = fetched.each(|record| {
-                if record.offset >= window.to {
-                    return Ok::<_, Error>(ControlFlow::Break(()));
-                }
-                flow = on_record(record);
-                Ok(flow)
-            })?;
-            if flow.is_break() {
-                return Ok(());
-            }
-            window.from = fetched.next_offset();
-        }
-
-        // A partition whose window is done must not be fetched any more.
-        let count_before = windows.len();
-        windows.retain(|_, window| window.from < window.to);
-        if windows.len() < count_before {
-            reader.assign(starts(&windows));
+/// Moves the cursors that retention has overtaken to the starts of their logs.
+fn pass_deleted_records(cluster: &mut Cluster, cursors: &mut [Cursor]) -> Result<(), ClientError> {
+    let is_outside_log =
+        |cursor: &&mut Cursor| cursor.error.as_ref().is_some_and(ClientError::is_outside_log);
+    let outside: Vec<&mut Cursor> = cursors.iter_mut().filter(is_outside_log).collect();
+    let logs = offsets::bounds(cluster, outside.iter().map(|cursor| cursor.partition.clone()))?;
+    for cursor in outside {
+        if let Some(Ok(log)) = logs.get(&cursor.partition)
+            && cursor.unread.start < log.start.offset
+        {
+            cursor.unread.start = log.start.offset;
+            cursor.error = None;
         }
     }
     Ok(())

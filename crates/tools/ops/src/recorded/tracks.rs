@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use milepost_client::history::is_milepost;
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Coverage, Event, EventKind, History, LogEnds, Move, Present, Tier, Track};
+use milepost_kafka_admin::history::kept::DEFAULT_TOPIC;
+use milepost_kafka_admin::history::offsets_log::TOPIC;
 use milepost_kafka_admin::recorded::uncommitted;
 use milepost_kafka_admin::{GroupFacts, LogFacts};
 use milepost_model::{Timestamp, TopicId};
@@ -23,6 +26,14 @@ pub struct Recorded {
     /// When the groups' offsets were read. That must be before the history was.
     read_at: Timestamp,
     topic_ids: BTreeMap<String, TopicId>,
+}
+
+/// Returns the topics that [`load`] asks for, so that a command can locate them in its first round trip.
+pub(crate) fn topics_to_locate(session: &Session, cluster: &mut Cluster) -> Result<Vec<&'static str>, Error> {
+    if is_milepost(cluster)? {
+        return Ok(Vec::new());
+    }
+    Ok(if session.named_history()?.is_some() { vec![TOPIC] } else { vec![TOPIC, DEFAULT_TOPIC] })
 }
 
 /// Reads the history of these groups for the records of these logs that were written at the time `oldest` or

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use milepost_kafka_admin::{GroupFacts, TopicFilter};
 use milepost_model::{Offset, Timestamp};
 use milepost_ops::documents::trace::Outcome;
-use milepost_ops::inspect::trace::{self, KeyQuery, Query, SEARCHED_RECORDS, Sought};
+use milepost_ops::inspect::trace::{self, Criteria, Query, SEARCHED_RECORDS, SearchQuery, Sought};
 use milepost_ops::monitor::lane_name;
 use milepost_ops::recorded::tracks::Recorded;
 use milepost_ops::select::Selection;
@@ -14,7 +14,7 @@ use super::records::permitted_lane;
 use super::setup::Subject;
 use crate::model::Passed;
 use crate::query::parse_offset;
-use crate::{Problem, RecordPermit, Search, Traced};
+use crate::{Problem, RecordPart, RecordPermit, Search, Traced};
 
 /// The most ranges of one partition that a story has.
 const PASSED_RANGES_MAX: usize = 100;
@@ -40,7 +40,7 @@ pub(super) fn passed_ranges(recorded: &Recorded, group: &GroupFacts) -> BTreeMap
     by_lane
 }
 
-/// Traces the record with an offset in a partition, or the records with a key in a topic.
+/// Traces the record with an offset in a partition, or the records with some content in a topic.
 pub(super) fn trace(
     group: &GroupFacts,
     subject: &Subject,
@@ -66,5 +66,11 @@ fn sought(topic: &TopicFilter, search: Search<'_>, now: Timestamp) -> Result<Sou
         return Ok(Sought::Offset(Offset(parse_offset(search.text).map_err(Problem::invalid)?)));
     }
     let since = now.plus_ms(-search.span_ms);
-    Ok(Sought::Key(KeyQuery { key: search.text.to_owned(), since, until: None, limit: SEARCHED_RECORDS }))
+    let mut criteria = Criteria::default();
+    match search.part {
+        RecordPart::Key => criteria.key = Some(search.text.to_owned()),
+        RecordPart::Header => criteria.headers.push(search.text.parse().map_err(Problem::invalid)?),
+        RecordPart::Value => criteria.value = Some(search.text.to_owned()),
+    }
+    Ok(Sought::Content(SearchQuery { criteria, since, until: None, limit: SEARCHED_RECORDS }))
 }

@@ -36,8 +36,8 @@ pub(super) fn document(visit: &Visit<'_>, query: &Query) -> Result<Value, Refusa
 /// browser would change its line ends in a field.
 pub(super) fn open(visit: &Visit<'_>, query: &Query, body: &[u8], path: &str) -> Result<Response, Refusal> {
     let permit = visit.record_permit(query)?;
-    let Query { lane, record, offset, span, .. } = parse(body)?;
-    Ok(redirect(&Query { lane, record, offset, span, ..Query::for_reader(permit.key()) }.link(path)))
+    let Query { lane, record, part, offset, span, .. } = parse(body)?;
+    Ok(redirect(&Query { lane, record, part, offset, span, ..Query::for_reader(permit.key()) }.link(path)))
 }
 
 /// Shows one record whole, with its neighbours.
@@ -68,7 +68,7 @@ pub(super) fn record(visit: &Visit<'_>, query: &Query) -> Result<Response, Refus
     Ok(visit.view(views::record::page(&visit.frame_now(), cluster, &opened)))
 }
 
-/// Shows what a group has done with a record. A search shows which keys exist.
+/// Shows what a group has done with a record. A search reveals what records contain.
 pub(super) fn trace(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusal> {
     let permit = visit.record_permit(query)?;
     let (_, cluster) = visit.cluster(query)?;
@@ -78,7 +78,8 @@ pub(super) fn trace(visit: &Visit<'_>, query: &Query) -> Result<Response, Refusa
     };
 
     let poll = visit.collector.refresh_poll(permit.key().source);
-    let search = Search { lane, text, span_ms: query.span.unwrap_or(Span::Day).ms() };
+    let part = query.part.unwrap_or_default();
+    let search = Search { lane, text, part, span_ms: query.span.unwrap_or(Span::Day).ms() };
     let traced = within_limit(visit, || visit.collector.source.trace(&permit, search));
     let poll = poll.get();
     let row = poll.value.as_ref().and_then(|statuses| statuses.row(&permit.key().name));

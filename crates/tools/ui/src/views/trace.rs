@@ -1,4 +1,4 @@
-//! What a group has done with one record, or with the records of a key.
+//! What a group has done with one record, or with the records that a search finds.
 
 use maud::{Markup, html};
 use milepost_model::words::counted;
@@ -7,10 +7,16 @@ use milepost_ops::documents::trace::{COMMIT_IS_NO_PROOF, Record};
 use super::{Frame, Motion, change_heading, command, words};
 use crate::model::{Key, ReaderStatus, WatchedCluster};
 use crate::query::{Query, Span};
-use crate::{Problem, Traced};
+use crate::{Problem, RecordPart, Traced};
 
 /// The most topics, and the most partitions, that the box offers.
 const OPTIONS_MAX: usize = 1_000;
+/// The parts of a record, each with its name in the URL and its label.
+const PARTS: [(RecordPart, &str, &str); 3] = [
+    (RecordPart::Key, "key", "the key"),
+    (RecordPart::Header, "header", "a header, as NAME=VALUE"),
+    (RecordPart::Value, "value", "a part of the value"),
+];
 
 /// The box on the page of a group.
 pub(super) fn card(cluster: &WatchedCluster, key: &Key, row: &ReaderStatus, query: &Query) -> Markup {
@@ -24,7 +30,7 @@ pub(super) fn card(cluster: &WatchedCluster, key: &Key, row: &ReaderStatus, quer
     }
 }
 
-/// The form, filled with what the query asks for. It has no default between a key and an offset, because a
+/// The form, filled with what the query asks for. It has no default between a text and an offset, because a
 /// number can be either.
 fn form(cluster: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: &Query) -> Markup {
     let all_lanes = row.iter().flat_map(|row| &row.lanes).map(|lane| lane.name.as_str());
@@ -43,12 +49,15 @@ fn form(cluster: &WatchedCluster, key: &Key, row: Option<&ReaderStatus>, query: 
                 option value="" { "choose…" }
                 @for choice in choices {
                     option value=(choice) selected[chosen == Some(choice)] {
-                        @if cluster.topic(choice) == choice { "a key in " } @else { "an offset in " } (choice)
+                        @if cluster.topic(choice) == choice { "a text in " } @else { "an offset in " } (choice)
                     }
                 }
             } }
-            label { "Key or offset" input name="record" value=[&query.record] required autocomplete="off" autocapitalize="none"; }
-            label { "Span for keys" select name="span" {
+            label { "Text or offset" input name="record" value=[&query.record] required autocomplete="off" autocapitalize="none"; }
+            label { "The text is" select name="part" {
+                @for (part, name, label) in PARTS { option value=(name) selected[query.part == Some(part)] { (label) } }
+            } }
+            label { "Span for texts" select name="span" {
                 @for (span, label) in Span::ALL { option value=(label) selected[span == query.span.unwrap_or(Span::Day)] { (label) } }
             } }
             button { "Trace" }

@@ -1,19 +1,16 @@
-//! Finds the records of a key within a span of time. Producers partition differently, so it reads all
+//! Finds records by their content within a span of time. Producers partition differently, so it reads all
 //! partitions.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
-use milepost_client::start::{self, Start};
-use milepost_client::{ClientError, Cluster, Isolation, Record, TopicPartition, topics};
+use milepost_client::ranges::{Flow, Visible, Visit};
+use milepost_client::{ClientError, Cluster, Record, TopicPartition, offsets, topics};
 use milepost_kafka_admin::peek::Window;
 use milepost_kafka_admin::{LogFacts, Reason, counted, few};
 use milepost_model::{Offset, Timestamp};
-use milepost_schemas::hex;
-use serde_json::Value;
 
-use super::windows::read_windows_while;
-use crate::decoding::{Decoder, Side};
+use super::record_match::{Criteria, Matcher};
+use super::windows::read_windows;
 use crate::documents::trace::Search;
 use crate::{Error, Session};
 
@@ -28,9 +25,9 @@ const PROGRESS_RECORDS: u16 = 1_000;
 
 /// Which records to find.
 #[derive(Clone, Debug)]
-pub struct KeyQuery {
-    /// The key as `consume --decode` prints it: as text, as JSON, or in hex.
-    pub key: String,
+pub struct SearchQuery {
+    /// What the records contain.
+    pub criteria: Criteria,
     /// In each partition, the search begins at the first record with this time or a later one.
     pub since: Timestamp,
     /// It ends before the first record with this time or a later one.
@@ -39,68 +36,19 @@ pub struct KeyQuery {
     pub limit: u64,
 }
 
-/// A record with the key.
+/// A record that was found.
 pub(super) struct Match {
     pub(super) partition: TopicPartition,
     pub(super) offset: Offset,
     pub(super) timestamp: Option<Timestamp>,
 }
 
-/// Compares the keys of records with the wanted one.
-struct Matcher<'a> {
-    key: &'a str,
-    /// The key as JSON. Spaces and the order of fields do not matter there.
-    json: Option<Value>,
-    is_hex: bool,
-    decoder: Decoder,
-    /// The number of keys that have a schema id, and could not be decoded.
-    undecoded: u64,
-}
-
-impl<'a> Matcher<'a> {
-    fn new(session: &Session, key: &'a str) -> Self {
-        let is_hex =
-            key.strip_prefix("0x").is_some_and(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        Self {
-            key,
-            json: serde_json::from_str(key).ok(),
-            is_hex,
-            decoder: Decoder::new(session),
-            undecoded: 0,
-        }
-    }
-
-    fn matches(&mut self, record: &Record<'_>) -> bool {
-        let Some(bytes) = record.key else { return false };
-        if bytes == self.key.as_bytes() {
-            return true;
-        }
-        // Eight bytes of a small number look like a schema id, and a key in hex needs no decoding.
-        if self.is_hex && self.key.len() == "0x".len() + 2 * bytes.len() {
-            return hex(bytes).eq_ignore_ascii_case(self.key);
-        }
-
-        let Some(decoded) = self.decoder.decode(&record.partition.topic, Side::Key, Some(bytes)).0 else {
-            return matches!(bytes.first(), Some(b'{' | b'[' | b'"')) && self.matches_json(bytes);
-        };
-        if decoded.json.is_none() && !self.is_hex {
-            self.undecoded += 1;
-        }
-        decoded.json.iter().chain(&decoded.annotated_json.0).any(|json| self.matches_json(json.as_bytes()))
-    }
-
-    fn matches_json(&self, json: &[u8]) -> bool {
-        let Ok(value) = serde_json::from_slice::<Value>(json) else { return false };
-        value.as_str() == Some(self.key) || self.json.as_ref() == Some(&value)
-    }
-}
-
-/// Returns the records of a key in these logs, what the search has read, and why it is incomplete or empty.
+/// Returns the matching records in these logs, what the search has read, and why it is incomplete or empty.
 pub(super) fn search(
     session: &Session,
     cluster: &mut Cluster,
     logs: &BTreeMap<TopicPartition, LogFacts>,
-    query: &KeyQuery,
+    query: &SearchQuery,
 ) -> Result<(Vec<Match>, Search, Vec<Reason>), Error> {
     let windows = windows(cluster, logs, query)?;
     note_deleted_records(session, logs, &windows);
@@ -108,17 +56,18 @@ pub(super) fn search(
     let total = usize::try_from(offsets.min(query.limit)).unwrap_or(usize::MAX);
     let progress = session.reporter.progress("searching records", total);
 
-    let mut matcher = Matcher::new(session, &query.key);
+    let mut matcher = Matcher::new(session, &query.criteria)?;
+    let noun = query.criteria.noun();
     let mut matches = Vec::new();
     let mut read = 0;
     let mut errors = Vec::new();
-    read_windows_while(cluster, windows, Isolation::ReadUncommitted, |record| {
+    read_windows(cluster, windows, Visible::All, |Visit { record, .. }| {
         if read == query.limit {
             errors.push(Reason::incomplete(format!(
                 "the search has stopped at its limit of {}, and its span has up to {offsets}; narrow the span, or raise --limit",
                 counted(read, "record")
             )));
-            return ControlFlow::Break(());
+            return Flow::EndAll;
         }
         read += 1;
         if read % u64::from(PROGRESS_RECORDS) == 0 {
@@ -126,30 +75,26 @@ pub(super) fn search(
         }
 
         if !matcher.matches(record) {
-            return ControlFlow::Continue(());
+            return Flow::Continue;
         }
         if matches.len() == MATCHES_MAX {
-            let message =
-                format!("the search has stopped after {MATCHES_MAX} records with this key; narrow the span");
+            let message = format!(
+                "the search has stopped after {MATCHES_MAX} records with this {noun}; narrow the span"
+            );
             errors.push(Reason::incomplete(message));
-            return ControlFlow::Break(());
+            return Flow::EndAll;
         }
         let Record { partition, offset, timestamp, .. } = *record;
         matches.push(Match { partition: partition.clone(), offset, timestamp });
-        ControlFlow::Continue(())
+        Flow::Continue
     })?;
 
-    if matcher.undecoded > 0 {
-        errors.push(Reason::incomplete(format!(
-            "the search could not decode {}; name the schema registry, or give the key in hex",
-            counted(matcher.undecoded, "key")
-        )));
-    }
+    errors.extend(matcher.failures().into_iter().map(Reason::incomplete));
     let until_ms = query.until.map(|until| until.0);
     let search = Search { since_ms: query.since.0, until_ms, records: read, is_complete: errors.is_empty() };
     if search.is_complete && matches.is_empty() {
-        let advice = advice_for_missing_key(cluster, logs)?;
-        let message = format!("found no key {:?} in {}; {advice}", query.key, search.extent());
+        let advice = advice_after_no_match(cluster, logs, &query.criteria)?;
+        let message = format!("found no {} in {}; {advice}", query.criteria, search.extent());
         errors.push(Reason::other(message));
     }
     matches.sort_by(|left, right| (&left.partition, left.offset).cmp(&(&right.partition, right.offset)));
@@ -157,12 +102,13 @@ pub(super) fn search(
 }
 
 /// A compacted topic keeps no trace of a deleted key, so a wider span does not find it there.
-fn advice_for_missing_key(
+fn advice_after_no_match(
     cluster: &mut Cluster,
     logs: &BTreeMap<TopicPartition, LogFacts>,
+    criteria: &Criteria,
 ) -> Result<String, Error> {
-    const ADVICE: &str = "check the key, or widen the span";
-    let Some(partition) = logs.keys().next() else { return Ok(ADVICE.to_owned()) };
+    let advice = format!("check the {}, or widen the span", criteria.noun());
+    let Some(partition) = logs.keys().next() else { return Ok(advice) };
     let topic = &*partition.topic;
 
     let answer =
@@ -174,28 +120,31 @@ fn advice_for_missing_key(
         Err(_) => None,
     };
     let compacted = match policy {
-        Some(policy) if !policy.contains("compact") => return Ok(ADVICE.to_owned()),
+        Some(policy) if !policy.contains("compact") => return Ok(advice),
         Some(_) => format!("{topic} is compacted, so"),
         None => format!("if {topic} is compacted,"),
     };
-    Ok(format!("{compacted} the key's records and its tombstone may have been removed; otherwise {ADVICE}"))
+    let removed = if criteria.key.is_some() { "the key's records and its tombstone" } else { "the record" };
+    Ok(format!("{compacted} {removed} may have been removed; otherwise {advice}"))
 }
 
 fn windows(
     cluster: &mut Cluster,
     logs: &BTreeMap<TopicPartition, LogFacts>,
-    query: &KeyQuery,
+    query: &SearchQuery,
 ) -> Result<BTreeMap<TopicPartition, Window>, Error> {
-    let partitions: Vec<TopicPartition> = logs.keys().cloned().collect();
     // A search by time passes over the records without a timestamp.
-    let start = if query.since.0 <= 0 { Start::Earliest } else { Start::Since(query.since) };
-    let starts = start::positions(cluster, &partitions, start)?;
-    let ends = start::positions(cluster, &partitions, query.until.map_or(Start::Latest, Start::Since))?;
+    let since = if query.since.0 <= 0 { None } else { Some(query.since) };
+    let times: Vec<Timestamp> = since.into_iter().chain(query.until).collect();
+    let asked = logs.keys().map(|partition| (partition.clone(), times.clone())).collect();
 
     let mut windows = BTreeMap::new();
-    for (partition, from) in starts {
-        let (Some(log), Some(end)) = (logs.get(&partition), ends.get(&partition)) else { continue };
-        let to = log.end.offset.min(*end).max(from);
+    for (partition, found) in offsets::look_up_times(cluster, &asked)? {
+        let Some(log) = logs.get(&partition) else { continue };
+        let mut found = found?.into_iter();
+        let mut next_or_end = || found.next().flatten().map_or(log.end.offset, |first| first.offset);
+        let from = if since.is_some() { next_or_end() } else { log.start.offset };
+        let to = next_or_end().min(log.end.offset).max(from);
         windows.insert(partition, Window { from, to });
     }
     Ok(windows)
