@@ -73,11 +73,11 @@ def count_searches(start, kind, shape):
     shapes.fill(cli, [server], shape)
     # A mark is proof only if the log begins with an older record.
     now_ms = int(time.time() * 1000)
-    for number in range(3):
-        batch = batches.batch([f"new {number}".encode()], keys=[f"key {number}".encode()], timestamp=now_ms + number)
+    for age_ms in (2, 1):
+        batch = batches.batch([f"new {number}".encode() for number in range(10)], timestamp=now_ms - age_ms)
         shapes.produce([server], "topic-0", set(range(shape.partitions)), batch)
     with server.connect() as connection:
-        last = batches.batch([b"last"], keys=[b"sought"], timestamp=now_ms + 3, headers=[(b"ticket", b"17")])
+        last = batches.batch([b"last"], keys=[b"sought"], timestamp=now_ms, headers=[(b"ticket", b"17")])
         assert wire.produce(connection, "topic-0", 3, last)[0] == wire.NO_ERROR
     first = shape.group_names[0]
     exported = pathlib.Path(cli.folder.name) / "export.jsonl"
@@ -89,13 +89,13 @@ def count_searches(start, kind, shape):
 
     def planned(name, *arguments):
         groups = run(name, "group", *arguments, "--dry-run", "--format", "json").json()["groups"]
-        return {row["to"] for group in groups for row in group["partitions"]}, sum(len(group["partitions"]) for group in groups)
+        return {row["new_offset"] for group in groups for row in group["partitions"]}, sum(len(group["partitions"]) for group in groups)
 
     for flag, text in (("--key", "sought"), ("--header", "ticket=17"), ("--value", "ast")):
         traced = run(f"trace {flag}", "trace", "topic-0", flag, text, "--format", "json").json()["records"]
         assert [(record["partition"], len(record["groups"])) for record in traced] == [(3, shape.groups)]
 
-    position = shapes.RECORDS + 2
+    position = shapes.RECORDS + 10
     cli.run("group", "reset", *shape.group_names, str(position), "--topic", "topic-0", "--yes").ok()
     exported.write_text(run("export", "group", "export", *shape.group_names, "--fingerprints").ok())
     assert planned("copy", "copy", first, "copied", "--by-record") == ({position}, shape.partitions)
