@@ -209,14 +209,14 @@ impl Translator {
     /// If the cluster does not answer.
     pub fn look_up<'a>(
         cluster: &mut Cluster,
-        landmarks: impl IntoIterator<Item = (&'a TopicPartition, &'a Landmark)>,
+        landmarks: impl IntoIterator<Item = (TopicPartition, &'a Landmark)>,
     ) -> Result<Self, ClientError> {
         let mut times = Vec::new();
         let mut previous_times = Vec::new();
         for (partition, landmark) in landmarks {
             match landmark {
-                Landmark::Next(time) => times.push((partition.clone(), *time)),
-                Landmark::Previous(time) => previous_times.push((partition.clone(), *time)),
+                Landmark::Next(time) => times.push((partition, *time)),
+                Landmark::Previous(time) => previous_times.push((partition, *time)),
                 Landmark::Start | Landmark::Unknown(_) => {}
             }
         }

@@ -10,7 +10,7 @@ use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_model::TopicId;
 
 use crate::by_record::{Limits, Located, Marks, Refusal};
-use crate::by_time::{self, Landmark};
+use crate::by_time::{self, Landmark, Translator};
 use crate::collect::{self, Detail, Gathered};
 use crate::facts::{GroupFacts, Position};
 use crate::formats::OffsetRow;
@@ -240,19 +240,34 @@ pub enum Origin {
     Unnamed,
 }
 
-/// Collects the facts for a copy to `group`. `map` tells the target partition of each source, whose topic
-/// must be gathered. Only a copy by time asks the cluster.
+/// Looks up the landmarks of the sources of all groups, if the copy is by time. The logs of the target must
+/// have been gathered before.
 ///
 /// # Errors
 /// If the cluster does not answer.
-pub fn copy(
+pub fn translator<'a>(
     cluster: &mut Cluster,
+    groups: impl Iterator<Item = &'a BTreeMap<TopicPartition, Source>>,
+    map: &NameMap,
+    places: Places,
+) -> Result<Translator, ClientError> {
+    if places != Places::ByTime {
+        return Ok(Translator::default());
+    }
+    Translator::look_up(cluster, groups.flatten().map(|(from, source)| (map.apply(from), &source.landmark)))
+}
+
+/// Returns the facts for a copy to `group`. `map` tells the target partition of each source, whose topic must
+/// be gathered.
+#[must_use]
+pub fn copy(
+    translator: &Translator,
     gathered: &Gathered,
     group: &GroupFacts,
     sources: &BTreeMap<TopicPartition, Source>,
     map: &NameMap,
     (places, origin): (Places, Origin),
-) -> Result<copy::Facts, ClientError> {
+) -> copy::Facts {
     let mut copied = BTreeMap::new();
     let mut foreign = BTreeSet::new();
     let mut landmarks = BTreeMap::new();
@@ -294,7 +309,6 @@ pub fn copy(
     left_out.extend(unknown(group, copied.keys()));
     let logs = gathered.logs_of(copied.keys());
 
-    let translator = by_time::Translator::look_up(cluster, &landmarks)?;
     for (partition, landmark) in landmarks {
         let found = match translator.translate(&partition, &landmark, &logs) {
             Ok(found) => found,
@@ -313,7 +327,7 @@ pub fn copy(
         }
     }
 
-    Ok(copy::Facts {
+    copy::Facts {
         group: group.group.clone(),
         presence: Presence::from_description(group.description.as_ref()),
         committed: committed(group),
@@ -323,7 +337,7 @@ pub fn copy(
         foreign,
         doubts,
         by_record,
-    })
+    }
 }
 
 /// Returns the facts for restoring a group from a snapshot, whose topics must be gathered. `topic_ids` has the

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::by_time::Translator;
 use milepost_kafka_admin::collect::{Gathered, Needs};
 use milepost_kafka_admin::gather::{self, Origin, Places};
 use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence, copy};
@@ -134,11 +135,10 @@ pub(super) fn plan(
         }
     };
     if let Places::ByRecord(limits) = mapping.places {
-        // The search reads the source and the target together, so it needs two connections even within one
-        // cluster.
+        // The search reads the source and the target together, so it needs two instances even within one cluster.
         let mut source_cluster = match other_cluster {
             Some(other) => other,
-            None => cluster.another(session.stop.clone())?,
+            None => cluster.share(session.stop.clone()),
         };
         by_record::locate(session, Some(&mut source_cluster), &mut cluster, &mut groups, &map, limits)?;
         // The search may have taken minutes, and found records beyond the earlier ends.
@@ -147,8 +147,9 @@ pub(super) fn plan(
 
     gathered.add_groups(&mut cluster, &[&to])?;
     gathered.add_topics(&mut cluster, target_topics(groups.values(), &map).iter().map(String::as_str))?;
-    let target = Target { session, gathered: &gathered, map: &map, mapping, origin };
-    let mut plan = target.plan(&mut cluster, &to, &groups[&to])?;
+    let translator = &gather::translator(&mut cluster, groups.values(), &map, mapping.places)?;
+    let target = Target { session, gathered: &gathered, translator, map: &map, mapping, origin };
+    let mut plan = target.plan(&to, &groups[&to])?;
     if let Some(plan) = &mut plan {
         let unmet = condition::apply(session, &options.if_at, plan);
         condition::note_possible_skips(session, &unmet);
@@ -323,6 +324,7 @@ pub(super) struct Target<'a> {
     pub(super) session: &'a Session,
     /// The groups that get offsets, and the logs of the [`target_topics`].
     pub(super) gathered: &'a Gathered,
+    pub(super) translator: &'a Translator,
     pub(super) map: &'a NameMap,
     pub(super) mapping: &'a Mapping,
     pub(super) origin: Origin,
@@ -333,14 +335,13 @@ impl Target<'_> {
     /// skips such groups.
     pub(super) fn plan(
         &self,
-        cluster: &mut Cluster,
         name: &str,
         sources: &BTreeMap<TopicPartition, gather::Source>,
     ) -> Result<Option<OffsetPlan>, Error> {
-        let Self { session, gathered, map, mapping, origin } = *self;
+        let Self { session, gathered, translator, map, mapping, origin } = *self;
         let group = gathered.group(name);
         gather::check_writable(group)?;
-        let facts = gather::copy(cluster, gathered, group, sources, map, (mapping.places, origin))?;
+        let facts = gather::copy(translator, gathered, group, sources, map, (mapping.places, origin));
         if facts.presence == Presence::Absent && facts.committed.is_empty() {
             check_new_name(name)?;
         }

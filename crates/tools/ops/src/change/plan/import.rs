@@ -11,7 +11,7 @@ use milepost_client::groups::Committed;
 use milepost_kafka_admin::by_time::Landmark;
 use milepost_kafka_admin::collect::Needs;
 use milepost_kafka_admin::formats::{OffsetFile, Rows};
-use milepost_kafka_admin::gather::{Origin, Places, Source};
+use milepost_kafka_admin::gather::{self, Origin, Places, Source};
 use milepost_kafka_admin::{NameMap, TopicFilter, shown_name};
 use milepost_model::Timestamp;
 
@@ -56,10 +56,12 @@ pub(super) fn plan(session: &Session, import: Import, options: &Options) -> Resu
 
     let gathered =
         gathering::gather(&mut cluster, &Needs { groups: &names, topics: target_topics, time: None })?;
-    let target = Target { session, gathered: &gathered, map: &topics, mapping: &import.mapping, origin };
+    let translator = &gather::translator(&mut cluster, groups.values(), &topics, import.mapping.places)?;
+    let target =
+        Target { session, gathered: &gathered, translator, map: &topics, mapping: &import.mapping, origin };
     let mut plans = Vec::new();
     for (group, sources) in &groups {
-        plans.extend(target.plan(&mut cluster, group, sources)?);
+        plans.extend(target.plan(group, sources)?);
     }
     if plans.is_empty() {
         return Err(Error::Failed("the file contains no offsets to import".to_owned()));
