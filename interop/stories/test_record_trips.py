@@ -110,7 +110,7 @@ def count_searches(start, kind, shape):
 def test_searches_advance_together(start, kind):
     small = count_searches(start, kind, Shape())
     for name, counted in small.items():
-        assert counted.trips <= (16 if name.startswith("trace") else 40), f"{name}\n{counted!r}"
+        assert counted.trips <= (16 if name.startswith("trace") else 24), f"{name}\n{counted!r}"
     for shape in (Shape(partitions=1000), Shape(groups=100)):
         for name, counted in count_searches(start, kind, shape).items():
             assert counted.trips <= 1.5 * small[name].trips, f"{name} with {shape}\n{counted!r}"
