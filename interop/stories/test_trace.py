@@ -285,9 +285,9 @@ def test_an_avro_key_is_found_in_any_partition(shop: Shop) -> None:
 def test_a_header_and_a_text_in_an_avro_value_are_found(shop: Shop) -> None:
     service = Service(shop, "ticket")
     service.reset(0)
-    fields = [{"name": "id", "type": "long"}, {"name": "mail", "type": "string"}]
+    schema = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}, {"name": "mail", "type": "string"}]}
     with registry.running() as schemas:
-        serializer = AvroSerializer(SchemaRegistryClient({"url": schemas.url}), json.dumps({"type": "record", "name": "Order", "fields": fields}))
+        serializer = AvroSerializer(SchemaRegistryClient({"url": schemas.url}), json.dumps(schema))
         producer = Producer({"bootstrap.servers": shop.server.bootstrap})
         for number, mail in ((4710, "ada@example.com"), (4711, "bob@example.com"), (4712, "ada@example.com")):
             value = serializer({"id": number, "mail": mail}, SerializationContext(service.name, MessageField.VALUE))
