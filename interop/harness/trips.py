@@ -6,6 +6,7 @@ of the command sleep, so a slow machine gets the same count.
 """
 
 import collections
+import concurrent.futures
 import dataclasses
 import pathlib
 import select
@@ -13,7 +14,8 @@ import socket
 import subprocess
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from harness.cli import Cli, Ran
 from harness.patience import PATIENCE_SECONDS
@@ -104,6 +106,7 @@ class Distance:
         self.downloaded: collections.Counter[str] = collections.Counter()
 
     def close(self) -> None:
+        self.disconnect()
         for listener in self.broker_ports:
             listener.close()
 
@@ -115,21 +118,33 @@ class Distance:
             source.seek(0)
             with subprocess.Popen([cli.binary, *arguments], env=environment, stdin=source, stdout=out, stderr=err) as process:
                 try:
-                    waves = self.relay(process)
+                    waves = self.relay(process, lambda: process.poll() is not None)
                 finally:
                     process.kill()
+            self.disconnect()
             out.seek(0)
             err.seek(0)
             return Counted(Ran(process.returncode, out.read(), err.read()), waves, self.downloaded)
 
-    def relay(self, process: subprocess.Popen[bytes]) -> list[collections.Counter[str]]:
+    def during[T](self, process: subprocess.Popen[Any], request: Callable[[], T]) -> tuple[T, list[collections.Counter[str]]]:
+        """Makes a request to a running program that connects to `bootstrap`, and relays until that program is idle again."""
+        with concurrent.futures.ThreadPoolExecutor(1) as executor:
+            answer = executor.submit(request)
+            waves = self.relay(process, lambda: answer.done() and not self.wave and self.is_waiting(process.pid))
+            return answer.result(), waves
+
+    def disconnect(self) -> None:
+        while self.connections:
+            self.connections.pop().close()
+
+    def relay(self, process: subprocess.Popen[Any], has_ended: Callable[[], bool]) -> list[collections.Counter[str]]:
         self.wave = collections.Counter()
         self.downloaded = collections.Counter()
         waves: list[collections.Counter[str]] = []
         deadline = time.monotonic() + PATIENCE_SECONDS
-        while process.poll() is None:
+        while not has_ended():
             assert time.monotonic() < deadline, f"{process.args!r} has not ended after {len(waves)} round trips"
-            if self.move_bytes(LOOK_SECONDS) or not self.is_stuck(process.pid):
+            if self.move_bytes(LOOK_SECONDS) or not self.wave or not self.is_waiting(process.pid):
                 continue
             for connection in self.connections:
                 connection.has_shaken_hands = True
@@ -137,14 +152,11 @@ class Distance:
                 connection.held.clear()
             waves.append(self.wave)
             self.wave = collections.Counter()
-
-        while self.connections:
-            self.connections.pop().close()
         return waves
 
-    def is_stuck(self, pid: int) -> bool:
+    def is_waiting(self, pid: int) -> bool:
         """Whether the command waits, and the brokers have answered all that it has asked."""
-        if not self.wave or any(connection.unanswered_apis for connection in self.connections):
+        if any(connection.unanswered_apis for connection in self.connections):
             return False
         # One thread may wake another while the threads are being looked at, which a second look shows.
         threads = sleeping_threads(pid)

@@ -96,12 +96,18 @@ fn text(status: StatusCode, line: &str) -> Answer {
 }
 
 fn accepted_encoding(headers: &HeaderMap) -> Encoding {
+    if accepts_gzip(headers) { Encoding::Gzip } else { Encoding::Identity }
+}
+
+/// Whether the headers of a request accept a response in gzip.
+#[must_use]
+pub fn accepts_gzip(headers: &HeaderMap) -> bool {
     let lists = headers.get_all(header::ACCEPT_ENCODING).iter().filter_map(|list| list.to_str().ok());
-    if lists.flat_map(|list| list.split(',')).any(accepts_gzip) { Encoding::Gzip } else { Encoding::Identity }
+    lists.flat_map(|list| list.split(',')).any(is_gzip_entry)
 }
 
 /// Whether one entry of `Accept-Encoding` accepts gzip. The weight 0, as in `gzip;q=0`, refuses it.
-fn accepts_gzip(entry: &str) -> bool {
+fn is_gzip_entry(entry: &str) -> bool {
     let (coding, parameter) = entry.split_once(';').unwrap_or((entry, ""));
     let weight = parameter.split_once('=').and_then(|(_, weight)| weight.trim().parse::<f32>().ok());
     coding.trim().eq_ignore_ascii_case("gzip") && weight.is_none_or(|weight| weight > 0.0)

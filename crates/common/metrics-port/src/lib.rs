@@ -19,6 +19,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+pub use answer::accepts_gzip;
+
 use answer::Pages;
 
 /// The most connections at the same time. Further ones are closed.

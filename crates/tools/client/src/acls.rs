@@ -35,45 +35,49 @@ pub struct Listed {
 /// # Errors
 /// If the cluster refuses or does not answer.
 pub fn list(cluster: &mut Cluster) -> Result<Listed, ClientError> {
-    describe(cluster, None)
+    describe(cluster, &[None])
 }
 
-/// Lists the rules that apply to one resource: by its name, by a prefix, or by the wildcard.
+/// Lists the rules that apply to each of these resources: by its name, by a prefix, or by the wildcard.
 ///
 /// # Errors
 /// If the cluster refuses or does not answer.
-pub fn matching(
-    cluster: &mut Cluster,
-    resource_type: ResourceType,
-    name: &str,
-) -> Result<Listed, ClientError> {
-    describe(cluster, Some((resource_type, name)))
+pub fn matching(cluster: &mut Cluster, resources: &[(ResourceType, &str)]) -> Result<Listed, ClientError> {
+    describe(cluster, &Vec::from_iter(resources.iter().copied().map(Some)))
 }
 
-fn describe(cluster: &mut Cluster, resource: Option<(ResourceType, &str)>) -> Result<Listed, ClientError> {
-    let request = DescribeAclsRequest {
-        resource_type_filter: resource.map_or(ANY, |(resource_type, _)| resource_type as i8),
-        resource_name_filter: resource.map(|(_, name)| name),
-        pattern_type_filter: if resource.is_some() { MATCH } else { ANY },
-        principal_filter: None,
-        host_filter: None,
-        operation: ANY,
-        permission_type: ANY,
-    };
+/// Asks about each resource in one round trip. `None` stands for all.
+fn describe(
+    cluster: &mut Cluster,
+    resources: &[Option<(ResourceType, &str)>],
+) -> Result<Listed, ClientError> {
     let deadline = cluster.deadline();
     cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::DescribeAcls)?;
-        let answer: DescribeAclsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
-        ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message)?;
+        let requests = resources.iter().map(|resource| DescribeAclsRequest {
+            resource_type_filter: resource.map_or(ANY, |(resource_type, _)| resource_type as i8),
+            resource_name_filter: resource.map(|(_, name)| name),
+            pattern_type_filter: if resource.is_some() { MATCH } else { ANY },
+            principal_filter: None,
+            host_filter: None,
+            operation: ANY,
+            permission_type: ANY,
+        });
+
         let mut listed = Listed::default();
-        for resource in &answer.resources {
-            for entry in &resource.acls {
-                match rule(resource, entry) {
-                    Some(rule) => listed.rules.push(rule),
-                    None => listed.unknown += 1,
+        connection.pipeline(requests, version, deadline, |answer| {
+            let answer: DescribeAclsResponse<'_> = answer.decode()?;
+            ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message)?;
+            for resource in &answer.resources {
+                for entry in &resource.acls {
+                    match rule(resource, entry) {
+                        Some(rule) => listed.rules.push(rule),
+                        None => listed.unknown += 1,
+                    }
                 }
             }
-        }
+            Ok(())
+        })?;
         listed.rules.sort();
         Ok(listed)
     })

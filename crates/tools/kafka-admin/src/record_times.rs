@@ -119,6 +119,11 @@ impl RecordTimes {
         self.remember(stamps.iter().map(|(place, stamp)| (place.clone(), Next::Record(*stamp))).collect());
     }
 
+    /// Allows the lookups of this many refreshes in the one that has just begun.
+    pub const fn multiply_lookups(&mut self, refreshes: usize) {
+        self.lookups_left = self.lookups_left.saturating_mul(refreshes);
+    }
+
     /// Whether a position was not looked up because of the limit.
     #[must_use]
     pub fn is_cut(&self) -> bool {

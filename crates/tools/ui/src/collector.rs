@@ -18,9 +18,9 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use bytes::Bytes;
 use milepost_client::{Clock, Stop};
 use milepost_ops::documents::group_peek::GroupPeek;
-use serde_json::Value;
 
 use crate::board::Board;
 use crate::findings::Findings;
@@ -149,7 +149,8 @@ pub(crate) struct Collector<Source: ?Sized = dyn Backend> {
     index: Mutex<Arc<Index>>,
     /// The stories, by reader and span of time.
     stories: Details<(Key, Period), Story>,
-    documents: Details<(Key, Document), Value>,
+    /// The documents as text. A tree of JSON values would take many times the memory.
+    documents: Details<(Key, Document), Bytes>,
     /// The records around a position, by permit and lane.
     records: Details<(RecordPermit, String), GroupPeek>,
 }
@@ -381,7 +382,7 @@ impl Collector {
     }
 
     /// Returns a document about a reader, after a refresh if one is due.
-    pub(crate) fn document(&self, key: &Key, document: Document) -> Result<Seen<Value>, Problem> {
+    pub(crate) fn document(&self, key: &Key, document: Document) -> Result<Seen<Bytes>, Problem> {
         let shared =
             find_or_add(&self.documents, (key.clone(), document.clone()), DOCUMENT_PACE, &self.clock)?;
         let source = Arc::clone(&self.source);

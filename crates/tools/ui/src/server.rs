@@ -271,7 +271,9 @@ async fn answer(
     };
 
     let request = Request::from_parts(head, body);
-    match tokio::task::spawn_blocking(move || site.answer(&request, peer)).await {
+    match tokio::task::spawn_blocking(move || responses::compress(&request, site.answer(&request, peer)))
+        .await
+    {
         Ok(response) => Ok(response.map(Full::new)),
         Err(_panic) => error(StatusCode::INTERNAL_SERVER_ERROR, "this is a bug; please report it"),
     }

@@ -2,6 +2,7 @@
 //! page is open, and ten pages cause no more refreshes than one. For metrics and notifications, a thread does
 //! that all the time.
 
+use std::cell::Cell;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,6 +15,16 @@ use crate::{Problem, lock};
 
 /// The longest pause that [`Pace::cpu_rest`] causes. Rates need polls that are not far apart.
 const CPU_PAUSE_MAX: Duration = Duration::from_secs(60);
+
+thread_local! {
+    /// The processor time that other threads have spent for the refresh on this thread.
+    static HELPERS_CPU_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Counts the processor time of another thread toward the refresh that runs on the calling thread.
+pub(crate) fn count_cpu_time(cpu_time: Duration) {
+    HELPERS_CPU_TIME.set(HELPERS_CPU_TIME.get() + cpu_time);
+}
 
 /// How often a value is read.
 #[derive(Clone, Copy, Debug)]
@@ -129,7 +140,7 @@ impl<T: Send + Sync + 'static> Shared<T> {
     fn run(&self, read: impl FnOnce() -> Result<T, Problem>) {
         let cpu_before = thread_cpu_time();
         let result = read();
-        let cpu_time = thread_cpu_time().saturating_sub(cpu_before);
+        let cpu_time = thread_cpu_time().saturating_sub(cpu_before) + HELPERS_CPU_TIME.take();
 
         let mut state = lock(&self.state);
         state.is_slow = state.schedule.running_for().is_some_and(|took| took > self.pace.wait);

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use milepost_client::Clock;
 use milepost_ops::Error;
 use milepost_ops::change::{self, Approval};
@@ -12,7 +13,6 @@ use milepost_ops::documents::trace::Trace;
 use milepost_ops::export::Polled;
 use milepost_ops::{Remark, Remedy};
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::model::{Acknowledged, Check, Checks, Key, Period, Statuses, Story, WatchedCluster};
 use crate::{ChangeRequest, Marks, Reach, RecordPermit, Silence};
@@ -148,7 +148,7 @@ pub trait Backend: Polling {
     ///
     /// # Errors
     /// If the command would print nothing.
-    fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem>;
+    fn document(&self, key: &Key, document: &Document) -> Result<Bytes, Problem>;
 
     /// Some records of the permit's reader.
     ///

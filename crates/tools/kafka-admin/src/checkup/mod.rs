@@ -1,30 +1,37 @@
 //! Collects the facts for the rules of `doctor`. It needs only permissions to describe, and reports what it
 //! could not read.
 
+mod cluster;
 mod convert;
 mod reading;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 
-use milepost_client::groups::{self, Pending, Retention};
-use milepost_client::tasks::{self, Background, Wanted};
+use milepost_client::groups::{self, Commits, Pending, PerGroup, Retention};
 use milepost_client::topics::{self, Settings};
-use milepost_client::{ClientError, Cluster, Metadata, TopicPartition, servers};
+use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_doctor as doctor;
 use milepost_history::Skip;
 use milepost_model::PartitionIndex;
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts};
-use crate::history::offsets_log::RETENTION_WITHIN_LOG;
 use crate::ledger::Ledger;
-use crate::offsets_topic::{Layout, OffsetsTopic, TOPIC as OFFSETS_TOPIC};
+use crate::offsets_topic::{OffsetsTopic, TOPIC as OFFSETS_TOPIC};
 use crate::reason::{Cause, Reason};
 use crate::recorded;
 use crate::words::few;
-use convert::{oversized_facts, suspect_facts};
+use cluster::ClusterAnswers;
 
+pub use cluster::Holds;
 pub use convert::{group_facts, kind};
+pub use writes::Writes;
+
+/// How many groups a check or a poll collects together. It takes one such part after the other, and not
+/// several at a time as [`collect::in_parts`] does, because a log that seems to go back counts as truncated.
+pub const GROUPS_PER_PART: usize = 4 * GROUPS_AT_ONCE;
 
 /// The error of brokers for an offset that an open transaction is about to change.
 const UNSTABLE: &str = "UNSTABLE_OFFSET_COMMIT";
@@ -63,33 +70,55 @@ pub struct Checkup {
     offsets_topic: Option<OffsetsTopic>,
 }
 
+/// The settings of topics by name, each with its own error.
+pub type TopicSettings = BTreeMap<String, Result<Settings, ClientError>>;
+
+/// Some groups that a checkup has just collected, and what else it knows about them.
+#[derive(Debug)]
+pub struct Seen<'a> {
+    /// The groups.
+    pub groups: &'a [GroupFacts],
+    /// The settings of those of their topics that no earlier part has had.
+    pub settings: &'a TopicSettings,
+    /// The holds of all groups.
+    pub holds: &'a Holds,
+}
+
 /// Collects the facts about a cluster and these groups. Changes nothing.
 ///
 /// # Errors
 /// If the cluster does not answer.
 pub fn gather(cluster: &mut Cluster, names: &[String]) -> Result<Checkup, ClientError> {
-    gather_with(cluster, names, &mut |_, _| Ok(()))
+    gather_with(cluster, names, |_, _| Ok(()))
 }
 
-/// Collects like [`gather`], and shows each collected part of the groups to an observer.
+/// Collects like [`gather`], and shows each part of the groups to an observer, so that nobody asks for their
+/// facts twice.
 ///
 /// # Errors
 /// If the cluster does not answer, or the observer fails.
 pub fn gather_with(
     cluster: &mut Cluster,
     names: &[String],
-    observer: collect::Observer<'_>,
+    mut observer: impl FnMut(&mut Cluster, &Seen<'_>) -> Result<(), ClientError>,
 ) -> Result<Checkup, ClientError> {
-    let mut checkup = Checkup::default();
-    checkup.look_at_cluster(cluster)?;
-    checkup.look_at_store(cluster)?;
-    checkup.look_at_server(cluster)?;
-
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    for part in names.chunks(GROUPS_AT_ONCE) {
-        let groups = collect::groups(cluster, part, Detail::Members)?;
-        observer(cluster, &groups)?;
-        checkup.look_at_groups(cluster, part, groups)?;
+    let mut parts = names.chunks(GROUPS_PER_PART);
+    let mut settings = TopicSettings::new();
+
+    let (answers, mut next_part) = thread::scope(|scope| {
+        let answers = cluster.spawn(scope, |cluster| ClusterAnswers::ask(cluster, &names));
+        let first_part = parts.next().map(|names| Part::collect(cluster, names, &settings)).transpose()?;
+        Ok::<_, ClientError>((answers.join()?, first_part))
+    })?;
+    let mut checkup = Checkup::default();
+    checkup.note_cluster(cluster, &answers)?;
+
+    while let Some(part) = next_part {
+        observer(cluster, &Seen { groups: &part.groups, settings: &part.settings, holds: &answers.holds })?;
+        settings.extend(part.settings);
+        checkup.note_groups(part.groups, &part.pending);
+        next_part = parts.next().map(|names| Part::collect(cluster, names, &settings)).transpose()?;
     }
 
     // The first commit creates the topic, so a cluster with offsets and without the topic hides it.
@@ -101,10 +130,37 @@ pub fn gather_with(
     {
         checkup.withheld.entry(Withheld::OffsetsTopic).or_default();
     }
-    checkup.look_at_retentions(cluster)?;
-    checkup.look_at_holds(cluster)?;
-    checkup.look_at_topics(cluster)?;
+    checkup.note_retentions(answers)?;
+    checkup.look_at_topics(cluster, settings)?;
     Ok(checkup)
+}
+
+/// The answers about some of the groups.
+struct Part {
+    groups: Vec<GroupFacts>,
+    /// For each group, the partitions in which an open transaction is about to change its offset.
+    pending: BTreeMap<String, BTreeSet<TopicPartition>>,
+    settings: TopicSettings,
+}
+
+impl Part {
+    /// Collects groups, and the settings of their topics that are not `known`.
+    fn collect(cluster: &mut Cluster, names: &[&str], known: &TopicSettings) -> Result<Self, ClientError> {
+        let groups = collect::groups(cluster, names, Detail::Members)?;
+
+        let readable = groups.iter().flat_map(|group| &group.partitions).filter(|facts| facts.log.is_ok());
+        let mut new_topics: BTreeSet<&str> = readable.map(|facts| &*facts.partition.topic).collect();
+        new_topics.retain(|topic| !known.contains_key(*topic));
+
+        let (pending, settings) = thread::scope(|scope| {
+            let settings = cluster
+                .spawn(scope, |cluster| topics::settings_of_topics(cluster, &Vec::from_iter(new_topics)));
+            // With this option, brokers refuse to tell the offsets that an open transaction is about to change.
+            let pending = pending_by_group(groups::committed(cluster, names, Pending::Refused)?);
+            Ok::<_, ClientError>((pending, settings.join()?))
+        })?;
+        Ok(Self { groups, pending, settings })
+    }
 }
 
 /// Converts a group's own retention, if it has one, to the form that the rules take.
@@ -114,24 +170,6 @@ pub fn retention(own: Option<Retention>) -> doctor::Retention {
         None => doctor::Retention::OfCluster,
         Some(Retention::Minutes(minutes)) => doctor::Retention::OwnMs(i64::from(minutes) * MINUTE_MS),
         Some(Retention::Forever) => doctor::Retention::Forever,
-    }
-}
-
-/// Converts the state of a milepost server to facts. The caller must have asked only for the stalled tasks.
-fn server_facts(background: &Background) -> doctor::ServerFacts {
-    let stalled = background.tasks.iter().map(|task| doctor::StalledTask {
-        name: task.name.clone(),
-        waiting_ms: task.waiting_ms,
-        error: task.present_error().map(str::to_owned),
-    });
-    let journal = doctor::Usage { bytes: background.journal_bytes, max_bytes: background.journal_max_bytes };
-    let memory = background
-        .state_max_bytes
-        .map(|max_bytes| doctor::Usage { bytes: background.state_bytes, max_bytes });
-    doctor::ServerFacts {
-        stalled_tasks: stalled.collect(),
-        full_journal: if background.refuses_producers { Some(journal) } else { None },
-        full_memory: if background.is_memory_full { memory } else { None },
     }
 }
 
@@ -190,106 +228,9 @@ impl Checkup {
         unseen
     }
 
-    /// Collects facts about the brokers, their settings and `__consumer_offsets`.
-    fn look_at_cluster(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        let metadata = cluster.metadata(Some(&[OFFSETS_TOPIC]))?;
-        // The brokers are requested separately, because in an answer about a topic a milepost cluster also
-        // lists its absent servers.
-        let brokers = cluster.metadata(Some(&[]))?.brokers;
-        self.facts.cluster.brokers = brokers.len();
-        self.facts.cluster.address =
-            brokers.first().map(|broker| broker.address.to_string()).unwrap_or_default();
-
-        let settings = match topics::settings_of_a_broker(cluster, &brokers) {
-            Some(Ok(settings)) => settings,
-            Some(Err(ClientError::Stopped)) => return Err(ClientError::Stopped),
-            Some(Err(error)) => {
-                self.miss_optional(Withheld::Cluster, "broker settings", Reason::from(error));
-                Settings::new()
-            }
-            None => Settings::new(),
-        };
-
-        // The topic is created with the first commit, so it may not exist yet.
-        match OffsetsTopic::in_metadata(cluster, &metadata).map_err(Reason::from) {
-            Ok(topic) => self.offsets_topic = Some(topic),
-            Err(reason) if reason.is_gone() => {}
-            Err(reason) => self.miss_optional(Withheld::OffsetsTopic, OFFSETS_TOPIC, reason),
-        }
-        self.note_brokers(Layout::find(cluster, &metadata)?, &settings);
-        if self.facts.cluster.offsets_retention_ms.is_none() {
-            self.facts.cluster.offsets_retention_ms = cluster.options().stated.offsets_retention_ms;
-        }
-        self.facts.cluster.offsets_topic =
-            self.topics(cluster, &[OFFSETS_TOPIC], &metadata)?.remove(OFFSETS_TOPIC);
-        Ok(())
-    }
-
-    /// Takes the facts from the settings of a broker. A setting that the broker does not report stays
-    /// unknown.
-    fn note_brokers(&mut self, layout: Layout, settings: &Settings) {
-        let facts = &mut self.facts.cluster;
-        facts.is_milepost = settings.keys().any(|name| name.starts_with("milepost."));
-        let number = |name: &str| settings.get(name).and_then(|value| value.parse::<i64>().ok());
-        facts.offsets_retention_ms =
-            number("offsets.retention.minutes").map(|minutes| minutes.saturating_mul(MINUTE_MS));
-        facts.retention_within_log_ms =
-            number(RETENTION_WITHIN_LOG).map(|minutes| minutes.saturating_mul(MINUTE_MS));
-        facts.metadata_max_bytes = number("offset.metadata.max.bytes");
-        facts.offsets_partitions =
-            number("offsets.topic.num.partitions").and_then(|count| usize::try_from(count).ok());
-        facts.is_redpanda = layout == Layout::Redpanda;
-        if facts.is_redpanda {
-            let words = "the health of __consumer_offsets, and when offsets expire: Redpanda differs from Kafka there";
-            self.miss(OFFSETS_TOPIC, Reason::other(words));
-        }
-    }
-
-    /// Collects facts about the servers of a milepost cluster, and the store that they share.
-    fn look_at_store(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        match servers::status(cluster) {
-            Ok(status) => {
-                self.facts.cluster.store_has_standby = status.store_has_standby;
-                self.facts.cluster.store_failure = status.store_failure();
-                let absent = status.servers.into_iter().filter(|server| server.state == "absent");
-                self.facts.cluster.absent_servers = absent.map(|server| server.name).collect();
-            }
-            // Only a milepost cluster has a store.
-            Err(ClientError::NoVersion { .. }) => {}
-            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Err(error) => self.miss_optional(Withheld::Cluster, "the store", Reason::from(error)),
-        }
-        Ok(())
-    }
-
-    /// Collects the stalled background tasks of a milepost server, and the limits that it has reached.
-    fn look_at_server(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        match tasks::background(cluster, Wanted::Stalled) {
-            Ok(background) => {
-                self.facts.cluster.server = background.as_ref().map(server_facts).unwrap_or_default();
-            }
-            Err(ClientError::Stopped) => return Err(ClientError::Stopped),
-            Err(error) => self.miss_optional(Withheld::Cluster, "background tasks", Reason::from(error)),
-        }
-        Ok(())
-    }
-
     /// Adds the collected groups to the facts, and notes what is unknown about them.
-    fn look_at_groups(
-        &mut self,
-        cluster: &mut Cluster,
-        names: &[&str],
-        collected: Vec<GroupFacts>,
-    ) -> Result<(), ClientError> {
-        // With this option, brokers refuse to tell the offsets that an open transaction is about to change.
-        let mut stable_offsets = groups::committed(cluster, names, Pending::Refused)?;
-        for group in collected {
-            let pending = match stable_offsets.remove(&group.group) {
-                Some(Ok(commits)) => pending_partitions(commits),
-                // The group's own error is reported below.
-                Some(Err(_)) | None => BTreeSet::new(),
-            };
-
+    fn note_groups(&mut self, groups: Vec<GroupFacts>, pending: &BTreeMap<String, BTreeSet<TopicPartition>>) {
+        for group in groups {
             if let Some(reason) = &group.unknown {
                 self.miss(&group.group, reason.clone());
             }
@@ -307,9 +248,10 @@ impl Checkup {
                     self.note_unknown_log(facts);
                 }
             }
-            self.facts.groups.push(group_facts(&group, &pending));
+            self.facts
+                .groups
+                .push(group_facts(&group, pending.get(&group.group).unwrap_or(&BTreeSet::new())));
         }
-        Ok(())
     }
 
     /// Notes why the ends of a partition's log are unknown, if they are.
@@ -330,50 +272,6 @@ impl Checkup {
         }
     }
 
-    /// Collects the groups' own retentions, which only milepost's server has. It asks only about groups that
-    /// have settings, so that nobody needs the right to read the settings of the others.
-    fn look_at_retentions(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        if !self.facts.cluster.is_milepost {
-            return Ok(());
-        }
-        let with_settings = groups::with_settings(cluster)?;
-        let names = self.facts.groups.iter().map(|group| group.group.as_str());
-        let names: Vec<&str> = names.filter(|name| with_settings.contains(*name)).collect();
-
-        let mut answers = groups::retention(cluster, &names)?;
-        for index in 0..self.facts.groups.len() {
-            let Some((name, answer)) = answers.remove_entry(&self.facts.groups[index].group) else {
-                continue;
-            };
-            self.facts.groups[index].retention = match answer {
-                Ok(found) => retention(found.and_then(groups::GroupRetention::overriding_default)),
-                Err(error) => {
-                    self.miss(&name, Reason::from(error));
-                    doctor::Retention::Unknown
-                }
-            };
-        }
-        Ok(())
-    }
-
-    /// Collects the facts about protected groups. Their offsets never expire.
-    fn look_at_holds(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
-        let holds = self.or_missed("protected groups", groups::holds(cluster))?;
-        for group in &mut self.facts.groups {
-            let Some(hold) = holds.get(&group.group) else { continue };
-            group.hold = Some(doctor::HoldFacts {
-                topics: hold.topics.keys().cloned().collect(),
-                max_bytes: hold.max_bytes,
-                held_bytes: hold.held().bytes,
-                unread_bytes: hold.unread_bytes,
-                given_up_offsets: hold.given_up_offsets,
-                is_disk_low: hold.is_disk_low,
-            });
-            group.retention = doctor::Retention::Forever;
-        }
-        Ok(())
-    }
-
     /// Returns the value of `result`. After an error, it notes that facts about `what` are missing, and
     /// returns the default.
     ///
@@ -391,40 +289,6 @@ impl Checkup {
                 Ok(T::default())
             }
         }
-    }
-
-    /// Adds the commits of members that the coordinators have found suspect, and their oversized writes.
-    /// It also asks about the groups `unlisted`, because a refused first commit creates no group.
-    ///
-    /// # Errors
-    /// If the cluster does not answer.
-    pub fn look_at_suspect_commits(
-        &mut self,
-        cluster: &mut Cluster,
-        unlisted: &[String],
-    ) -> Result<(), ClientError> {
-        // The reason why a group has no state is reported already.
-        let described = self.facts.groups.iter().filter(|group| group.state.is_some());
-        let names = described.map(|group| &group.group).chain(unlisted);
-        let names: Vec<&str> = names.map(String::as_str).collect();
-
-        let mut suspects = BTreeMap::new();
-        for (name, found) in groups::suspect_commits(cluster, &names)? {
-            match found {
-                Ok(found) => {
-                    if let Some(write) = found.oversized {
-                        self.facts.oversized.insert(name.clone(), oversized_facts(write));
-                    }
-                    suspects.insert(name, found.suspects);
-                }
-                Err(error) => self.miss(&name, Reason::from(error)),
-            }
-        }
-        for group in &mut self.facts.groups {
-            let found = suspects.remove(&group.group).unwrap_or_default();
-            group.suspects = found.into_iter().map(suspect_facts).collect();
-        }
-        Ok(())
     }
 
     /// Returns the partitions of `__consumer_offsets` that hold the records of the requested groups,
@@ -499,8 +363,13 @@ impl Checkup {
         recorded::skips::count_records_left(cluster, &mut self.facts.groups)
     }
 
-    /// Collects facts about the existing topics for which groups have committed offsets.
-    fn look_at_topics(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+    /// Collects facts about the existing topics for which groups have committed offsets. `settings` has
+    /// the topics with a readable log.
+    fn look_at_topics(
+        &mut self,
+        cluster: &mut Cluster,
+        mut settings: TopicSettings,
+    ) -> Result<(), ClientError> {
         let partitions = self.facts.groups.iter().flat_map(|group| &group.partitions);
         let mut names: BTreeSet<String> = BTreeSet::new();
         for partition in partitions {
@@ -509,29 +378,29 @@ impl Checkup {
             }
         }
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        if !names.is_empty() {
-            let metadata = cluster.metadata(Some(&names))?;
-            self.facts.topics = self.topics(cluster, &names, &metadata)?;
+        if names.is_empty() {
+            return Ok(());
         }
+
+        let metadata = cluster.metadata(Some(&names))?;
+        let mut unasked = present_topics(&names, &metadata);
+        settings.retain(|name, _| unasked.binary_search(&name.as_str()).is_ok());
+        unasked.retain(|name| !settings.contains_key(*name));
+        settings.extend(topics::settings_of_topics(cluster, &unasked)?);
+        self.facts.topics = self.topic_facts(&metadata, settings);
         Ok(())
     }
 
-    /// Returns the settings and replicas of the named topics that exist.
-    fn topics(
+    /// Returns the settings and replicas of the topics in `settings`.
+    fn topic_facts(
         &mut self,
-        cluster: &mut Cluster,
-        names: &[&str],
         metadata: &Metadata,
-    ) -> Result<BTreeMap<String, doctor::TopicFacts>, ClientError> {
-        let present: Vec<&str> = names
-            .iter()
-            .copied()
-            .filter(|name| metadata.topic(name).is_some_and(|topic| !topic.partitions.is_empty()))
-            .collect();
+        settings: TopicSettings,
+    ) -> BTreeMap<String, doctor::TopicFacts> {
         self.facts.cluster.leaderless.extend(convert::leaderless(metadata));
 
         let mut found = BTreeMap::new();
-        for (name, settings) in topics::settings_of_topics(cluster, &present)? {
+        for (name, settings) in settings {
             let settings = settings.unwrap_or_else(|error| {
                 self.miss_optional(Withheld::TopicSettings(name.clone()), &name, Reason::from(error));
                 Settings::new()
@@ -554,17 +423,26 @@ impl Checkup {
             };
             found.insert(name, facts);
         }
-        Ok(found)
+        found
     }
+}
+
+/// Returns those of the named topics that have partitions, in the same order.
+fn present_topics<'a>(names: &[&'a str], metadata: &Metadata) -> Vec<&'a str> {
+    let is_present = |name: &&str| metadata.topic(name).is_some_and(|topic| !topic.partitions.is_empty());
+    names.iter().copied().filter(is_present).collect()
 }
 
 /// Returns the partitions for which the broker has answered that an open transaction is about to change the
 /// offset.
-fn pending_partitions(commits: groups::Commits) -> BTreeSet<TopicPartition> {
+fn pending_by_group(stable_offsets: PerGroup<Commits>) -> BTreeMap<String, BTreeSet<TopicPartition>> {
     let is_pending = |error: &ClientError| Reason::from(error).code() == Some(UNSTABLE);
-    commits
-        .into_iter()
-        .filter(|(_, commit)| commit.as_ref().is_err_and(is_pending))
-        .map(|(partition, _)| partition)
-        .collect()
+    let mut by_group = BTreeMap::new();
+    for (group, commits) in stable_offsets {
+        // The facts of the group have its own error.
+        let Ok(commits) = commits else { continue };
+        let pending = commits.into_iter().filter(|(_, commit)| commit.as_ref().is_err_and(is_pending));
+        by_group.insert(group, pending.map(|(partition, _)| partition).collect());
+    }
+    by_group
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use milepost_assess::{Consumer, Departure, Surroundings};
+use milepost_assess::{Answer, Consumer, Departure, Membership};
 use milepost_client::{ClientError, Cluster};
 use milepost_history::{MemberAction, MemberReason, Rebalance};
 use milepost_model::Timestamp;
@@ -15,23 +15,23 @@ use crate::{Error, Session};
 /// Earlier departures are no part of the present problem.
 const SPAN_MS: i64 = 3_600_000;
 
-/// Adds the departures, if the past has any. Without a whole history, nobody is named.
-pub(super) fn add_to(
-    around: &mut Surroundings,
+/// Returns the departures, if the memberships have any. Without a whole history, nobody is named.
+pub(super) fn read(
     session: &Session,
     cluster: &mut Cluster,
     group: &str,
+    memberships: &[Membership],
+    now: Timestamp,
     timeout: Duration,
-) -> Result<(), ClientError> {
-    let now = Timestamp(around.time_ms);
+) -> Result<Answer<Vec<Departure>>, ClientError> {
     let since = now.plus_ms(-SPAN_MS);
-    let mut changes = around.past.memberships.array_windows();
+    let mut changes = memberships.array_windows();
     let has_anybody_left = changes.any(|[earlier, later]| {
         let mut consumers = earlier.member_ids.iter().filter(|id| !is_guest(id));
         later.time_ms >= since.0 && consumers.any(|id| !later.member_ids.contains(id))
     });
     if !has_anybody_left {
-        return Ok(());
+        return Ok(Ok(Vec::new()));
     }
 
     let wanted = Wanted {
@@ -43,13 +43,12 @@ pub(super) fn add_to(
     match recorded::load_recorded(session, cluster, &wanted) {
         Ok(found) if found.is_current() => {
             let recent = found.history.rebalances.iter().filter(|rebalance| rebalance.time >= since);
-            around.departures = recent.flat_map(departures).collect();
+            Ok(Ok(recent.flat_map(departures).collect()))
         }
-        Ok(_) => around.unanswered.push(("who has left", "the history is not complete".to_owned())),
-        Err(Error::Stopped) => return Err(ClientError::Stopped),
-        Err(error) => around.unanswered.push(("who has left", error.to_string())),
+        Ok(_) => Ok(Err("the history is not complete".to_owned())),
+        Err(Error::Stopped) => Err(ClientError::Stopped),
+        Err(error) => Ok(Err(error.to_string())),
     }
-    Ok(())
 }
 
 fn departures(rebalance: &Rebalance) -> Vec<Departure> {

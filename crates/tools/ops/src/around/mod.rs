@@ -3,6 +3,10 @@
 //!
 //! A look never fails, except after a stop. What the cluster refuses or does not answer soon becomes the
 //! reason why it could not be checked.
+//!
+//! A look has two steps. The first asks for what is cheap, such as settings and ACLs. The second reads logs,
+//! and gets the time that is left. A broker answers the requests of a socket in order, so all groups finish
+//! the first step before any begins the second.
 
 mod departures;
 mod others;
@@ -11,24 +15,26 @@ mod quotas;
 mod records;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 use std::time::Duration;
 
 use milepost_client::acls::{self, Acl, ResourceType};
 use milepost_client::groups::GroupDescription;
 use milepost_client::topics::{self, Settings};
-use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
+use milepost_client::{Branch, ClientError, Cluster, Metadata, TopicPartition};
 use milepost_doctor::ReplicaBrokers;
 use milepost_kafka_admin::forecast::Deletion;
 use milepost_kafka_admin::log_reader::{LedgerRead, Turn};
 use milepost_kafka_admin::offsets_topic::{OffsetsTopic, TOPIC as OFFSETS_TOPIC};
 use milepost_kafka_admin::trace::Trace;
 use milepost_kafka_admin::{GroupFacts, Position, Reason, deleted_topics};
+use milepost_model::Timestamp;
 
 use crate::{Session, ledger};
 use milepost_assess::{Answer, Blocked, Outage, Past, Surroundings, TopicRetention};
 use others::OtherOffsets;
 pub use past::lacks_logs;
-pub(crate) use past::{is_worth_a_look, note_sample};
+pub(crate) use past::{healthy_groups, note_sample};
 
 /// The most groups that a person can ask about at once.
 pub(crate) const ASKED_MAX: usize = 5;
@@ -92,33 +98,104 @@ impl<'a> Lookout<'a> {
         group: &GroupFacts,
         seen: &Past,
     ) -> Result<Surroundings, ClientError> {
-        in_time(cluster, |cluster| {
-            let mut around = Surroundings::empty(self.session.clock.now().0);
-            around.hides_users = self.session.hides_users;
-            let trace = self.add_commits(cluster, group, &mut around)?;
+        let mut looks = self.look_at_each(cluster, &[(group, seen)])?;
+        Ok(looks.pop().expect("each group gets a look"))
+    }
 
-            let topics = chosen_topics(group);
-            look_at_topics(cluster, group, &topics, &mut around)?;
-            around.internal_topics = internal_topics(cluster, group)?;
-            around.acls = look_at_acls(cluster, &group.group, &topics)?;
-            let quotas = match &self.shared.quotas {
-                Some(quotas) => quotas,
-                None => self.shared.quotas.insert(quotas::read(cluster)?),
-            };
-            quotas::add_to(&mut around, cluster, group, quotas)?;
+    /// Looks around a few groups together, and returns the results in the same order. It fails only after a
+    /// stop.
+    pub(crate) fn look_at_each(
+        &mut self,
+        cluster: &mut Cluster,
+        groups: &[(&GroupFacts, &Past)],
+    ) -> Result<Vec<Surroundings>, ClientError> {
+        let count = u32::try_from(groups.len()).expect("there are few");
+        let mut shared = std::mem::take(&mut self.shared);
+        let lookout = &*self;
 
-            // The rest costs most, so it gets the time that is left.
-            past::add_to(&mut around, cluster, group, trace.as_ref(), seen)?;
-            records::add_to(&mut around, self.session, cluster, group)?;
-            let timeout = cluster.deadline().left().unwrap_or_default().min(COMMITS_TIMEOUT);
-            departures::add_to(&mut around, self.session, cluster, &group.group, timeout)?;
-            let others = match &self.shared.others {
-                Some(others) => others,
-                None => self.shared.others.insert(others::read(cluster)?),
-            };
+        let looks = in_time(cluster, count, |cluster| {
+            thread::scope(|scope| {
+                let others = shared.others.is_none().then(|| cluster.spawn(scope, others::read));
+                let quotas = shared.quotas.is_none().then(|| cluster.spawn(scope, quotas::read));
+                let begun =
+                    each(cluster, groups, |cluster, (group, _)| lookout.look_at_settings(cluster, group))?;
+                if let Some(quotas) = quotas {
+                    shared.quotas = Some(quotas.join()?);
+                }
+
+                let quotas = shared.quotas.as_ref().expect("this look or an earlier one has read them");
+                let looks = each(
+                    cluster,
+                    groups.iter().zip(begun),
+                    |cluster, ((group, seen), (mut around, trace))| {
+                        quotas::add_to(&mut around, cluster, group, quotas)?;
+                        lookout.add_logs(&mut around, cluster, group, (trace.as_ref(), seen), count)?;
+                        Ok(around)
+                    },
+                )?;
+                if let Some(others) = others {
+                    shared.others = Some(others.join()?);
+                }
+                Ok::<_, ClientError>(looks)
+            })
+        });
+
+        self.shared = shared;
+        let mut looks = looks?;
+        let others = self.shared.others.as_ref().expect("this look or an earlier one has read them");
+        for (around, (group, _)) in looks.iter_mut().zip(groups) {
             around.others =
                 others.as_ref().map(|others| others::compare(others, group)).map_err(String::clone);
-            Ok(around)
+        }
+        Ok(looks)
+    }
+
+    /// The first step of a look. It also returns the group's commits and members in `__consumer_offsets`.
+    fn look_at_settings(
+        &self,
+        cluster: &mut Cluster,
+        group: &GroupFacts,
+    ) -> Result<(Surroundings, Option<Trace>), ClientError> {
+        let mut around = Surroundings::empty(self.session.clock.now().0);
+        around.hides_users = self.session.hides_users;
+        let topics = chosen_topics(group);
+
+        thread::scope(|scope| {
+            let acls = cluster.spawn(scope, |cluster| look_at_acls(cluster, &group.group, &topics));
+            let trace = self.add_commits(cluster, group, &mut around)?;
+            look_at_topics(cluster, group, &topics, &mut around)?;
+            around.internal_topics = internal_topics(cluster, group)?;
+            around.acls = acls.join()?;
+            Ok((around, trace))
+        })
+    }
+
+    /// The second step of a look, which adds the past, the next records and the departures. `looks` is the
+    /// number of looks that share the sockets.
+    fn add_logs(
+        &self,
+        around: &mut Surroundings,
+        cluster: &mut Cluster,
+        group: &GroupFacts,
+        (trace, seen): (Option<&Trace>, &Past),
+        looks: u32,
+    ) -> Result<(), ClientError> {
+        let now = Timestamp(around.time_ms);
+        let memberships = around.past.memberships.clone();
+        let timeout = cluster.deadline().left().unwrap_or_default().min(COMMITS_TIMEOUT * looks);
+
+        thread::scope(|scope| {
+            let departures = cluster.spawn(scope, |cluster| {
+                departures::read(self.session, cluster, &group.group, &memberships, now, timeout)
+            });
+            // The records come last, so that a broker that holds them back delays no lookup.
+            past::add_to(around, cluster, group, trace, seen)?;
+            records::add_to(around, self.session, cluster, group, looks)?;
+            match departures.join()? {
+                Ok(departures) => around.departures = departures,
+                Err(why) => around.unanswered.push(("who has left", why)),
+            }
+            Ok(())
         })
     }
 
@@ -131,7 +208,7 @@ impl<'a> Lookout<'a> {
         cluster: &mut Cluster,
         group: &GroupFacts,
     ) -> Result<Surroundings, ClientError> {
-        in_time(cluster, |cluster| {
+        in_time(cluster, 1, |cluster| {
             let mut around = Surroundings::empty(self.session.clock.now().0);
             around.is_only_past = true;
             let trace = self.add_commits(cluster, group, &mut around)?;
@@ -173,13 +250,29 @@ impl<'a> Lookout<'a> {
             }
             Err(why) => around.why_no_commits = Some(format!("{OFFSETS_TOPIC}: {why}")),
         }
+        around.past.memberships = trace.as_ref().map(past::memberships).unwrap_or_default();
         around.timeouts = trace.as_ref().map(|trace| trace.timeouts).unwrap_or_default();
         Ok(trace)
     }
 }
 
-fn in_time<T>(cluster: &mut Cluster, look: impl FnOnce(&mut Cluster) -> T) -> T {
-    cluster.within_total(LOOK_TIMEOUT, |cluster| cluster.within(REQUEST_TIMEOUT, look))
+/// Does the work of some looks. Their requests wait for each other, so their times add up.
+fn in_time<T>(cluster: &mut Cluster, looks: u32, work: impl FnOnce(&mut Cluster) -> T) -> T {
+    cluster.within_total(LOOK_TIMEOUT * looks, |cluster| cluster.within(REQUEST_TIMEOUT * looks, work))
+}
+
+/// Does the same work for a few items at one time, and returns the results in their order.
+fn each<Item: Send, T: Send>(
+    cluster: &Cluster,
+    items: impl IntoIterator<Item = Item>,
+    work: impl Fn(&mut Cluster, Item) -> Result<T, ClientError> + Sync,
+) -> Result<Vec<T>, ClientError> {
+    let work = &work;
+    thread::scope(|scope| {
+        let branches: Vec<_> =
+            items.into_iter().map(|item| cluster.spawn(scope, move |cluster| work(cluster, item))).collect();
+        branches.into_iter().map(Branch::join).collect()
+    })
 }
 
 /// Returns a reading if it has all of one partition, or else why not.
@@ -224,16 +317,21 @@ fn look_at_acls(
     group: &str,
     topics: &[&str],
 ) -> Result<Answer<Option<Vec<Acl>>>, ClientError> {
-    let mut rules = BTreeSet::new();
-    let resources = topics.iter().map(|topic| (ResourceType::Topic, *topic));
-    for (resource_type, name) in [(ResourceType::Group, group)].into_iter().chain(resources) {
-        match acls::matching(cluster, resource_type, name) {
-            Ok(listed) => rules.extend(listed.rules),
-            Err(error) if Reason::from(&error).code() == Some("SECURITY_DISABLED") => return Ok(Ok(None)),
-            Err(error) => return answer(Err(error)),
-        }
+    // Brokers log each denial, so one request tests the permission for all.
+    let mut rules = match acls::matching(cluster, &[(ResourceType::Group, group)]) {
+        Ok(listed) => listed.rules,
+        Err(error) if Reason::from(&error).code() == Some("SECURITY_DISABLED") => return Ok(Ok(None)),
+        Err(error) => return answer(Err(error)),
+    };
+
+    let resources: Vec<_> = topics.iter().map(|topic| (ResourceType::Topic, *topic)).collect();
+    match acls::matching(cluster, &resources) {
+        Ok(listed) => rules.extend(listed.rules),
+        Err(error) => return answer(Err(error)),
     }
-    Ok(Ok(Some(rules.into_iter().collect())))
+    rules.sort();
+    rules.dedup();
+    Ok(Ok(Some(rules)))
 }
 
 /// Adds the retention, the brokers and the absence of topics.

@@ -1,7 +1,7 @@
 //! The last hour of a group, from what the cluster already has: the commits in `__consumer_offsets`, and the
 //! offsets of its logs by time. Where those are missing or wrong, the caller's own looks count.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::offsets::{self, Found};
@@ -31,12 +31,34 @@ pub fn lacks_logs(group: &GroupFacts) -> bool {
     group.partitions.iter().any(|facts| facts.log.is_err()) || group.topics().iter().any(lacks_partitions)
 }
 
-/// Whether a look around a group may lead to a statement. A healthy group costs at most one request.
-pub(crate) fn is_worth_a_look(
+/// Returns the names of the groups around which a look would lead to no statement. That costs at most one
+/// request.
+pub(crate) fn healthy_groups<'a>(
     cluster: &mut Cluster,
-    group: &GroupFacts,
+    groups: impl Iterator<Item = &'a GroupFacts>,
     now: Timestamp,
-) -> Result<bool, ClientError> {
+) -> Result<BTreeSet<String>, ClientError> {
+    let untroubled = groups.filter(|group| !shows_trouble(group));
+    let (running, stopped): (Vec<_>, Vec<_>) = untroubled.partition(|group| group.has_members());
+    let mut healthy: BTreeSet<String> = stopped.iter().map(|group| group.group.clone()).collect();
+
+    // A running group is also worth a look if one of its topics has fallen silent.
+    let partitions = running.iter().flat_map(|group| &group.partitions).map(|facts| facts.partition.clone());
+    let since = offsets::Moment::Time(now.plus_ms(-SILENCE_MS));
+    let Ok(found) = answer(offsets::look_up_all(cluster, partitions, since))? else { return Ok(healthy) };
+    let has_recent_record = |facts: &PartitionFacts| matches!(found.get(&facts.partition), Some(Ok(Some(_))));
+    for group in running {
+        let mut topics =
+            group.partitions.chunk_by(|facts, next| facts.partition.topic == next.partition.topic);
+        if topics.all(|topic| topic.iter().any(has_recent_record)) {
+            healthy.insert(group.group.clone());
+        }
+    }
+    Ok(healthy)
+}
+
+/// Whether the facts of a group alone show that a look around it may lead to a statement.
+fn shows_trouble(group: &GroupFacts) -> bool {
     let may_be_read = group.has_members() || group.known().is_some_and(GroupDescription::never_had_members);
     let is_troubled = |facts: &PartitionFacts| {
         let may_be_old = match facts.time_lag_ms() {
@@ -46,19 +68,10 @@ pub(crate) fn is_worth_a_look(
         may_be_old || (facts.is_unbegun() && may_be_read)
     };
     if group.partitions.iter().any(is_troubled) || lacks_logs(group) {
-        return Ok(true);
+        return true;
     }
-    if !group.has_members() {
-        // A deleted topic takes its offsets along, and Kafka Streams keeps those of its own topics.
-        return Ok((group.partitions.is_empty() || group.is_streams()) && group.absence().is_none());
-    }
-
-    let partitions = group.partitions.iter().map(|facts| facts.partition.clone());
-    let since = offsets::Moment::Time(now.plus_ms(-SILENCE_MS));
-    let Ok(found) = answer(offsets::look_up_all(cluster, partitions, since))? else { return Ok(true) };
-    let has_recent_record = |facts: &PartitionFacts| matches!(found.get(&facts.partition), Some(Ok(Some(_))));
-    let mut topics = group.partitions.chunk_by(|facts, next| facts.partition.topic == next.partition.topic);
-    Ok(topics.any(|topic| !topic.iter().any(has_recent_record)))
+    // A deleted topic takes its offsets along, and Kafka Streams keeps those of its own topics.
+    !group.has_members() && (group.partitions.is_empty() || group.is_streams()) && group.absence().is_none()
 }
 
 /// Adds what one look at a group has shown to the caller's own samples.
@@ -149,14 +162,15 @@ pub(super) fn add_to(
         }
         around.past.lanes.push(lane);
     }
-
-    for (time, ids) in trace.iter().flat_map(|trace| &trace.memberships) {
-        around
-            .past
-            .memberships
-            .push(Membership { time_ms: time.0, member_ids: ids.iter().cloned().collect() });
-    }
     Ok(())
+}
+
+/// Returns the members that a group has had.
+pub(super) fn memberships(trace: &Trace) -> Vec<Membership> {
+    let memberships = trace.memberships.iter();
+    memberships
+        .map(|(time, ids)| Membership { time_ms: time.0, member_ids: ids.iter().cloned().collect() })
+        .collect()
 }
 
 /// Returns whole minutes of the last hour, the oldest first, and then a time in the near future.

@@ -19,12 +19,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for a broker that sends no records, so that the rest of the look still has time.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Adds the unusual record of each partition whose next record is old.
+/// Adds the unusual record of each partition whose next record is old. `looks` is the number of looks that
+/// share the sockets, each of which adds to the time.
 pub(super) fn add_to(
     around: &mut Surroundings,
     session: &Session,
     cluster: &mut Cluster,
     group: &GroupFacts,
+    looks: u32,
 ) -> Result<(), ClientError> {
     if group.is_share() {
         return Ok(());
@@ -44,14 +46,14 @@ pub(super) fn add_to(
 
     let begun = session.clock.instant();
     let has_time = || {
-        if session.clock.since(begun) < READ_TIMEOUT {
+        if session.clock.since(begun) < READ_TIMEOUT * looks {
             ControlFlow::Continue(())
         } else {
             ControlFlow::Break(())
         }
     };
     let mut shapes = Shapes::new();
-    let outcome = cluster.within_total(WAIT_TIMEOUT, |cluster| {
+    let outcome = cluster.within_total(WAIT_TIMEOUT * looks, |cluster| {
         peek_shapes::read(session, cluster, &positions, &mut shapes, has_time)
     });
     match outcome {

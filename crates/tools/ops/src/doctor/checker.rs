@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use milepost_client::Options;
+use milepost_client::{Cluster, Options};
 use milepost_doctor::AddedPartition;
 use milepost_kafka_admin::checkup::Withheld;
 
@@ -140,7 +140,14 @@ impl Checker {
             history: if is_reading { LogTime::AtMost(LATER_WAIT) } else { self.log_time(&checks) },
             ..Query::default()
         };
-        let mut checked = self.examine(&mut checks.connection, &query)?;
+        let mut checked = self.examine(|session| match self.watcher.pipeline.clone() {
+            Some(mut pipeline) => {
+                pipeline.session = session.clone();
+                pipeline.read_settings_again();
+                examine_readers(&query, &pipeline)
+            }
+            None => checks.connection.run(|cluster| examine_cluster(session, cluster, &query)),
+        })?;
         checks.is_first = false;
         self.background.note_check(clock.instant());
         if let Some(request) = checked.examined.unfinished.take()
@@ -197,34 +204,30 @@ impl Checker {
     }
 
     /// Checks some groups of a Kafka cluster between two checks of all.
-    pub fn check_groups(&self, names: &[String], well_known: BTreeSet<String>) -> Result<Checked, Error> {
-        self.examine(
-            &mut another_connection(&self.watcher.session),
-            &Query {
-                selection: Selection { names: names.to_vec(), ..Selection::default() },
-                judge: Judge::Monitor {
-                    well_known,
-                    earlier: None,
-                    added: self.added_partitions(),
-                    lacks_log: false,
-                },
-                history: LogTime::AtMost(LATER_WAIT),
-                ..Query::default()
+    pub fn check_groups(
+        &self,
+        cluster: &mut Cluster,
+        names: &[String],
+        well_known: BTreeSet<String>,
+    ) -> Result<Checked, Error> {
+        let query = Query {
+            selection: Selection { names: names.to_vec(), ..Selection::default() },
+            judge: Judge::Monitor {
+                well_known,
+                earlier: None,
+                added: self.added_partitions(),
+                lacks_log: false,
             },
-        )
+            history: LogTime::AtMost(LATER_WAIT),
+            ..Query::default()
+        };
+        self.examine(|session| examine_cluster(session, cluster, &query))
     }
 
-    /// Runs the rules, and gives the monitor the recorded commits that were read for them.
-    fn examine(&self, connection: &mut KeptConnection, query: &Query) -> Result<Checked, Error> {
+    /// Runs the rules with `check`, and gives the monitor the recorded commits that were read for them.
+    fn examine(&self, check: impl FnOnce(&Session) -> Result<Examined, Error>) -> Result<Checked, Error> {
         let (session, notes) = self.watcher.session.with_notes();
-        let mut examined = match self.watcher.pipeline.clone() {
-            Some(mut pipeline) => {
-                pipeline.session = session;
-                pipeline.read_settings_again();
-                examine_readers(query, &pipeline)?
-            }
-            None => connection.run(|cluster| examine_cluster(&session, cluster, query))?,
-        };
+        let mut examined = check(&session)?;
 
         // The monitor takes only one past of a group, so it waits for the one with the commits.
         if examined.unfinished.is_some() {

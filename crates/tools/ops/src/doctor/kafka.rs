@@ -6,6 +6,7 @@
 //! that its offsets do not expire.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Options, servers};
@@ -13,14 +14,14 @@ use milepost_doctor::{
     AddedPartition, EXPIRES_AT_STOP, Finding, GroupFacts, LOST_OFFSETS, PARTLY_COMMITTED, Severity,
     TOPIC_DELETED, WRITE_TOO_LARGE, examine, examine_store, examine_undoable_positions,
 };
-use milepost_kafka_admin::checkup::{self, Checkup, Withheld};
+use milepost_kafka_admin::checkup::{self, Checkup, Withheld, Writes};
 use milepost_kafka_admin::{Cause, Reason, counted, few, truncation};
 
 use super::history::{
     add_groups_without_offsets, has_only_log, note_history_problems, note_lost_offsets, note_skips,
     note_unchecked, takes_gone_group,
 };
-use super::logs::{LogRequest, LogTime, Logs};
+use super::logs::{self, LogRequest, LogTime, Logs};
 use super::suspects::{self, ReadLogs, SUSPECTS_MAX};
 use super::watch::Watch;
 use super::{
@@ -45,10 +46,7 @@ const FACTS_AGE_MAX: Duration = Duration::from_secs(30);
 /// Connects to the session's cluster, and checks it.
 pub(super) fn connect_and_examine(scope: &Scope<'_>) -> Result<Examined, Error> {
     match scope.session.try_to_connect(Options::default().timeout)? {
-        Ok(mut cluster) => {
-            cluster.reuse_metadata();
-            examine_cluster(scope, &mut cluster)
-        }
+        Ok(mut cluster) => examine_cluster(scope, &mut cluster),
         Err(error) if error.is_store_failure() => Ok(only_store_failure(error.to_string())),
         Err(error) => Err(scope.session.explain_failed_connection(error)),
     }
@@ -84,16 +82,28 @@ struct Collected {
     listing_errors: Vec<ClientError>,
     begun: Instant,
     watch: Option<Watch>,
-    checkup: Checkup,
-    outages: Outages,
+    gathered: Gathered,
     request: LogRequest,
     logs: Logs,
     /// Whether the look is too old by now, or has missed groups.
     is_outdated: bool,
 }
 
+/// What one look at all groups of a check has shown.
+struct Gathered {
+    checkup: Checkup,
+    writes: Writes,
+    /// The brokers that have hidden facts.
+    outages: Outages,
+}
+
 fn collect(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Collected, Error> {
     let Scope { query, groups, session } = *scope;
+    // A watcher keeps its connection, and no check may see the metadata of an earlier one.
+    cluster.reuse_metadata();
+    let topics = logs::topics(session, cluster)?;
+    cluster.locate(&Vec::from_iter(groups.iter().map(String::as_str)), &topics)?;
+
     let listed_at = session.clock.now();
     let mut names = groups.to_vec();
     let mut listing_errors = Vec::new();
@@ -105,8 +115,9 @@ fn collect(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Collected, Error>
 
     let begun = session.clock.instant();
     let mut watch = begin_watch(scope, cluster)?;
-    let (mut checkup, outages) = gather(scope, cluster, &names, watch.as_mut())?;
-    let request = LogRequest::new(groups, &checkup, query.judge.lacks_log());
+    let mut gathered = gather(scope, cluster, &names, watch.as_mut())?;
+    let checkup = &mut gathered.checkup;
+    let request = LogRequest::new(groups, checkup, query.judge.lacks_log());
     let logs = if query.outlasts_signal {
         request.read_until_signal(session, cluster, query.history)?
     } else {
@@ -115,20 +126,19 @@ fn collect(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Collected, Error>
 
     let lacks_groups = groups.is_empty()
         && listing_errors.is_empty()
-        && unlisted::has_missed_groups(cluster, &query.selection, &names, listed_at, &logs, &mut checkup)?;
+        && unlisted::has_missed_groups(cluster, &query.selection, &names, listed_at, &logs, checkup)?;
     if lacks_groups {
         checkup.miss("some groups", Reason::incomplete("groups that the cluster did not list; check again"));
     }
     let is_outdated =
         (lacks_groups || logs.took > FACTS_AGE_MAX) && logs.unread().is_none() && !logs.is_interrupted;
-    Ok(Collected { names, listing_errors, begun, watch, checkup, outages, request, logs, is_outdated })
+    Ok(Collected { names, listing_errors, begun, watch, gathered, request, logs, is_outdated })
 }
 
 fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Result<Examined, Error> {
     let Scope { query, groups, session } = *scope;
-    let Collected {
-        names, listing_errors, begun, mut watch, mut checkup, mut outages, request, logs, ..
-    } = collected;
+    let Collected { names, listing_errors, begun, mut watch, gathered, request, logs, .. } = collected;
+    let Gathered { mut checkup, mut writes, mut outages } = gathered;
     let Logs { offsets_topic, recorded, is_interrupted, .. } = &logs;
     checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
     let (suspects, pasts) = find_suspects(scope, cluster, &mut checkup, &logs)?;
@@ -150,12 +160,12 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
 
         let elapsed_ms = i64::try_from(session.clock.since(begun).as_millis()).unwrap_or(i64::MAX);
         let first_checkup = checkup;
-        (checkup, outages) = gather(scope, cluster, &names, Some(watch))?;
+        Gathered { checkup, writes, outages } = gather(scope, cluster, &names, Some(watch))?;
         checkup.note_earlier(first_checkup, elapsed_ms);
         checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
     }
 
-    note_suspect_commits(scope, cluster, &mut checkup)?;
+    checkup.note_writes(writes)?;
     let truncated = truncation::find(cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(session.clock.now());
@@ -232,19 +242,6 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         statuses: watch.map(|watch| watch.statuses).unwrap_or_default(),
         facts: checkup.facts,
     })
-}
-
-/// Adds the suspect commits and the oversized writes, also of groups that no list has.
-fn note_suspect_commits(
-    scope: &Scope<'_>,
-    cluster: &mut Cluster,
-    checkup: &mut Checkup,
-) -> Result<(), Error> {
-    let refused = milepost_client::groups::with_oversized_writes(cluster);
-    let mut unlisted = checkup.or_missed("oversized writes", refused)?;
-    unlisted.retain(|name| takes_gone_group(scope, name));
-    checkup.look_at_suspect_commits(cluster, &unlisted)?;
-    Ok(())
 }
 
 fn note_only_markers(scope: &Scope<'_>, groups: &BTreeSet<String>) {
@@ -406,14 +403,13 @@ fn findings(
     (found, undos)
 }
 
-/// Reads the facts that the rules need, and shows each part of the groups to the watch. Also returns the
-/// brokers that have hidden facts.
+/// Reads the facts that the rules need, and shows each part of the groups to the watch.
 fn gather(
     scope: &Scope<'_>,
     cluster: &mut Cluster,
     names: &[String],
     mut watch: Option<&mut Watch>,
-) -> Result<(Checkup, Outages), ClientError> {
+) -> Result<Gathered, ClientError> {
     if names.len() >= MANY_GROUPS && watch.is_some() {
         scope.session.note(&format!("checking {}", counted(names.len(), "group")));
     }
@@ -424,14 +420,19 @@ fn gather(
 
     let mut outages = Outages::default();
     let mut polling = Polling::default();
-    let mut checkup = checkup::gather_with(cluster, names, &mut |cluster, groups| {
-        outages.note_groups(cluster, groups);
-        if let Some(watch) = &mut watch {
-            polling.add(scope.session, cluster, groups)?;
-            watch.observe(cluster, groups)?;
-        }
-        progress(groups.len());
-        Ok(())
+    let (mut checkup, writes) = thread::scope(|threads| {
+        let writes = cluster
+            .spawn(threads, |cluster| Writes::ask(cluster, names, |name| takes_gone_group(scope, name)));
+        let checkup = checkup::gather_with(cluster, names, |cluster, seen| {
+            outages.note_groups(cluster, seen.groups);
+            if let Some(watch) = &mut watch {
+                polling.add(scope.session, cluster, seen.groups)?;
+                watch.observe(cluster, seen)?;
+            }
+            progress(seen.groups.len());
+            Ok(())
+        })?;
+        Ok::<_, ClientError>((checkup, writes.join()?))
     })?;
     if watch.is_some() && scope.groups.is_empty() {
         let filter = &scope.query.selection.filter;
@@ -443,7 +444,7 @@ fn gather(
     {
         checkup.miss("the time until a loss", problem);
     }
-    Ok((checkup, outages))
+    Ok(Gathered { checkup, writes, outages })
 }
 
 /// Returns the names of the groups that need a closer look, and the recorded past of those that may be stuck

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use milepost_client::Cluster;
+use milepost_client::{Cluster, history};
 use milepost_kafka_admin::Reason;
 use milepost_kafka_admin::checkup::Checkup;
+use milepost_kafka_admin::history::kept::DEFAULT_TOPIC;
 use milepost_kafka_admin::log_reader::{LedgerRead, Turn};
 use milepost_kafka_admin::offsets_topic::TOPIC;
 use milepost_kafka_admin::recorded::uncommitted;
@@ -27,6 +28,14 @@ pub enum LogTime {
     /// The check reads to the end.
     #[default]
     ToEnd,
+}
+
+/// Returns the topics for which each check looks. Brokers log each denial, so it has no others.
+pub(super) fn topics(session: &Session, cluster: &mut Cluster) -> Result<Vec<&'static str>, Error> {
+    if session.named_history()?.is_some() || history::is_milepost(cluster)? {
+        return Ok(vec![TOPIC]);
+    }
+    Ok(vec![TOPIC, DEFAULT_TOPIC])
 }
 
 /// What a check wants to read.

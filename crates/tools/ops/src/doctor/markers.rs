@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use milepost_client::{ClientError, Cluster};
 use milepost_doctor::{CONSTANT_LAG_OF_ONE, Finding};
 use milepost_kafka_admin::RecordTimes;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::checkup::GROUPS_PER_PART;
+use milepost_kafka_admin::collect::{self, Detail};
 
 /// Removes the finding `constant-lag-of-one` of the groups for which no record waits, and returns their
 /// names.
@@ -18,7 +19,7 @@ pub(super) fn clear(
 
     let mut times = RecordTimes::new(true);
     let mut cleared: BTreeSet<String> = BTreeSet::new();
-    for part in names.chunks(GROUPS_AT_ONCE) {
+    for part in names.chunks(GROUPS_PER_PART) {
         let mut groups = collect::groups(cluster, part, Detail::Members)?;
         let now = cluster.clock().now();
         times.add_to(cluster, &mut groups, now)?;

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::thread;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, offsets};
 use milepost_doctor::{Facts, GroupFacts, GroupKind, Log, PartitionFacts, Position};
@@ -23,6 +24,8 @@ const MOVED_RECENTLY_MS: i64 = 30_000;
 pub(super) const SUSPECTS_MAX: usize = 2_000;
 /// For how many groups the samples are read from the history together.
 const SAMPLED_AT_ONCE: usize = 200;
+/// How many such readings go on at a time. Each can hold a whole history in memory.
+const READINGS_AT_ONCE: usize = 4;
 /// The most partitions of one group whose past is replayed.
 const LANES_MAX: usize = 32;
 /// About the most lookups in all logs together. With many logs, the steps between them get longer.
@@ -112,15 +115,28 @@ pub(super) fn pasts(
     sources: &ReadLogs<'_>,
 ) -> Result<BTreeMap<String, Past>, Error> {
     let mut pasts = BTreeMap::new();
-    for part in groups.chunks(SAMPLED_AT_ONCE) {
-        // An old cluster has many groups that stopped before the oldest sample. They come last.
-        let needs_samples = pasts.is_empty() || part.iter().any(|group| may_have_samples(group, sources));
-        let history = if sources.has_history && needs_samples {
-            load_samples(session, cluster, part, sources.read_at)?
-        } else {
-            History::default()
-        };
-        pasts.extend(part.iter().map(|group| (group.group.clone(), group_past(group, &history, sources))));
+    let parts: Vec<_> = groups.chunks(SAMPLED_AT_ONCE).enumerate().collect();
+    for parts in parts.chunks(READINGS_AT_ONCE) {
+        thread::scope(|scope| {
+            let mut readings = Vec::new();
+            for &(index, part) in parts {
+                // An old cluster has many groups that stopped before the oldest sample. They come last.
+                let needs_samples = index == 0 || part.iter().any(|group| may_have_samples(group, sources));
+                readings.push(cluster.spawn(scope, move |cluster| {
+                    let mut history = History::default();
+                    if sources.has_history && needs_samples {
+                        history = load_samples(session, cluster, part, sources.read_at)?;
+                    }
+                    let pasts =
+                        part.iter().map(|group| (group.group.clone(), group_past(group, &history, sources)));
+                    Ok::<Vec<_>, Error>(pasts.collect())
+                }));
+            }
+            for reading in readings {
+                pasts.extend(reading.join()?);
+            }
+            Ok::<_, Error>(())
+        })?;
     }
     pasts.retain(|_, past| !past.lanes.is_empty());
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use milepost_client::{ClientError, Cluster, Options};
+use milepost_kafka_admin::Totals;
+use milepost_kafka_admin::checkup::Seen;
 use milepost_kafka_admin::log_reader::LedgerRead;
-use milepost_kafka_admin::{GroupFacts, Totals};
 
 use super::{Statuses, Undecided};
 use crate::around::Lookout;
@@ -59,12 +60,10 @@ impl Watch {
     }
 
     /// Assesses one part of the groups of the present check, and keeps the statuses that are worth showing.
-    pub(super) fn observe(
-        &mut self,
-        cluster: &mut Cluster,
-        groups: &[GroupFacts],
-    ) -> Result<(), ClientError> {
+    pub(super) fn observe(&mut self, cluster: &mut Cluster, seen: &Seen<'_>) -> Result<(), ClientError> {
+        let groups = seen.groups;
         self.watcher.with_monitor(|monitor| {
+            monitor.take_limits(cluster, seen);
             let mut needing_status = Vec::new();
             for group in groups.iter().filter(|group| group.absence().is_none()) {
                 if self.is_named || Totals::from_partitions(&group.partitions).is_behind() {
@@ -192,9 +191,8 @@ impl Watch {
             groups.dedup();
             groups.retain(|group| !asked.contains(group));
             groups.truncate(LOOKS_PER_ROUND);
-            for group in asked.iter().chain(&groups) {
-                monitor.look_around(cluster, &mut lookout, group)?;
-            }
+            let names: Vec<&str> = asked.iter().chain(&groups).map(String::as_str).collect();
+            monitor.look_around(cluster, &mut lookout, &names)?;
 
             let statement =
                 |group: &String| Some((group.clone(), monitor.memory().last(group)?.statement.clone()?));

@@ -9,7 +9,7 @@ use milepost_kafka_admin::collect::{self, Detail};
 
 use super::Monitor;
 use crate::Session;
-use crate::around::{Lookout, SharedAnswers, is_worth_a_look};
+use crate::around::{Lookout, SharedAnswers, healthy_groups};
 use milepost_assess::{Past, Surroundings};
 
 /// The most groups that get a look in one round.
@@ -20,6 +20,8 @@ const ROUND_MAX: Duration = Duration::from_secs(3);
 const ROUND_PAUSE: Duration = Duration::from_secs(30);
 /// A group with a warning gets another look after this time.
 const RENEWAL_MS: i64 = 120_000;
+/// A look around a group begins with the facts of the last look at it, unless those are older than this.
+const FACTS_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// What a monitor needs to look around groups by itself.
 pub(super) struct Rounds {
@@ -148,24 +150,71 @@ impl Monitor {
         has_statement || self.memory.has_warning_to_explain(group)
     }
 
-    /// Reads a group again, looks around it, and assesses it with the result.
+    /// Looks around these groups at one time, and assesses them with the result.
     pub(crate) fn look_around(
         &mut self,
         cluster: &mut Cluster,
         lookout: &mut Lookout<'_>,
-        name: &str,
+        names: &[&str],
     ) -> Result<(), ClientError> {
-        let groups = collect::groups(cluster, &[name], Detail::Members)?;
-        let Some(group) = groups.first().filter(|group| group.unknown.is_none()) else { return Ok(()) };
-        if !self.memory.has_warning_to_explain(name) && !is_worth_a_look(cluster, group, self.clock.now())? {
+        let mut groups = self.present_facts(cluster, names)?;
+        groups.retain(|group| group.unknown.is_none());
+
+        let unwarned = groups.iter().filter(|group| !self.memory.has_warning_to_explain(&group.group));
+        let healthy = healthy_groups(cluster, unwarned, self.clock.now())?;
+        groups.retain(|group| !healthy.contains(&group.group));
+        if groups.is_empty() {
             return Ok(());
         }
-        self.note_sample(group);
-        let around = lookout.look(cluster, group, self.samples.get(name).unwrap_or(&Past::default()))?;
-        self.add_surroundings(name, around);
+        for group in &groups {
+            self.note_sample(group);
+        }
+
+        let unmeasured = Past::default();
+        let with_samples =
+            groups.iter().map(|group| (group, self.samples.get(&group.group).unwrap_or(&unmeasured)));
+        let looks = lookout.look_at_each(cluster, &Vec::from_iter(with_samples))?;
+        for (group, around) in groups.iter().zip(looks) {
+            self.add_surroundings(&group.group, around);
+        }
         self.renew_lookups();
+        self.times.multiply_lookups(groups.len());
         self.observe_groups(cluster, groups)?;
         Ok(())
+    }
+
+    /// Returns the facts of these groups in the same order. It reads those again that have not just had a
+    /// look.
+    fn present_facts(
+        &mut self,
+        cluster: &mut Cluster,
+        names: &[&str],
+    ) -> Result<Vec<GroupFacts>, ClientError> {
+        let mut groups = Vec::new();
+        let mut unread = Vec::new();
+        for &name in names {
+            // The same facts must not confirm their own finding.
+            let needs_second_look = self.memory.last(name).is_some_and(|last| last.needs_second_look);
+            match self.last_looks.remove(name) {
+                Some((time, facts)) if self.clock.since(time) < FACTS_AGE_MAX && !needs_second_look => {
+                    groups.push(facts);
+                }
+                _ => unread.push(name),
+            }
+        }
+
+        if !unread.is_empty() {
+            groups.extend(collect::groups(cluster, &unread, Detail::Members)?);
+        }
+        groups.sort_by_key(|group| names.iter().position(|name| *name == group.group));
+        Ok(groups)
+    }
+
+    /// Keeps the facts of the groups that a person has asked about, for the look around them.
+    pub(super) fn keep_last_looks(&mut self, groups: &[GroupFacts]) {
+        for group in groups.iter().filter(|group| self.samples.contains_key(&group.group)) {
+            self.last_looks.insert(group.group.clone(), (self.clock.instant(), group.clone()));
+        }
     }
 
     /// Keeps the offsets that each further look at this group shows, as a measurement.

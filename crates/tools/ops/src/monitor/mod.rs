@@ -38,7 +38,8 @@ use std::time::{Duration, Instant};
 use milepost_client::groups::{Committed, Hold, holds};
 use milepost_client::{ClientError, Clock, Cluster, TopicPartition};
 use milepost_doctor::Finding;
-use milepost_kafka_admin::collect::{self, Detail, GROUPS_AT_ONCE};
+use milepost_kafka_admin::checkup::{GROUPS_PER_PART, Holds, Seen};
+use milepost_kafka_admin::collect::{self, Detail};
 use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::watch::{self, Coverage, Watched};
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, RecordTimes, TopicFilter};
@@ -134,6 +135,8 @@ pub struct Monitor {
     rounds: Option<looking::Rounds>,
     /// What the observations have shown of the groups that a person has asked about.
     samples: BTreeMap<String, Past>,
+    /// The last further look at each of those groups, with its time.
+    last_looks: BTreeMap<String, (Instant, GroupFacts)>,
 }
 
 /// How much a monitor keeps of the groups. Less detail takes less memory.
@@ -178,6 +181,7 @@ impl Monitor {
             is_assessing: false,
             rounds: None,
             samples: BTreeMap::new(),
+            last_looks: BTreeMap::new(),
         }
     }
 
@@ -241,7 +245,7 @@ impl Monitor {
         self.earlier_polls = EarlierPolls::default();
     }
 
-    /// Polls groups in parts of some hundred. `on_statuses` gets the statuses of each part, and all that is
+    /// Polls groups in parts. `on_statuses` gets the statuses of each part, and all that is
     /// known of groups so far. `on_facts` gets each part as the cluster has reported it.
     pub(crate) fn poll_groups(
         &mut self,
@@ -280,7 +284,7 @@ impl Monitor {
         let mut silent_brokers = SilentBrokers::default();
         let mut room = Room::default();
         self.begin_poll();
-        for part in names.chunks(GROUPS_AT_ONCE) {
+        for part in names.chunks(GROUPS_PER_PART) {
             let mut groups = collect::groups(cluster, part, Detail::Members)?;
             on_facts(cluster, &groups);
             outages.note_groups(cluster, &groups);
@@ -319,8 +323,9 @@ impl Monitor {
 
     /// Reads these groups again within the present poll, and passes them to the assessment.
     pub(crate) fn look_at(&mut self, cluster: &mut Cluster, names: &[&str]) -> Result<(), ClientError> {
-        for part in names.chunks(GROUPS_AT_ONCE) {
+        for part in names.chunks(GROUPS_PER_PART) {
             let groups = collect::groups(cluster, part, Detail::Members)?;
+            self.keep_last_looks(&groups);
             self.observe_groups(cluster, groups)?;
         }
         Ok(())
@@ -333,6 +338,7 @@ impl Monitor {
             rounds.begin_poll();
         }
         self.holds = None;
+        self.last_looks.clear();
         self.unread_shares.clear();
         self.problem = None;
     }
@@ -449,18 +455,30 @@ impl Monitor {
         self.memory.assess(&facts.group, &observation);
     }
 
+    /// Takes the holds and the settings of topics from a checkup, so that the poll need not ask for them.
+    pub(crate) fn take_limits(&mut self, cluster: &Cluster, seen: &Seen<'_>) {
+        if self.holds.is_none() {
+            self.take_holds(seen.holds.clone());
+        }
+        // A topic that is left without settings is asked for again, which reports the failure.
+        _ = self.retentions.take_settings(cluster, seen.settings);
+    }
+
+    fn take_holds(&mut self, holds: Holds) {
+        self.holds = Some(holds.unwrap_or_else(|error| {
+            self.problem = Some(error.into());
+            BTreeMap::new()
+        }));
+    }
+
     /// Puts protected groups at the start of the logs in which they have no offset, as the server does.
     pub(crate) fn place_protected(&mut self, cluster: &mut Cluster, groups: &mut [GroupFacts]) {
-        let holds = self.holds.get_or_insert_with(|| match holds(cluster) {
-            Ok(holds) => holds,
-            Err(error) => {
-                self.problem = Some(error.into());
-                BTreeMap::new()
-            }
-        });
+        if self.holds.is_none() {
+            self.take_holds(holds(cluster));
+        }
 
         for group in groups {
-            let Some(hold) = holds.get(&group.group) else { continue };
+            let Some(hold) = self.hold_of(&group.group) else { continue };
             for facts in &mut group.partitions {
                 if !hold.topics.contains_key(&*facts.partition.topic) {
                     continue;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use milepost_client::offsets::{self, Moment};
 use milepost_client::{ClientError, Cluster, TopicPartition, stamps, topics};
+use milepost_kafka_admin::checkup::TopicSettings;
 use milepost_kafka_admin::forecast::Deletion;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts};
 use milepost_model::{Offset, Timestamp};
@@ -272,33 +273,43 @@ impl Retentions {
             Err(ClientError::Stopped) => return Err(ClientError::Stopped),
             Err(error) => due.iter().map(|name| ((*name).to_owned(), Err(error.clone()))).collect(),
         };
+        self.take_settings(cluster, &answers)
+    }
 
+    /// Takes settings that were just read. It fails if a topic is left without settings for a reason that may
+    /// pass.
+    pub(super) fn take_settings(
+        &mut self,
+        cluster: &Cluster,
+        answers: &TopicSettings,
+    ) -> Result<(), ClientError> {
+        let now = cluster.clock().instant();
         let mut result = Ok(());
         for (name, answer) in answers {
-            let stated = cluster.options().stated.topic_retention_ms(&name).map(Deletion::by_age);
+            let stated = cluster.options().stated.topic_retention_ms(name).map(Deletion::by_age);
             let topic = match answer {
                 Ok(settings) => Topic {
-                    deletion: Deletion::from_settings(&settings),
+                    deletion: Deletion::from_settings(settings),
                     stated,
                     renew_at: now + SETTINGS_RENEWAL,
                 },
                 // The broker has refused for good, as when a permission is missing.
-                Err(error) if is_lasting_refusal(&error) => {
+                Err(error) if is_lasting_refusal(error) => {
                     Topic { deletion: None, stated, renew_at: now + SETTINGS_RENEWAL_AFTER_REFUSAL }
                 }
                 // The failure may pass, so the old settings stay in use.
                 Err(error) => {
                     let Some(old) = self.topics.get(name.as_str()) else {
-                        result = Err(error);
+                        result = Err(error.clone());
                         continue;
                     };
                     Topic { deletion: old.deletion, stated, renew_at: now + SETTINGS_RENEWAL }
                 }
             };
             if let Some(limits) = topic.deletion {
-                self.note_limits(&name, limits, cluster.clock().now().0);
+                self.note_limits(name, limits, cluster.clock().now().0);
             }
-            self.topics.insert(name.into(), topic);
+            self.topics.insert(name.as_str().into(), topic);
         }
         result
     }

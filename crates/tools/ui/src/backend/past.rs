@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::thread;
 
 use milepost_assess::Surroundings;
 use milepost_client::Cluster;
@@ -11,6 +12,7 @@ use milepost_history::{Acknowledgement, Certainty, EventKind, GapReason, History
 use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::recorded::{progress, words};
 use milepost_kafka_admin::time::write_time;
+use milepost_metrics::thread_cpu_time;
 use milepost_model::{Offset, Timestamp};
 use milepost_ops::documents::rebalances::RebalanceSeries;
 use milepost_ops::log::Operation;
@@ -22,10 +24,10 @@ use milepost_positions::Address;
 
 use super::setup::{Subject, visible_group};
 use super::traces;
-use crate::Problem;
 use crate::charts::{Charts, Jump, Period, PolledLane, Polls, Recording, Samples};
 use crate::model::{ACKNOWLEDGED, Checks, Event, Member, Rebalances, Story};
 use crate::packed_number::PackedNumber;
+use crate::{Problem, shared};
 
 /// The most rebalances that charts mark. They take the newest ones.
 const REBALANCES_MAX: usize = 3_000;
@@ -44,6 +46,30 @@ const UNFOLDED_EVENTS_MAX: usize = 5_000;
 /// Reads the story of a Kafka group. `polls` returns the web UI's own samples, `check` runs `doctor` on the
 /// group, and `look` looks around it.
 pub(super) fn group_story(
+    mut cluster: Cluster,
+    subject: &Subject,
+    period: Period,
+    polls: impl FnOnce() -> Polls,
+    check: impl FnOnce(&mut Cluster) -> Result<Checks, Problem> + Send,
+    look: impl FnOnce(&mut Cluster, &GroupFacts) -> Result<Arc<Surroundings>, Problem>,
+) -> Result<Story, Problem> {
+    cluster.reuse_metadata();
+    thread::scope(|scope| {
+        let checking = cluster.spawn(scope, |cluster| {
+            let cpu_before = thread_cpu_time();
+            let checks = check(cluster);
+            (checks, thread_cpu_time().saturating_sub(cpu_before))
+        });
+        let wait_for_check = || {
+            let (checks, cpu_time) = checking.join();
+            shared::count_cpu_time(cpu_time);
+            checks
+        };
+        read_group_story(cluster, subject, period, polls, wait_for_check, look)
+    })
+}
+
+fn read_group_story(
     mut cluster: Cluster,
     subject: &Subject,
     period: Period,

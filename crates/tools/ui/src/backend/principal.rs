@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use milepost_assess::{Past, Surroundings};
 use milepost_client::{ClientError, Clock, Cluster, Login};
 use milepost_doctor::TOPIC_DELETED;
@@ -24,7 +25,6 @@ use milepost_ops::watcher::{Settings, Watcher};
 use milepost_ops::{Identity, KeptConnection, Session};
 use milepost_positions::Address;
 use percent_encoding::percent_decode_str;
-use serde_json::Value;
 
 use super::setup::{Origin, POLL_TIMEOUT, Setup, Subject, visible_group};
 use super::trails::Trails;
@@ -207,9 +207,14 @@ impl Principal {
     }
 
     /// Checks some groups of a Kafka cluster.
-    fn check_groups(&self, source: usize, names: &[String]) -> Result<Checks, Problem> {
+    fn check_groups(
+        &self,
+        source: usize,
+        cluster: &mut Cluster,
+        names: &[String],
+    ) -> Result<Checks, Problem> {
         let checker = &self.clusters[source].checker;
-        Ok(checks::results_for_groups(&checker.check_groups(names, checker.well_known())?))
+        Ok(checks::results_for_groups(&checker.check_groups(cluster, names, checker.well_known())?))
     }
 
     /// Returns a recent look around a group, or only at the past of a healthy one. The polls state their
@@ -357,7 +362,10 @@ impl Polling for Principal {
 
         // Naming all these groups as well known keeps the check from reading their recorded commits.
         let well_known = changed.iter().cloned().collect();
-        let mut checks = checks::results_for_groups(&state.checker.check_groups(&changed, well_known)?);
+        // The connection for the news has the short timeout of a poll.
+        let mut cluster = session.connect()?;
+        let mut checks =
+            checks::results_for_groups(&state.checker.check_groups(&mut cluster, &changed, well_known)?);
         // A check that lacks facts could end a finding that still holds.
         if checks.unreachable.is_some() || checks.lacks_history {
             return Ok(Some(BTreeMap::new()));
@@ -395,7 +403,7 @@ impl Backend for Principal {
         let story = match &subject.address {
             None => {
                 let names = std::slice::from_ref(&key.name);
-                let check = || self.check_groups(key.source, names);
+                let check = |cluster: &mut Cluster| self.check_groups(key.source, cluster, names);
                 let look =
                     |cluster: &mut Cluster, group: &GroupFacts| self.look_around(key.source, cluster, group);
                 past::group_story(self.connect(key.source)?, &subject, period, polls, check, look)?
@@ -416,7 +424,7 @@ impl Backend for Principal {
         past::charted_story(Vec::new(), &Recording::default(), polls, &[], period, self.setup.clock.now())
     }
 
-    fn document(&self, key: &Key, document: &Document) -> Result<Value, Problem> {
+    fn document(&self, key: &Key, document: &Document) -> Result<Bytes, Problem> {
         documents::read(&self.visible_subject(key)?, document)
             .map_err(|problem| self.classify(problem, key, None))
     }

@@ -24,7 +24,7 @@ use crate::listing::Listing;
 use crate::model::{Key, WatchedCluster};
 use crate::people::Act;
 use crate::query::Query;
-use crate::responses::{Refusal, Response, as_json, forbidden, not_found, parse, redirect};
+use crate::responses::{JSON, Refusal, Response, forbidden, json_text, not_found, parse, redirect, response};
 use crate::site::Site;
 use crate::views::detail::Detail;
 use crate::views::{self, Frame, Link};
@@ -74,7 +74,7 @@ impl<'a> Visit<'a> {
             "/silence" => silences::begin(self, &query, None),
             "/login" => Ok(redirect("./")),
             api_path if api_path.starts_with("/api/") => {
-                Ok(as_json(StatusCode::OK, &self.api(api_path, &query)?))
+                Ok(response(StatusCode::OK, JSON, self.api(api_path, &query)?))
             }
             _ => Err(not_found(path)),
         }
@@ -163,13 +163,13 @@ impl<'a> Visit<'a> {
     }
 
     /// Returns the JSON for a path below `/api/`.
-    fn api(&self, path: &str, query: &Query) -> Result<Value, Refusal> {
+    fn api(&self, path: &str, query: &Query) -> Result<Bytes, Refusal> {
         match path {
-            "/api/list" => self.list_document(query),
-            "/api/findings" => silences::document(self, query),
+            "/api/list" => Ok(json_text(&self.list_document(query)?)),
+            "/api/findings" => Ok(json_text(&silences::document(self, query)?)),
             "/api/plan" => {
                 let (_, change, _) = changes::plan_change(self, query, false)?;
-                Ok(json!(change))
+                Ok(json_text(&change))
             }
             "/api/describe" => self.reader_document(Document::Describe, query),
             "/api/members" => self.reader_document(Document::Members, query),
@@ -182,7 +182,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Returns a command's document about the reader that the request names, if the person may look at it.
-    fn reader_document(&self, document: Document, query: &Query) -> Result<Value, Refusal> {
+    fn reader_document(&self, document: Document, query: &Query) -> Result<Bytes, Refusal> {
         let key = self.reader(Act::Look, query)?;
         let seen = self.collector.document(&key, document)?;
 
@@ -191,7 +191,7 @@ impl<'a> Visit<'a> {
             return Err(problem.into());
         }
         match seen.value {
-            Some(value) => Ok(Value::clone(&value)),
+            Some(value) => Ok(Bytes::clone(&value)),
             None => Err(Problem::new("the cluster has not answered yet; try again").into()),
         }
     }

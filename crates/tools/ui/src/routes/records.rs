@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use hyper::StatusCode;
-use serde_json::{Value, json};
 
 use super::Visit;
 use crate::query::{Query, Span, parse_offset};
-use crate::responses::{Refusal, Response, parse, redirect};
+use crate::responses::{Refusal, Response, json_text, parse, redirect};
 use crate::{Cause, Excerpt, Problem, Search, views};
 
 /// The most requests that read records at once. Each holds a thread that other views need.
@@ -26,10 +26,10 @@ fn within_limit<T>(visit: &Visit<'_>, read: impl FnOnce() -> Result<T, Problem>)
 }
 
 /// Returns the document of `group peek`. It is never cached, so a revoked right ends it at once.
-pub(super) fn document(visit: &Visit<'_>, query: &Query) -> Result<Value, Refusal> {
+pub(super) fn document(visit: &Visit<'_>, query: &Query) -> Result<Bytes, Refusal> {
     let permit = visit.record_permit(query)?;
     let excerpt = Excerpt::Document(query.lane.as_deref());
-    Ok(json!(within_limit(visit, || visit.collector.source.records(&permit, excerpt))?))
+    Ok(json_text(&within_limit(visit, || visit.collector.source.records(&permit, excerpt))?))
 }
 
 /// Sends the person from a form to the view at `path`. The reader's name is in the URL of the form, because a

@@ -172,8 +172,8 @@ impl Backend for Counting {
         Ok(Story { check, ..Story::default() })
     }
 
-    fn document(&self, key: &Key, _: &Document) -> Result<Value, Problem> {
-        Ok(json!({ "group": key.name }))
+    fn document(&self, key: &Key, _: &Document) -> Result<bytes::Bytes, Problem> {
+        Ok(crate::responses::json_text(&json!({ "group": key.name })))
     }
 
     fn records(&self, permit: &RecordPermit, _: Excerpt<'_>) -> Result<GroupPeek, Problem> {

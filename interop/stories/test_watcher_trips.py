@@ -1,0 +1,135 @@
+"""`doctor`, the polls of a watcher and the routes of the web UI take few round trips in a row, whatever the number of
+groups and partitions. `-s` prints the counts.
+"""
+
+import contextlib
+import functools
+import html
+import json
+import re
+import urllib.request
+
+import pytest
+
+from harness import shapes
+from harness.cli import Cli
+from harness.patience import PATIENCE_SECONDS
+from harness.shapes import Shape
+from harness.team import Ui
+from harness.trips import Distance
+
+KINDS = ["milepost", "kafka"]
+ROUTE_GOALS = {
+    "reader": 16,
+    "api/describe": 8,
+    "api/members": 8,
+    "api/history": 16,
+    "api/forecast": 16,
+    "api/peek": 16,
+    "api/doctor": 16,
+    "record": 16,
+    "trace": 22,
+    "plan": 12,
+    "apply": 12,
+    "plan of the undo": 16,
+    "apply of the undo": 12,
+}
+
+
+@pytest.fixture
+def far_away(pytestconfig, new_server, request):
+    """Fills a new server of a kind, and gives its command line with a `Distance`."""
+
+    @contextlib.contextmanager
+    def far_away(kind, shape):
+        server = request.getfixturevalue("kafka_server")() if kind == "kafka" else new_server().start()
+        cli = Cli(pytestconfig.getoption("--cli"), server)
+        with contextlib.ExitStack() as stack:
+            stack.callback(server.end)
+            distance = stack.enter_context(contextlib.closing(Distance([server.port])))
+            stack.callback(cli.end)
+            shapes.fill(cli, [server], shape)
+            yield cli, distance
+
+    return far_away
+
+
+def count_checks_and_polls(far_away, kind, groups):
+    with far_away(kind, Shape(groups=groups)) as (cli, distance):
+        doctor = distance.run(cli, "doctor", "--format", "json")
+        assert json.loads(doctor.ran.out)["checked"] == groups
+        watch = distance.run(cli, "group", "watch", "--all", "--format", "json", "--count", "1")
+        assert f"group-{groups - 1}" in watch.ran.ok()
+    print(f"\n{kind}, {groups} groups: doctor {doctor.trips}, first poll {watch.trips}")
+    return doctor, watch
+
+
+@pytest.mark.parametrize(("kind", "groups", "factor"), [("milepost", 500, 1.5), ("kafka", 100, 1.5), ("milepost", 5000, 3)])
+def test_a_check_and_a_poll_of_all_groups_do_not_grow_with_them(far_away, kind, groups, factor):
+    small_doctor, small_poll = count_checks_and_polls(far_away, kind, 1)
+    doctor, poll = count_checks_and_polls(far_away, kind, groups)
+    assert small_doctor.trips <= 16, small_doctor
+    assert small_poll.trips <= 12, small_poll
+    assert doctor.trips <= factor * small_doctor.trips, doctor
+    assert poll.trips <= factor * small_poll.trips, poll
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_doctor_looks_around_several_groups_together_and_waits_for_none_without_members(far_away, kind):
+    shape = Shape(groups=5)
+    with far_away(kind, shape) as (cli, distance):
+        # Without the commits, each group may have stopped long ago, and gets a second look.
+        one = distance.run(cli, "doctor", shape.group_names[0], "--history", "0")
+        five = distance.run(cli, "doctor", *shape.group_names, "--history", "0")
+    print(f"\n{kind}: one group {one.trips}, five groups {five.trips}")
+    assert all(name in five.ran.out for name in shape.group_names)
+    # A wait would be announced, and would have a look every half second.
+    assert "watching" not in one.ran.err
+    assert one.trips <= 16, one
+    assert five.trips <= one.trips + 1, five
+
+
+def count_routes(far_away, kind, partitions):
+    counts = {}
+    with far_away(kind, Shape(partitions=partitions)) as (cli, distance):
+        # With this interval, only the start and a change lead to a poll.
+        ui = Ui(cli, "--bootstrap", distance.bootstrap, "--listen", "127.0.0.1:0", "--allow-changes", "--interval", "3600", "--no-record")
+        address = ui.addresses["ui"]
+
+        def fetch(path, form):
+            headers = {"Authorization": f"Bearer {ui.token}", "Origin": address}
+            with urllib.request.urlopen(urllib.request.Request(f"{address}/{path}", form, headers), timeout=PATIENCE_SECONDS) as response:
+                return response.read().decode()
+
+        def visit(name, path, form=None):
+            body, counts[name] = distance.during(ui.process, functools.partial(fetch, path, form))
+            return body
+
+        def apply(name, plan):
+            fields = [f"plan={re.search(r'name=.plan. value=.(\w+)', plan)[1]}"]
+            fields += [f"accept={code}" for code in re.findall(r'name="accept" value="([^"]+)', plan)]
+            visit(name, "apply?name=group-0", "&".join(fields).encode())
+            described = cli.run("group", "describe", "group-0", "--format", "json").json()["groups"][0]
+            return {partition["offset"] for partition in described["partitions"]}, fetch(f"operation?{fields[0].replace('plan', 'id', 1)}", None)
+
+        distance.during(ui.process, functools.partial(fetch, "api/list", None))
+        for route in ("reader", "api/describe", "api/members", "api/history", "api/forecast", "api/peek", "api/doctor"):
+            assert "group-0" in visit(route, f"{route}?name=group-0")
+        assert "record 15" in visit("record", "record?name=group-0&lane=topic-0:3&offset=15")
+        assert "group-0" in visit("trace", "trace?name=group-0&lane=topic-0:3&record=15")
+
+        offsets, result = apply("apply", visit("plan", "plan?name=group-0&target=5"))
+        assert offsets == {5}
+        undo_link = html.unescape(re.search(r'href="(plan\?[^"]*snapshot=[^"]*)"', result)[1])
+        offsets, _ = apply("apply of the undo", visit("plan of the undo", undo_link))
+        assert offsets == {shapes.COMMITTED}
+    print(f"\n{kind}, {partitions} partitions:", ", ".join(f"{name} {len(waves)}" for name, waves in counts.items()))
+    return counts
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_the_routes_do_not_grow_with_partitions(far_away, kind):
+    small = count_routes(far_away, kind, 10)
+    large = count_routes(far_away, kind, 1000)
+    assert not {name: waves for name, waves in small.items() if len(waves) > ROUTE_GOALS[name]}
+    assert not {name: waves for name, waves in large.items() if len(waves) > 1.5 * max(len(small[name]), 8)}
