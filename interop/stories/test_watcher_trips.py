@@ -68,10 +68,10 @@ def count_checks_and_polls(far_away, kind, groups):
 def test_a_check_and_a_poll_of_all_groups_do_not_grow_with_them(far_away, kind, groups, factor):
     small_doctor, small_poll = count_checks_and_polls(far_away, kind, 1)
     doctor, poll = count_checks_and_polls(far_away, kind, groups)
-    assert small_doctor.trips <= 16, small_doctor
-    assert small_poll.trips <= 12, small_poll
-    assert doctor.trips <= factor * small_doctor.trips, doctor
-    assert poll.trips <= factor * small_poll.trips, poll
+    assert small_doctor.trips <= 16, str(small_doctor)
+    assert small_poll.trips <= 12, str(small_poll)
+    assert doctor.trips <= factor * small_doctor.trips, str(doctor)
+    assert poll.trips <= factor * small_poll.trips, str(poll)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -85,15 +85,15 @@ def test_doctor_looks_around_several_groups_together_and_waits_for_none_without_
     assert all(name in five.ran.out for name in shape.group_names)
     # A wait would be announced, and would have a look every half second.
     assert "watching" not in one.ran.err
-    assert one.trips <= 16, one
-    assert five.trips <= one.trips + 1, five
+    assert one.trips <= 16, str(one)
+    assert five.trips <= one.trips + 1, str(five)
 
 
 def count_routes(far_away, kind, partitions):
     counts = {}
     with far_away(kind, Shape(partitions=partitions)) as (cli, distance):
-        # With this interval, only the start and a change lead to a poll.
-        ui = Ui(cli, "--bootstrap", distance.bootstrap, "--listen", "127.0.0.1:0", "--allow-changes", "--interval", "3600", "--no-record")
+        # The long interval keeps polls away from the requests.
+        ui = Ui(cli, "--bootstrap", distance.bootstrap, "--listen", "127.0.0.1:0", "--allow-changes", "--interval", "30", "--no-record")
         address = ui.addresses["ui"]
 
         def fetch(path, form):

@@ -65,9 +65,13 @@ fn describe(
         });
 
         let mut listed = Listed::default();
+        // A refusal must not end the pipeline, which would close the socket for all who share it.
+        let mut outcome = Ok(());
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: DescribeAclsResponse<'_> = answer.decode()?;
-            ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message)?;
+            if outcome.is_ok() {
+                outcome = ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message);
+            }
             for resource in &answer.resources {
                 for entry in &resource.acls {
                     match rule(resource, entry) {
@@ -78,6 +82,7 @@ fn describe(
             }
             Ok(())
         })?;
+        outcome?;
         listed.rules.sort();
         Ok(listed)
     })
