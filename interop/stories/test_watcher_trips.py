@@ -118,7 +118,7 @@ def count_routes(far_away, kind, partitions):
         assert "record 15" in visit("record", "record?name=group-0&lane=topic-0:3&offset=15")
         assert "group-0" in visit("trace", "trace?name=group-0&lane=topic-0:3&record=15")
 
-        offsets, result = apply("apply", visit("plan", "plan?name=group-0&target=5"))
+        offsets, result = apply("apply", visit("plan", "plan?name=group-0&to=5"))
         assert offsets == {5}
         undo_link = html.unescape(re.search(r'href="(plan\?[^"]*snapshot=[^"]*)"', result)[1])
         offsets, _ = apply("apply of the undo", visit("plan of the undo", undo_link))

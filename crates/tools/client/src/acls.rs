@@ -70,7 +70,8 @@ fn describe(
         connection.pipeline(requests, version, deadline, |answer| {
             let answer: DescribeAclsResponse<'_> = answer.decode()?;
             if outcome.is_ok() {
-                outcome = ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message);
+                outcome =
+                    ClientError::check_code("cannot list the ACLs", answer.error_code, answer.error_message);
             }
             for resource in &answer.resources {
                 for entry in &resource.acls {

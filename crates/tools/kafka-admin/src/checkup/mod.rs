@@ -9,7 +9,7 @@ mod writes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 
-use milepost_client::groups::{self, Commits, Pending, PerGroup, Retention};
+use milepost_client::groups::{self, Pending, Retention};
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_doctor as doctor;
@@ -135,30 +135,31 @@ pub fn gather_with(
     Ok(checkup)
 }
 
+/// For each group, the partitions in which an open transaction is about to change its offset.
+type PendingOffsets = BTreeMap<String, BTreeSet<TopicPartition>>;
+
 /// The answers about some of the groups.
 struct Part {
     groups: Vec<GroupFacts>,
-    /// For each group, the partitions in which an open transaction is about to change its offset.
-    pending: BTreeMap<String, BTreeSet<TopicPartition>>,
+    pending: PendingOffsets,
     settings: TopicSettings,
 }
 
 impl Part {
     /// Collects groups, and the settings of their topics that are not `known`.
     fn collect(cluster: &mut Cluster, names: &[&str], known: &TopicSettings) -> Result<Self, ClientError> {
-        let groups = collect::groups(cluster, names, Detail::Members)?;
-
-        let readable = groups.iter().flat_map(|group| &group.partitions).filter(|facts| facts.log.is_ok());
-        let mut new_topics: BTreeSet<&str> = readable.map(|facts| &*facts.partition.topic).collect();
-        new_topics.retain(|topic| !known.contains_key(*topic));
-
-        let (pending, settings) = thread::scope(|scope| {
-            let settings = cluster
-                .spawn(scope, |cluster| topics::settings_of_topics(cluster, &Vec::from_iter(new_topics)));
-            // With this option, brokers refuse to tell the offsets that an open transaction is about to change.
-            let pending = pending_by_group(groups::committed(cluster, names, Pending::Refused)?);
-            Ok::<_, ClientError>((pending, settings.join()?))
+        let (groups, (pending, mut settings)) = thread::scope(|scope| {
+            let beside = cluster.spawn(scope, |cluster| pending_and_settings(cluster, names, known));
+            let groups = collect::groups(cluster, names, Detail::Members)?;
+            Ok::<_, ClientError>((groups, beside.join()?))
         })?;
+
+        // Members may also read topics in which their group has no offset.
+        let readable = groups.iter().flat_map(|group| &group.partitions).filter(|facts| facts.log.is_ok());
+        let mut unasked: BTreeSet<&str> = readable.map(|facts| &*facts.partition.topic).collect();
+        settings.retain(|topic, _| unasked.remove(topic.as_str()));
+        unasked.retain(|topic| !known.contains_key(*topic));
+        settings.extend(topics::settings_of_topics(cluster, &Vec::from_iter(unasked))?);
         Ok(Self { groups, pending, settings })
     }
 }
@@ -229,7 +230,7 @@ impl Checkup {
     }
 
     /// Adds the collected groups to the facts, and notes what is unknown about them.
-    fn note_groups(&mut self, groups: Vec<GroupFacts>, pending: &BTreeMap<String, BTreeSet<TopicPartition>>) {
+    fn note_groups(&mut self, groups: Vec<GroupFacts>, pending: &PendingOffsets) {
         for group in groups {
             if let Some(reason) = &group.unknown {
                 self.miss(&group.group, reason.clone());
@@ -433,16 +434,31 @@ fn present_topics<'a>(names: &[&'a str], metadata: &Metadata) -> Vec<&'a str> {
     names.iter().copied().filter(is_present).collect()
 }
 
-/// Returns the partitions for which the broker has answered that an open transaction is about to change the
-/// offset.
-fn pending_by_group(stable_offsets: PerGroup<Commits>) -> BTreeMap<String, BTreeSet<TopicPartition>> {
+/// Returns the pending offsets of groups, and the settings of the topics in which they have offsets, unless
+/// those are `known`.
+fn pending_and_settings(
+    cluster: &mut Cluster,
+    names: &[&str],
+    known: &TopicSettings,
+) -> Result<(PendingOffsets, TopicSettings), ClientError> {
+    // With this option, brokers refuse to tell the offsets that an open transaction is about to change.
+    let stable_offsets = groups::committed(cluster, names, Pending::Refused)?;
     let is_pending = |error: &ClientError| Reason::from(error).code() == Some(UNSTABLE);
-    let mut by_group = BTreeMap::new();
+
+    let mut pending = PendingOffsets::new();
+    let mut topics = BTreeSet::new();
     for (group, commits) in stable_offsets {
         // The facts of the group have its own error.
         let Ok(commits) = commits else { continue };
-        let pending = commits.into_iter().filter(|(_, commit)| commit.as_ref().is_err_and(is_pending));
-        by_group.insert(group, pending.map(|(partition, _)| partition).collect());
+        for (partition, commit) in commits {
+            if commit.as_ref().is_err_and(is_pending) {
+                pending.entry(group.clone()).or_default().insert(partition.clone());
+            }
+            topics.insert(partition.topic);
+        }
     }
-    by_group
+
+    let unknown: Vec<&str> =
+        topics.iter().map(|topic| &**topic).filter(|topic| !known.contains_key(*topic)).collect();
+    Ok((pending, topics::settings_of_topics(cluster, &unknown)?))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use milepost_client::groups::{self, GroupListing, ListFilter, Pending};
+use milepost_client::groups::{self, GroupListing, ListFilter, Pending, PerGroup};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::{GroupFacts, Reason};
 use milepost_model::Offset;
@@ -24,22 +24,25 @@ pub(super) struct OtherGroup {
 
 /// Returns why not, if any group cannot be read, because that group may be the one that matters.
 pub(super) fn read(cluster: &mut Cluster) -> Result<Answer<OtherOffsets>, ClientError> {
-    let listed = match answer(groups::list(cluster, &ListFilter::default()))? {
-        Ok(listed) => listed,
-        Err(why) => return Ok(Err(why)),
+    let mut committed = PerGroup::new();
+    let read_offsets = |cluster: &mut Cluster, listings: &[&GroupListing]| {
+        if committed.len() + listings.len() <= GROUPS_MAX {
+            let names: Vec<&str> = listings.iter().map(|listing| listing.group.as_str()).collect();
+            committed.extend(groups::committed(cluster, &names, Pending::Passed)?);
+        }
+        Ok(())
     };
+    let listed =
+        match answer(groups::list_with(cluster, &ListFilter::default(), |error| error, read_offsets))? {
+            Ok(listed) => listed,
+            Err(why) => return Ok(Err(why)),
+        };
     if let Some(refusal) = listed.refused.first() {
         return Ok(Err(why(&refusal.into())));
     }
     if listed.groups.len() > GROUPS_MAX {
         return Ok(Err(format!("the cluster has more than {GROUPS_MAX}")));
     }
-
-    let names: Vec<&str> = listed.groups.keys().map(String::as_str).collect();
-    let committed = match answer(groups::committed(cluster, &names, Pending::Passed))? {
-        Ok(committed) => committed,
-        Err(why) => return Ok(Err(why)),
-    };
 
     let mut all = OtherOffsets::new();
     for (group, commits) in committed {

@@ -83,6 +83,8 @@ struct Collected {
     begun: Instant,
     watch: Option<Watch>,
     gathered: Gathered,
+    /// How the search for truncated logs has ended. The checkup has its results.
+    truncated: Result<(), ClientError>,
     request: LogRequest,
     logs: Logs,
     /// Whether the look is too old by now, or has missed groups.
@@ -118,11 +120,20 @@ fn collect(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Collected, Error>
     let mut gathered = gather(scope, cluster, &names, watch.as_mut())?;
     let checkup = &mut gathered.checkup;
     let request = LogRequest::new(groups, checkup, query.judge.lacks_log());
-    let logs = if query.outlasts_signal {
-        request.read_until_signal(session, cluster, query.history)?
-    } else {
-        request.read(session, cluster, query.history)?
-    };
+    let (logs, mut truncated) = thread::scope(|threads| {
+        let truncated =
+            cluster.spawn(threads, |cluster| truncation::find(cluster, &mut checkup.facts.groups));
+        let logs = if query.outlasts_signal {
+            request.read_until_signal(session, cluster, query.history)?
+        } else {
+            request.read(session, cluster, query.history)?
+        };
+        Ok::<_, Error>((logs, truncated.join()))
+    })?;
+    // The signal was meant only for the reading.
+    if logs.is_interrupted && matches!(truncated, Err(ClientError::Stopped)) {
+        truncated = truncation::find(cluster, &mut checkup.facts.groups);
+    }
 
     let lacks_groups = groups.is_empty()
         && listing_errors.is_empty()
@@ -132,12 +143,13 @@ fn collect(scope: &Scope<'_>, cluster: &mut Cluster) -> Result<Collected, Error>
     }
     let is_outdated =
         (lacks_groups || logs.took > FACTS_AGE_MAX) && logs.unread().is_none() && !logs.is_interrupted;
-    Ok(Collected { names, listing_errors, begun, watch, gathered, request, logs, is_outdated })
+    Ok(Collected { names, listing_errors, begun, watch, gathered, truncated, request, logs, is_outdated })
 }
 
 fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Result<Examined, Error> {
     let Scope { query, groups, session } = *scope;
-    let Collected { names, listing_errors, begun, mut watch, gathered, request, logs, .. } = collected;
+    let Collected { names, listing_errors, begun, mut watch, gathered, mut truncated, request, logs, .. } =
+        collected;
     let Gathered { mut checkup, mut writes, mut outages } = gathered;
     let Logs { offsets_topic, recorded, is_interrupted, .. } = &logs;
     checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
@@ -161,12 +173,12 @@ fn judge(scope: &Scope<'_>, cluster: &mut Cluster, collected: Collected) -> Resu
         let elapsed_ms = i64::try_from(session.clock.since(begun).as_millis()).unwrap_or(i64::MAX);
         let first_checkup = checkup;
         Gathered { checkup, writes, outages } = gather(scope, cluster, &names, Some(watch))?;
+        truncated = truncation::find(cluster, &mut checkup.facts.groups);
         checkup.note_earlier(first_checkup, elapsed_ms);
         checkup.note(&offsets_topic.ledger, &offsets_topic.whole);
     }
 
     checkup.note_writes(writes)?;
-    let truncated = truncation::find(cluster, &mut checkup.facts.groups);
     checkup.or_missed("leader epochs", truncated)?;
     checkup.facts.now = Some(session.clock.now());
     note_log_problems(query, &logs, &mut checkup);
