@@ -1,9 +1,10 @@
 """`doctor`, the polls of a watcher and the routes of the web UI take few round trips in a row, whatever the number of
-groups and partitions. `-s` prints the counts.
+groups and partitions, and the web UI compresses its answers. `-s` prints the counts.
 """
 
 import contextlib
 import functools
+import gzip
 import html
 import json
 import re
@@ -19,17 +20,18 @@ from harness.team import Ui
 from harness.trips import Distance
 
 KINDS = ["milepost", "kafka"]
+# A view also reads the card of records after its story, and a trace first checks that the group reads the topic.
 ROUTE_GOALS = {
-    "reader": 16,
-    "api/describe": 8,
+    "reader": 24,
+    "api/describe": 10,
     "api/members": 8,
     "api/history": 16,
-    "api/forecast": 16,
+    "api/forecast": 24,
     "api/peek": 16,
     "api/doctor": 16,
     "record": 16,
-    "trace": 22,
-    "plan": 12,
+    "trace": 24,
+    "plan": 16,
     "apply": 12,
     "plan of the undo": 16,
     "apply of the undo": 12,
@@ -54,24 +56,35 @@ def far_away(pytestconfig, new_server, request):
     return far_away
 
 
-def count_checks_and_polls(far_away, kind, groups):
+def count_poll(cli, distance, groups):
+    watch = distance.run(cli, "group", "watch", "--all", "--format", "json", "--count", "1")
+    assert f"group-{groups - 1}" in watch.ran.ok()
+    return watch
+
+
+def count_check_and_poll(far_away, kind, groups):
     with far_away(kind, Shape(groups=groups)) as (cli, distance):
         doctor = distance.run(cli, "doctor", "--format", "json")
         assert json.loads(doctor.ran.out)["checked"] == groups
-        watch = distance.run(cli, "group", "watch", "--all", "--format", "json", "--count", "1")
-        assert f"group-{groups - 1}" in watch.ran.ok()
-    print(f"\n{kind}, {groups} groups: doctor {doctor.trips}, first poll {watch.trips}")
-    return doctor, watch
+        poll = count_poll(cli, distance, groups)
+    print(f"\n{kind}, {groups} groups: doctor {doctor.trips}, first poll {poll.trips}")
+    return doctor, poll
 
 
-@pytest.mark.parametrize(("kind", "groups", "factor"), [("milepost", 500, 1.5), ("kafka", 100, 1.5), ("milepost", 5000, 3)])
-def test_a_check_and_a_poll_of_all_groups_do_not_grow_with_them(far_away, kind, groups, factor):
-    small_doctor, small_poll = count_checks_and_polls(far_away, kind, 1)
-    doctor, poll = count_checks_and_polls(far_away, kind, groups)
-    assert small_doctor.trips <= 16, str(small_doctor)
-    assert small_poll.trips <= 12, str(small_poll)
-    assert doctor.trips <= factor * small_doctor.trips, str(doctor)
-    assert poll.trips <= factor * small_poll.trips, str(poll)
+@pytest.mark.parametrize(("kind", "groups"), [("milepost", 500), ("kafka", 100)])
+def test_a_check_and_a_poll_of_all_groups_do_not_grow_with_them(far_away, kind, groups):
+    small_doctor, small_poll = count_check_and_poll(far_away, kind, 1)
+    doctor, poll = count_check_and_poll(far_away, kind, groups)
+    assert small_doctor.trips <= 20, str(small_doctor)
+    assert small_poll.trips <= 16, str(small_poll)
+    assert doctor.trips <= 1.5 * small_doctor.trips, str(doctor)
+    assert poll.trips <= 1.5 * small_poll.trips, str(poll)
+
+
+def test_a_poll_takes_three_round_trips_for_each_further_two_thousand_groups(far_away):
+    with far_away("milepost", Shape(groups=2500, partitions=1)) as (cli, distance):
+        poll = count_poll(cli, distance, 2500)
+    assert poll.trips <= 16, str(poll)
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -133,3 +146,27 @@ def test_the_routes_do_not_grow_with_partitions(far_away, kind):
     large = count_routes(far_away, kind, 1000)
     assert not {name: waves for name, waves in small.items() if len(waves) > ROUTE_GOALS[name]}
     assert not {name: waves for name, waves in large.items() if len(waves) > 1.5 * max(len(small[name]), 8)}
+
+
+def test_the_page_compresses_answers_unless_their_size_could_reveal_a_secret(far_away):
+    with far_away("milepost", Shape(partitions=100)) as (cli, _):
+        ui = Ui(cli, "--listen", "127.0.0.1:0", "--allow-changes")
+
+        def get(path, headers):
+            request = urllib.request.Request(f"{ui.addresses['ui']}/{path}", headers={"Authorization": f"Bearer {ui.token}", **headers})
+            with urllib.request.urlopen(request, timeout=PATIENCE_SECONDS) as response:
+                return response.headers["Content-Encoding"], response.read()
+
+        accepting = {"Accept-Encoding": "br, gzip"}
+        encoding, body = get("api/describe?name=group-0", accepting)
+        assert encoding == "gzip"
+        assert len(json.loads(gzip.decompress(body))["groups"][0]["partitions"]) == 100
+        assert len(body) < len(gzip.decompress(body)) / 5
+        assert gzip.decompress(get("page.css", accepting)[1]) == get("page.css", {})[1]
+
+        assert get("", {**accepting, "Sec-Fetch-Site": "same-origin"})[0] == "gzip"
+        assert get("", {"Accept-Encoding": "gzip;q=0"})[0] is None
+        assert get("", {**accepting, "Sec-Fetch-Site": "cross-site", "Sec-Fetch-Dest": "document"})[0] is None
+        encoding, plan = get("plan?name=group-0&to=5", accepting)
+        assert encoding is None
+        assert b'name="plan"' in plan

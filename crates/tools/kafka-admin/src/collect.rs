@@ -653,10 +653,6 @@ fn owners(description: &GroupDescription) -> BTreeMap<TopicPartition, Option<usi
     owners
 }
 
-/// A callback that receives the facts about groups while another function collects them, so that nobody asks
-/// for them twice.
-pub type Observer<'a> = &'a mut dyn FnMut(&mut Cluster, &[GroupFacts]) -> Result<(), ClientError>;
-
 #[cfg(test)]
 mod tests {
     use milepost_client::groups::Committed;

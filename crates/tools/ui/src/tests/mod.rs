@@ -14,13 +14,14 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use milepost_client::Clock;
 use milepost_ops::documents::group_peek::GroupPeek;
 use milepost_ops::export::Polled;
 use milepost_ops::monitor::Measured;
 use milepost_ops::state::Files;
 use milepost_ops::{Code, Notes, Remark};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::board::Board;
 use crate::findings::Findings;
@@ -172,7 +173,7 @@ impl Backend for Counting {
         Ok(Story { check, ..Story::default() })
     }
 
-    fn document(&self, key: &Key, _: &Document) -> Result<bytes::Bytes, Problem> {
+    fn document(&self, key: &Key, _: &Document) -> Result<Bytes, Problem> {
         Ok(crate::responses::json_text(&json!({ "group": key.name })))
     }
 
