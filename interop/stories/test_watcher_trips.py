@@ -33,7 +33,7 @@ ROUTE_GOALS = {
     "trace": 24,
     "plan": 16,
     "apply": 12,
-    "plan of the undo": 16,
+    "plan of the undo": 20,
     "apply of the undo": 12,
 }
 
