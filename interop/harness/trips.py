@@ -89,7 +89,7 @@ def sleeping_threads(pid: int) -> list[str] | None:
             if "State:\tS" not in status:
                 return None
             switches.append(thread.name + status[status.index("voluntary_ctxt_switches") :])
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         # A thread has just ended.
         return None
     return switches

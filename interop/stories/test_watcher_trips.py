@@ -119,11 +119,12 @@ def count_routes(far_away, kind, partitions):
             return body
 
         def apply(name, plan):
-            fields = [f"plan={re.search(r'name=.plan. value=.(\w+)', plan)[1]}"]
+            plan_id = re.search(r'name="plan" value="(\w+)', plan)[1]
+            fields = [f"plan={plan_id}"]
             fields += [f"accept={code}" for code in re.findall(r'name="accept" value="([^"]+)', plan)]
             visit(name, "apply?name=group-0", "&".join(fields).encode())
             described = cli.run("group", "describe", "group-0", "--format", "json").json()["groups"][0]
-            return {partition["offset"] for partition in described["partitions"]}, fetch(f"operation?{fields[0].replace('plan', 'id', 1)}", None)
+            return {partition["offset"] for partition in described["partitions"]}, fetch(f"operation?id={plan_id}", None)
 
         distance.during(ui.process, functools.partial(fetch, "api/list", None))
         for route in ("reader", "api/describe", "api/members", "api/history", "api/forecast", "api/peek", "api/doctor"):
