@@ -79,7 +79,7 @@ pub(super) fn plan(
 
     let takes_all_topics = reader_offsets.is_none() && options.topics.is_empty();
     let is_source_here = reader_offsets.is_none() && source_session.is_none();
-    let groups_here: &[&str] = if is_source_here && from != to { &[&from, &to] } else { &[&to] };
+    let groups_here: &[&str] = if is_source_here { &[&from, &to] } else { &[&to] };
     let probe = (takes_all_topics && is_source_here).then_some(NO_TOPIC);
     let mut cluster = gathering::connect(session, groups_here, probe)?;
     let mut other_cluster = match source_session {
