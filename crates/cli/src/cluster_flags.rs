@@ -77,7 +77,7 @@ pub(crate) struct ClusterFlags {
     /// Give up on an operation after this many seconds, retries included [default: 30]
     ///
     /// `group watch` and `exporter` retry after a timeout, so their default --timeout is shorter: 5 seconds
-    /// for `group watch`, and 10 for `exporter`.
+    /// for `group watch`, and 10 for `exporter`. For `group wait`, it limits the whole wait.
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds, help_heading = CONNECTION_HEADING, hide_short_help = true)]
     timeout: Option<Duration>,
     /// Set after the warnings about the settings, because some commands make several sessions.

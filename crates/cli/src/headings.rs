@@ -26,8 +26,8 @@ const GROUP: Headings = &[
 /// The other commands of `milepost group`. Its help only names them. An asterisk marks those that need a
 /// milepost server.
 const MORE_OF_GROUP: &str = "  \
-members, state, forecast, operations, create, pause, replay, remove-members,
-  acknowledge, undelete, snapshot, config, protect*, retention";
+members, state, forecast, wait, operations, create, pause, replay,
+  remove-members, acknowledge, undelete, snapshot, config, protect*, retention";
 
 /// The name and the description of the command `help`, which clap adds only later.
 const HELP: (&str, &str) = ("help", "Print the help of a command, or a help topic");

@@ -75,6 +75,7 @@ fn all() -> Vec<Described> {
         described::<group_state::GroupState>(&["group state"], Form::Document),
         described::<group_watch::GroupWatch>(&["group watch"], Form::Lines),
         described::<super::group_forecast::GroupForecast>(&["group forecast"], Form::Document),
+        described::<super::group_wait::GroupWait>(&["group wait"], Form::Document),
         described::<group_peek::GroupPeek>(&["group peek"], Form::Document),
         described::<group_history::GroupHistory>(&["group history"], Form::Document),
         described::<super::group_operations::Operations>(&["group operations"], Form::Document),

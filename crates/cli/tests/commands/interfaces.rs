@@ -43,6 +43,7 @@ const REPORTS: &[&str] = &[
     "group snapshot restore first --dry-run",
     "group snapshot show first",
     "group state billing",
+    "group wait billing --timeout 1",
     "offsets history --group billing",
     "topic config orders",
     "topic describe orders",

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use milepost_model::{Offset, Timestamp};
 
-use crate::time::{TIMES, TimeError};
+use crate::time::{TIMES, TimeError, refuse_time_of_day};
 pub use crate::time::{parse_time, write_time};
 
 /// Why a text is not a target.
@@ -73,6 +73,7 @@ impl Target {
     /// What is wrong, and what is expected.
     pub fn parse(text: &str, now: Timestamp) -> Result<Self, TargetError> {
         if let Some(time) = text.strip_prefix('@') {
+            refuse_time_of_day(time, now)?;
             return Ok(Self::Since(parse_time(time, now)?));
         }
         if let Some(past) = PastTarget::parse(text, now) {
@@ -183,6 +184,8 @@ mod tests {
         ] {
             assert!(Target::parse(text, NOW).is_err(), "{text:?}");
         }
+        let Err(TargetError::Time(error)) = Target::parse("@10:00", NOW) else { panic!("no zone") };
+        assert_eq!(error.correction(), Some(("10:00", "2023-11-14T10:00Z")));
         for text in ["-1h", "-1h30m", "2024-02-29T00:00Z", "2024-02-29", "now"] {
             assert_eq!(Target::parse(text, NOW), Err(TargetError::Unmarked(text.to_owned())));
         }

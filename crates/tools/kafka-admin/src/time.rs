@@ -108,6 +108,16 @@ pub fn parse_time(text: &str, now: Timestamp) -> Result<Timestamp, TimeError> {
     Ok(time)
 }
 
+/// Refuses a time such as `10:00`, whose day and zone are unknown, and offers that time of today in UTC.
+pub(crate) fn refuse_time_of_day(text: &str, now: Timestamp) -> Result<(), TimeError> {
+    let Ok(now) = Moment::from_millisecond(now.0) else { return Ok(()) };
+    let utc = format!("{}T{text}Z", now.strftime("%F"));
+    if text.contains(':') && Moment::from_str(&utc).is_ok() {
+        return Err(TimeError::NoZone { text: text.to_owned(), utc });
+    }
+    Ok(())
+}
+
 /// Reads a number as milliseconds since 1970, or as a smaller unit. Refuses a number that more likely means a
 /// date or seconds.
 fn time_from_number(text: &str, number: i64) -> Result<Timestamp, TimeError> {

@@ -44,6 +44,7 @@ pub mod state;
 pub mod targets;
 pub mod unmatched;
 pub mod visibility;
+pub mod wait;
 pub mod watcher;
 
 pub use codes::{Code, Effect};

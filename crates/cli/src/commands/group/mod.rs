@@ -37,6 +37,7 @@ mod topics;
 mod transfer;
 mod undelete;
 mod undo;
+mod wait;
 mod watch;
 pub(super) mod words;
 
@@ -64,6 +65,8 @@ pub(crate) enum Group {
     State(state::State),
     /// Watch lag, throughput and catch-up time live
     Watch(watch::Watch),
+    /// Wait until a group has caught up
+    Wait(wait::Wait),
     /// Show the records around a committed offset
     Peek(peek::Peek),
     /// Show how much a group will read, and how long it takes
@@ -74,13 +77,13 @@ pub(crate) enum Group {
     ///
     /// Stop the group's consumers first, or add --live to reset the offsets while they run.
     Reset(reset::Reset),
-    /// Save one record and step over it, also while the group runs
+    /// Save bad records and step over them, also while the group runs
     Skip(skip::Skip),
     /// Keep a running group from reading for a time
     Pause(pause::Pause),
     /// Remove static members that are gone
     RemoveMembers(remove_members::RemoveMembers),
-    /// Send a group through only the records that it has skipped
+    /// Send a group through a window or its skipped records, and back
     Replay(replay::Replay),
     /// Create a group with committed offsets
     Create(reset::Create),
@@ -122,6 +125,7 @@ pub(crate) fn run(group: &mut Group) -> Result<(), Failure> {
         Group::Members(members) => members::run(members),
         Group::State(state) => state::run(state),
         Group::Watch(watch) => watch::run(watch),
+        Group::Wait(wait) => wait::run(wait),
         Group::Peek(peek) => peek::run(peek),
         Group::Forecast(forecast) => forecast::run(forecast),
         Group::History(history) => history::run(history),

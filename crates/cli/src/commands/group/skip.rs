@@ -20,7 +20,11 @@ their work since the last commit.
 
 `group skip` first saves the skipped records to a file in the snapshot folder. Only you can read the file. \
 If the group is at offset 10 and you pass `--offset 13`, the good records 10 to 12 are skipped too. \
-milepost then prints a command to produce them again.";
+milepost then prints a command to produce them again.
+
+With several offsets of a Kafka partition, `group skip` skips each one only when the group has reached it, \
+so the consumer processes all good records in order. If the group does not reach the next offset within \
+--watch, the command stops, and exits with 1. You can then run it again as it is.";
 
 /// The flags of `group skip`.
 #[derive(Debug, Args)]
@@ -31,9 +35,9 @@ pub(crate) struct Skip {
     /// Partition of the record: orders:3; required with --yes [default: the one that stands still]
     #[arg(long, short, value_name = "TOPIC:P")]
     topic: Option<TopicFilter>,
-    /// Record to skip; required with --yes [default: the next one]
-    #[arg(long, value_name = "PLACE")]
-    offset: Option<String>,
+    /// Record to skip, or several: 10,13; required with --yes [default: the next one]
+    #[arg(long, value_name = "PLACE", value_delimiter = ',')]
+    offset: Vec<String>,
     #[command(flatten)]
     moves: MoveFlags,
     #[command(flatten)]
@@ -43,7 +47,7 @@ pub(crate) struct Skip {
 }
 
 pub(super) fn run(flags: &Skip) -> Result<(), Failure> {
-    let request = Request::Skip { name: flags.group.clone(), offset: flags.offset.clone() };
+    let request = Request::Skip { name: flags.group.clone(), offsets: flags.offset.clone() };
     let session = flags.registry.apply(flags.change.flags.session()?);
     let options = flags.moves.options(flags.topic.as_slice());
     flags.change.run_with(&session, request, options)

@@ -98,7 +98,25 @@ impl Watch {
         self.has_failed || matches!(self.verdict, Verdict::Held(_))
     }
 
-    /// Whether a consumer has records to read, so that its next commit will tell more.
+    /// Whether the commits show how the move has ended. After a move forward, any commit beyond the target
+    /// does: whichever work it comes from, the group is past the records that it was to skip.
+    #[must_use]
+    pub const fn has_result(&self) -> bool {
+        self.is_decided() || matches!(self.verdict, Verdict::Passed(_))
+    }
+
+    /// Whether a second commit beyond the target can follow, and show that the move has held.
+    #[must_use]
+    pub fn may_be_verified(&self) -> bool {
+        matches!(self.verdict, Verdict::Passed(offset) if self.expects_second_commit(offset))
+    }
+
+    /// Only the first commit can be a late one, and a second comes only if records are left.
+    fn expects_second_commit(&self, first: Offset) -> bool {
+        self.commit_count == 1 && self.end.is_none_or(|end| first < end)
+    }
+
+    /// Whether a consumer has records to read, and only its next commit can show the result.
     #[must_use]
     pub fn awaits_commit(&self) -> bool {
         match self.verdict {
@@ -106,11 +124,8 @@ impl Watch {
             // After a late commit, the next one shows whether the consumer reads from there or from the
             // target.
             Verdict::Overwritten(_) => !self.has_failed,
-            // Only the first commit can be a late one, and a second comes only if records are left.
-            Verdict::Returned(offset) | Verdict::Passed(offset) => {
-                self.commit_count == 1 && self.end.is_none_or(|end| offset < end)
-            }
-            Verdict::Unassigned | Verdict::AtEnd | Verdict::Held(_) => false,
+            Verdict::Returned(offset) => self.expects_second_commit(offset),
+            Verdict::Unassigned | Verdict::AtEnd | Verdict::Held(_) | Verdict::Passed(_) => false,
         }
     }
 
@@ -227,6 +242,16 @@ mod tests {
         assert_eq!(verdict(20, 10, &[(30, Assigned), (15, Assigned)]), Verdict::Held(Offset(15)));
         assert!(!watch(20, 10, &[(30, Assigned), (40, Assigned)]).awaits_commit());
         assert_eq!(verdict(10, 20, &[(12, Assigned), (30, Assigned)]), Verdict::Passed(Offset(30)));
+    }
+
+    #[test]
+    fn one_commit_beyond_the_target_is_the_result_of_a_move_forward() {
+        let passed = watch(10, 20, &[(25, Assigned)]);
+        assert!(passed.has_result() && passed.may_be_verified() && !passed.awaits_commit());
+        assert!(!watch(10, 20, &[(100, Assigned)]).may_be_verified());
+        assert!(!watch(10, 20, &[(20, Assigned)]).has_result());
+        assert!(!watch(10, 20, &[(12, Assigned)]).has_result());
+        assert!(!watch(20, 10, &[(30, Assigned)]).has_result());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! [`Prepared::apply`] does the rest.
 //!
 //! `plan/` turns each kind of request into a change, and `prepared` runs the steps of that change. `groups`,
-//! `readers`, `replay`, `deletion`, `keepers`, `members`, `protection`, `retention` and `init_offsets` each
+//! `readers`, `replay`, `skip_series`, `deletion`, `keepers`, `members`, `protection`, `retention` and `init_offsets` each
 //! implement those steps.
 
 mod capture;
@@ -11,6 +11,7 @@ mod condition;
 mod cover;
 mod deletion;
 mod expiry;
+mod further_moves;
 pub(crate) mod gathering;
 mod group_warnings;
 mod groups;
@@ -33,6 +34,7 @@ mod request;
 mod results;
 mod retention;
 mod review;
+mod skip_series;
 mod steps;
 mod stopped;
 #[cfg(test)]

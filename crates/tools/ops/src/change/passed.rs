@@ -71,13 +71,7 @@ impl PassedRecords {
         serde_json::to_writer(&mut self.lines, record).map_err(|error| Error::Failed(error.to_string()))?;
         self.lines.push(b'\n');
         self.count += 1;
-        if self.lines.len() > BYTES_MAX {
-            let limit = size(BYTES_MAX as i64);
-            return Err(Error::Failed(format!(
-                "the skip would pass more than {limit} of records; copy them with `milepost consume`, and use `milepost group reset`"
-            )));
-        }
-        Ok(())
+        check_size(self.lines.len())
     }
 
     /// Adds a record that the consumer still needs. The caller has also given it to [`PassedRecords::push`].
@@ -173,6 +167,50 @@ impl PassedRecords {
         ));
         Ok(())
     }
+}
+
+/// Fails if this many bytes of records are too many to keep in memory.
+pub(super) fn check_size(bytes: usize) -> Result<(), Error> {
+    if bytes <= BYTES_MAX {
+        return Ok(());
+    }
+    let limit = size(BYTES_MAX as i64);
+    Err(Error::Failed(format!(
+        "the skip would pass more than {limit} of records; copy them with `milepost consume`, and use `milepost group reset`"
+    )))
+}
+
+/// One of several records that a skip names.
+pub(super) struct BadRecord {
+    pub(super) offset: Offset,
+    json: String,
+}
+
+impl BadRecord {
+    pub(super) fn new(offset: Offset, record: &impl Serialize) -> Result<Self, Error> {
+        let json = serde_json::to_string(record).map_err(|error| Error::Failed(error.to_string()))?;
+        Ok(Self { offset, json })
+    }
+
+    pub(super) const fn size_bytes(&self) -> usize {
+        self.json.len()
+    }
+}
+
+/// Writes the records of a skip with several offsets beside the snapshot of its first operation, in place of
+/// those that the file had. Returns its path.
+pub(super) fn save_series<'a>(
+    session: &Session,
+    first: &Operation,
+    mut records: impl Iterator<Item = &'a BadRecord>,
+) -> Result<PathBuf, Error> {
+    let store = session.store()?;
+    let path = store.path(&first.id)?.with_extension(RECORDS_EXTENSION);
+    let replaces = true;
+    store
+        .write(&path, replaces, |out| records.try_for_each(|record| writeln!(out, "{}", record.json)))
+        .map_err(|error| Error::Failed(format!("cannot save the records: {}: {error}", path.display())))?;
+    Ok(path)
 }
 
 /// Writes a new file with this extension beside the snapshot of an operation, and returns its path. It never

@@ -82,12 +82,22 @@ pub enum Request {
     },
     /// Delete groups, or release keepers.
     Delete(Selection),
-    /// Step over one record, also while the group runs.
+    /// Step over records, also while the group runs.
     Skip {
         /// A group or an address.
         name: String,
-        /// The record; by default the one at the position.
-        offset: Option<String>,
+        /// The records; by default the one at the position. Each of several is skipped only when the group has
+        /// reached it.
+        offsets: Vec<String>,
+    },
+    /// Send a group through a window of its logs again, and return it to its position.
+    ReplayWindow {
+        /// The group.
+        group: String,
+        /// The first record of the window, as in [`Reset::target`].
+        from: String,
+        /// The first record after it.
+        until: String,
     },
     /// Send a group through the records that it has skipped, and return it to its position.
     Replay {
@@ -140,7 +150,10 @@ pub enum Request {
 impl Request {
     /// Whether the request interrupts a running group even without [`Options::live`].
     pub(super) fn is_always_live(&self) -> bool {
-        matches!(self, Self::Skip { .. } | Self::Replay { .. } | Self::Pause { .. })
+        matches!(
+            self,
+            Self::Skip { .. } | Self::Replay { .. } | Self::ReplayWindow { .. } | Self::Pause { .. }
+        )
     }
 }
 
@@ -250,12 +263,14 @@ pub struct Live {
     pub missing_members: MissingMembers,
     /// A copy of [`Options::begin`].
     pub(super) begin: Option<Begin>,
+    /// Whether the move is a skip. Any commit beyond its record shows that the consumer is no longer stuck.
+    pub(super) is_skip: bool,
 }
 
 impl Live {
     /// Returns the options of a live move.
     pub const fn new(watch: Option<Duration>, missing_members: MissingMembers) -> Self {
-        Self { watch, missing_members, begin: None }
+        Self { watch, missing_members, begin: None, is_skip: false }
     }
 
     /// Returns the options for the steps after the plan, which has refused all partitions with records that

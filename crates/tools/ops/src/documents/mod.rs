@@ -13,6 +13,7 @@ pub mod group_members;
 pub mod group_peek;
 pub mod group_protect;
 pub mod group_retention;
+pub mod group_wait;
 pub mod init_offsets;
 pub mod member_change;
 pub mod offset_change;

@@ -103,7 +103,7 @@ impl From<Expiry> for OffsetExpiry {
 }
 
 /// A partition of the plan.
-#[derive(Debug, Serialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
 pub struct Partition {
     /// Topic name.
     pub topic: String,
@@ -129,6 +129,13 @@ pub struct Partition {
     /// Only if the group has committed another offset meanwhile: the last one.
     #[serde(skip_serializing_if = "Optional::is_absent")]
     pub seen_offset: Optional<i64>,
+    /// Only for `group skip` with several offsets: those that the plan skips, or that were skipped. The group
+    /// reads the other records between the old and the new offset.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub skipped_offsets: Optional<Vec<i64>>,
+    /// Only for `group replay --until`: the offset after the window.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub until_offset: Optional<i64>,
     /// Only with `--by-record`: `found`, or `earlier` if the search had to stop before the position.
     #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
     pub matched: Option<&'static str>,
@@ -349,6 +356,10 @@ impl Group {
 }
 
 impl Partition {
+    pub(crate) fn is_for(&self, partition: &TopicPartition) -> bool {
+        self.topic == *partition.topic && self.partition == partition.partition.0
+    }
+
     /// Returns a partition whose offset a plan moves.
     fn moved(planned: &Move, shift: Shift, outcomes: &[Outcome]) -> Self {
         let (change, records) = match shift {
@@ -401,6 +412,8 @@ impl Partition {
             held: Optional(None),
             seen: Optional(None),
             seen_offset: Optional(None),
+            skipped_offsets: Optional(None),
+            until_offset: Optional(None),
             result: result.map(|result| if result.is_ok() { Written::Ok } else { Written::Failed }),
             problem: result.and_then(|result| result.as_ref().err()).map(Problem::from),
         }

@@ -133,10 +133,16 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
             }
             if let Some((offset, difference)) = &unusual {
                 let topic = quote::flag("--topic", &partition.to_string());
+                let series = peek_shapes::unusual_series(&shapes[&partition], excerpt.position, *offset);
+                let offsets = series.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
                 let flags =
-                    format!("{topic} --offset {offset}{}{}", group.begin_flag(), session.cluster_flags());
+                    format!("{topic} --offset {offsets}{}{}", group.begin_flag(), session.cluster_flags());
+                let condition = match series.len() {
+                    1 => "if the consumer fails on it".to_owned(),
+                    count => format!("if the consumer fails on all {count} unusual records"),
+                };
                 session.note(&format!(
-                    "{partition}: offset {offset} is unusual: {difference}; if the consumer fails on it: {}",
+                    "{partition}: offset {offset} is unusual: {difference}; {condition}: {}",
                     quote::command("group skip", [name], &flags)
                 ));
             }

@@ -15,7 +15,7 @@ use crate::documents::content::Content;
 use crate::{Error, Session};
 
 /// A shape is the usual one if it has this many values for each value of another shape.
-const USUAL_PER_OTHER: usize = 3;
+const USUAL_PER_OTHER: usize = 2;
 /// How far ahead values are compared. A consumer fails on a whole poll, which has 500 records by default.
 const COMPARED_AHEAD_MAX: i64 = 500;
 const COMPARED_BEFORE: i64 = 10;
@@ -110,8 +110,16 @@ impl Classifier {
     }
 }
 
-/// Returns the first unusual value from `position` on, and says how it differs.
-pub(crate) fn first_unusual(values: &[(Offset, Shape)], position: Offset) -> Option<(Offset, String)> {
+/// How some values compare with each other.
+struct Comparison {
+    usual: Shape,
+    usual_count: usize,
+    /// The values from the group's position on whose shape is neither the usual one, nor one that it has passed.
+    unusual: Vec<(Offset, Shape)>,
+}
+
+/// Returns `None` if no shape is the usual one.
+fn compare(values: &[(Offset, Shape)], position: Offset) -> Option<Comparison> {
     let mut counts: BTreeMap<Shape, usize> = BTreeMap::new();
     for (_, shape) in values {
         *counts.entry(*shape).or_default() += 1;
@@ -127,13 +135,30 @@ pub(crate) fn first_unusual(values: &[(Offset, Shape)], position: Offset) -> Opt
         let is_chance = usual == Shape::Binary && matches!(shape, Shape::Text | Shape::Undecoded);
         shape != usual && !is_chance && read.iter().all(|(_, passed)| *passed != shape)
     };
+    let unusual = unread.iter().copied().filter(|(_, shape)| is_unusual(*shape)).collect();
+    Some(Comparison { usual, usual_count: count, unusual })
+}
+
+/// Returns the first unusual value from `position` on, and says how it differs.
+pub(crate) fn first_unusual(values: &[(Offset, Shape)], position: Offset) -> Option<(Offset, String)> {
+    let Comparison { usual, usual_count, unusual } = compare(values, position)?;
     // Many topics have tombstones, so any other unusual value comes first.
-    let unusual = unread.iter().filter(|(_, shape)| is_unusual(*shape));
-    let (offset, shape) = unusual.min_by_key(|(_, shape)| *shape == Shape::Null)?;
+    let (offset, shape) = unusual.into_iter().min_by_key(|(_, shape)| *shape == Shape::Null)?;
     Some((
-        *offset,
-        format!("its value is {}, while {count} values around it are {}", shape.words(), usual.words()),
+        offset,
+        format!("its value is {}, while {usual_count} values around it are {}", shape.words(), usual.words()),
     ))
+}
+
+/// Returns the offsets of the unusual values from `first` on, which [`first_unusual`] has found for this
+/// `position`. Tombstones are rarely bad, so they have no part in such a series.
+pub(crate) fn unusual_series(values: &[(Offset, Shape)], position: Offset, first: Offset) -> Vec<Offset> {
+    let mut offsets = vec![first];
+    if let Some(Comparison { unusual, .. }) = compare(values, position) {
+        let later = unusual.into_iter().filter(|(offset, shape)| *offset > first && *shape != Shape::Null);
+        offsets.extend(later.map(|(offset, _)| offset));
+    }
+    offsets
 }
 
 #[cfg(test)]

@@ -222,7 +222,7 @@ fn ops_request(
         if asked.target.is_some() || asked.event.is_some() || asked.snapshot.is_some() {
             return Err(Problem::new("the address names a skip and another change; give only one"));
         }
-        return Ok(Request::Skip { name, offset: Some(offset.clone()) });
+        return Ok(Request::Skip { name, offsets: vec![offset.clone()] });
     }
 
     match (asked.target.clone(), &asked.event, asked.snapshot.clone()) {

@@ -75,12 +75,15 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// later it may have read.
 const REWIND_WATCH: Duration = Duration::from_millis(1_200);
 /// How long the consumers get to take their partitions again.
-const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the watch then waits for a commit that is due. Kafka Connect commits once a minute.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
+pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(70);
 /// How long the watch looks for a commit that would overwrite the move, where none is due: twice Kafka's
 /// `auto.commit.interval.ms`.
 const QUIET_WATCH: Duration = Duration::from_secs(10);
+/// How long the watch goes on after a commit beyond the target, because a second one would verify the move: a
+/// little more than Kafka's `auto.commit.interval.ms`.
+const SECOND_COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 
 pub(super) type Outcomes = BTreeMap<String, Vec<Outcome>>;
 
@@ -363,14 +366,17 @@ impl LiveMoves {
         self.groups.values().any(|group| predicate(&group.watches))
     }
 
-    /// Polls the groups until each written partition has a final verdict, or the time is over.
+    /// Polls the groups until their commits show the result in each written partition, or the time is over.
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
         let commit_limit = self.live.watch.unwrap_or(COMMIT_TIMEOUT);
         let quiet_limit = self.live.watch.unwrap_or(QUIET_WATCH);
+        let second_commit_limit =
+            if self.live.is_skip { Duration::ZERO } else { SECOND_COMMIT_TIMEOUT.min(commit_limit) };
         self.session.status(&format!("watching for a commit, for up to {}", format_duration(commit_limit)));
 
         let begun = cluster.clock().instant();
         let mut assigned_at: Option<Instant> = None;
+        let mut shown_at: Option<Instant> = None;
         while !self.session.stop.is_set() {
             // The time is taken before the look, so that the last look covers the whole limit.
             let watched_for = assigned_at.map(|time| cluster.clock().since(time));
@@ -378,10 +384,17 @@ impl LiveMoves {
                 group.watches.look(cluster, &group.running.group, None)?;
             }
 
-            let limit = if self.any_group(Watches::awaits_commit) { commit_limit } else { quiet_limit };
-            let is_time_over = watched_for.is_some_and(|time| time >= limit);
-            if !self.any_group(Watches::is_undecided) || is_time_over {
-                return Ok(());
+            if self.any_group(Watches::lacks_result) {
+                let limit = if self.any_group(Watches::awaits_commit) { commit_limit } else { quiet_limit };
+                if watched_for.is_some_and(|time| time >= limit) {
+                    return Ok(());
+                }
+            } else {
+                let shown_for =
+                    cluster.clock().since(*shown_at.get_or_insert_with(|| cluster.clock().instant()));
+                if !self.any_group(Watches::may_be_verified) || shown_for >= second_commit_limit {
+                    return Ok(());
+                }
             }
 
             // The limit counts from when the consumers have their partitions, or have had enough time to take

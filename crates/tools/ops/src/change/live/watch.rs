@@ -51,6 +51,14 @@ impl Watches {
         self.any_partition(|watch| !watch.is_decided())
     }
 
+    pub(super) fn lacks_result(&self) -> bool {
+        self.any_partition(|watch| !watch.has_result())
+    }
+
+    pub(super) fn may_be_verified(&self) -> bool {
+        self.has_members && self.any_partition(Watch::may_be_verified)
+    }
+
     /// Whether a commit is still due in some partition. A group without members makes none.
     pub(super) fn awaits_commit(&self) -> bool {
         self.has_members && self.any_partition(Watch::awaits_commit)

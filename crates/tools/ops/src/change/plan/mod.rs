@@ -9,12 +9,14 @@ mod flink_copy;
 mod forward;
 mod import;
 mod later_change;
+mod replay_window;
 mod reset;
 mod restore;
 mod restore_choice;
 mod retention;
 mod skip;
 mod skip_message;
+mod skip_several;
 mod stuck_partition;
 mod undo;
 mod undo_doubt;
@@ -196,7 +198,10 @@ fn plan_by_kind(session: &Session, request: Request, options: &Options) -> Resul
             let change = ProtectionChange::plan(session, &protect)?;
             Ok(Prepared::new(session, options, Kind::Protect, change))
         }
-        Request::Skip { name, offset } => skip::plan(session, &name, offset.as_deref(), options),
+        Request::Skip { name, offsets } => skip::plan(session, &name, &offsets, options),
+        Request::ReplayWindow { group, from, until } => {
+            replay_window::plan(session, &group, [&from, &until], options)
+        }
         Request::Replay { group, event, without_bad_record } => {
             let change = Replay::plan(session, &group, event, without_bad_record, options)?;
             Ok(Prepared::new(session, options, Kind::Replay, change))

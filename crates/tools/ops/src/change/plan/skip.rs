@@ -3,25 +3,28 @@
 //! A consumer commits after a batch, so the bad record may lie some way after the committed offset. The good
 //! records between the two are passed too. The plan reads them, so that the change can save them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition, topics};
+use milepost_kafka_admin::collect::{self, Needs};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
-use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
+use milepost_kafka_admin::plan::Presence;
+use milepost_kafka_admin::plan::reset::Facts;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{LogFacts, counted, gather, shown_name};
 use milepost_model::Offset;
 
-use super::stuck_partition;
+use super::{skip_several, stuck_partition};
 use crate::addresses::is_kafka;
 use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::passed::PassedRecords;
 use crate::change::prepared::Prepared;
 use crate::change::request::Options;
+use crate::change::skip_series::plan_skip;
 use crate::decoding::{Decoder, Side};
 use crate::documents;
 use crate::documents::content::Content;
@@ -38,16 +41,16 @@ const WAIT: Duration = Duration::from_millis(500);
 const SHOWN_CHARS: usize = 400;
 const SHOWN_HEADERS: usize = 20;
 
-/// Plans the skip of the record at `offset`, or else of the one at the position, for a Kafka group or a
+/// Plans the skip of the records at `offsets`, or else of the one at the position, for a Kafka group or a
 /// reader in another system.
 pub(super) fn plan(
     session: &Session,
     name: &str,
-    offset: Option<&str>,
+    offsets: &[String],
     options: &Options,
 ) -> Result<Prepared, Error> {
     // A script must name the record. Otherwise each of its runs would skip another one.
-    if options.is_unattended && offset.is_none() {
+    if options.is_unattended && offsets.is_empty() {
         return Err(Error::Usage(
             "--yes needs --offset; --dry-run shows the record at the position".to_owned(),
         ));
@@ -55,22 +58,25 @@ pub(super) fn plan(
 
     let pipeline =
         Pipeline::resolve(session, &[name.to_owned()])?.filter(|pipeline| !is_kafka(&pipeline.addresses[0]));
-    match pipeline {
-        Some(pipeline) => super::skip_message::plan(&pipeline, offset, options),
-        None => plan_for_group(session, name, offset, options),
+    let Some(pipeline) = pipeline else { return plan_for_group(session, name, offsets, options) };
+    if offsets.len() > 1 {
+        return Err(Error::Usage("several offsets work only for a Kafka group; name one".to_owned()));
     }
+    super::skip_message::plan(&pipeline, offsets.first().map(String::as_str), options)
 }
 
-/// Finds the bad record of a Kafka group, reads it and the records before it, and plans the move to the
-/// offset after it.
+/// Finds the partition of the skip, and plans the skip of one record or of several.
 fn plan_for_group(
     session: &Session,
     name: &str,
-    offset: Option<&str>,
+    offsets: &[String],
     options: &Options,
 ) -> Result<Prepared, Error> {
     options.check_for_groups()?;
-    let named = offset.map(parse_offset).transpose()?;
+    if offsets.len() > skip_several::OFFSETS_MAX {
+        return Err(Error::Usage(format!("name at most {} offsets", skip_several::OFFSETS_MAX)));
+    }
+    let named = offsets.iter().map(|text| parse_offset(text)).collect::<Result<BTreeSet<_>, _>>()?;
     check_groups(session, &[name])?;
     let topics: Vec<&str> = options.topics.iter().map(|filter| filter.topic.as_str()).collect();
     let (mut cluster, gathered) = gathering::one_group(session, name, &topics)?;
@@ -80,17 +86,37 @@ fn plan_for_group(
         return Err(absence.into());
     }
 
-    let partition = stuck_partition::choose(session, &mut cluster, name, named, options)?;
+    let last_named = named.last().copied();
+    let partition = stuck_partition::choose(session, &mut cluster, group, last_named, options)?;
     let facts = gather::reset(&gathered, group, [partition.clone()].into());
     if let Some(why) = facts.left_out.get(&partition) {
         return Err(why.clone().into());
     }
-    let log = facts.logs[&partition].clone()?;
+
+    let mut options = options.clone();
+    options.live.get_or_insert_default().is_skip = true;
+    if offsets.len() > 1 {
+        return skip_several::plan(session, cluster, &facts, &partition, &named, &options);
+    }
+    plan_one(session, cluster, &facts, &partition, last_named, &options)
+}
+
+/// Finds the bad record, reads it and the records before it, and plans the move to the offset after it.
+fn plan_one(
+    session: &Session,
+    mut cluster: Cluster,
+    facts: &Facts,
+    partition: &TopicPartition,
+    named: Option<Offset>,
+    options: &Options,
+) -> Result<Prepared, Error> {
+    let name = &facts.group;
+    let log = facts.logs[partition].clone()?;
 
     // The search for the bad record begins at the group's position, or at the start of the log if that is
     // later.
     let failed = |why: String| Error::Failed(format!("{} {partition}: {why}", shown_name(name)));
-    let from = match (facts.committed.get(&partition).map(|old| old.offset), named) {
+    let from = match (facts.committed.get(partition).map(|old| old.offset), named) {
         (Some(old), Some(named)) if old > named => {
             return Err(failed(format!(
                 "nothing was changed: the group is at {old}, already past offset {named}"
@@ -110,19 +136,14 @@ fn plan_for_group(
     // end.
     let is_beyond_log = named.is_some_and(|named| named >= log.end.offset);
     let end = if is_beyond_log { from } else { log.end.offset };
-    let Some(bad) = find_bad(session, &mut cluster, &partition, from..end, named, &mut passed)? else {
-        return Err(failed(format!(
-            "there is no record at offset {} (the log is {} to {}); `milepost group peek` shows the next ones",
-            named.unwrap_or(from),
-            log.start.offset,
-            log.end.offset
-        )));
+    let Some(bad) = find_bad(session, &mut cluster, partition, from..end, named, &mut passed)? else {
+        return Err(failed(no_record(named.unwrap_or(from), &log)));
     };
-    if passed.corrupt_batch.is_none() && is_hidden(&mut cluster, &partition, bad.start, &log)? {
+    if passed.corrupt_batch.is_none() && is_hidden(&mut cluster, partition, bad.start, &log)? {
         session.note("consumers with isolation.level=read_committed do not get this record: a transaction was aborted, or is open");
     }
-    let old = facts.committed.get(&partition);
-    collect_good(session, &mut cluster, &partition, from..bad.start, old, &log, &mut passed)?;
+    let old = facts.committed.get(partition);
+    collect_good(session, &mut cluster, partition, from..bad.start, old, &log, &mut passed)?;
     if old.is_none() && bad.end < log.end.offset {
         session.note(&format!(
             "{} has no offset in {partition}, so a consumer that has begun at the end goes back to offset {}",
@@ -131,15 +152,17 @@ fn plan_for_group(
         ));
     }
 
-    let mut plan = reset::plan(&facts, &Destination::At(bad.end), Metadata::Cleared);
-    // A running group may pass the bad record by itself before the write, and must not be moved back then.
-    plan.is_forward_only = true;
-    // The records that the consumer has finished beyond the bad one should not repeat.
-    plan.keeps_finished = true;
-    let change = GroupChange::new(session, cluster, gathered, vec![plan])?;
+    let change = GroupChange::new(session, cluster, gathered, vec![plan_skip(facts, bad.end)])?;
     let mut prepared = Prepared::new(session, options, Kind::Skip, change);
     prepared.passed = Some(passed);
     Ok(prepared)
+}
+
+pub(super) fn no_record(offset: Offset, log: &LogFacts) -> String {
+    format!(
+        "there is no record at offset {offset} (the log is {} to {}); `milepost group peek` shows the next ones",
+        log.start.offset, log.end.offset
+    )
 }
 
 /// Finds the bad record among `offsets`: the `named` one, or else the first. It adds all records up to there
@@ -279,7 +302,7 @@ fn parse_offset(text: &str) -> Result<Offset, Error> {
 }
 
 /// Describes a record in one line, with its key and value decoded and shortened.
-fn describe(session: &Session, record: &Record<'_>) -> String {
+pub(super) fn describe(session: &Session, record: &Record<'_>) -> String {
     let time = record.timestamp.map(|time| format!(" of {}", write_time(time))).unwrap_or_default();
     let mut decoder = Decoder::new(session);
     let mut show = |side: Side, bytes: Option<&[u8]>| {
@@ -321,15 +344,15 @@ fn is_hidden(
 }
 
 /// A batch that no consumer can read.
-struct CorruptBatch {
-    offsets: Range<Offset>,
+pub(super) struct CorruptBatch {
+    pub(super) offsets: Range<Offset>,
     bytes: Vec<u8>,
 }
 
 /// Calls `take` for each record from the first offset on, until it breaks or the batch with the last offset
 /// has ended. So `take` may get records beyond the range. If a corrupt batch comes first, the read ends there
 /// and returns that batch.
-fn read(
+pub(super) fn read(
     cluster: &mut Cluster,
     partition: &TopicPartition,
     offsets: Range<Offset>,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::collect::{self, Detail};
-use milepost_kafka_admin::{PartitionFacts, few, gather, shown_name};
+use milepost_kafka_admin::record_times::RecordTimes;
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, few, gather, shown_name};
 use milepost_model::Offset;
 
 use crate::change::live::{POLL_INTERVAL, committed};
@@ -20,7 +20,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 pub(super) fn choose(
     session: &Session,
     cluster: &mut Cluster,
-    group: &str,
+    facts: &mut GroupFacts,
     named_offset: Option<Offset>,
     options: &Options,
 ) -> Result<TopicPartition, Error> {
@@ -37,8 +37,13 @@ pub(super) fn choose(
         ));
     }
 
-    let facts = collect::groups(cluster, &[group], Detail::Times(session.clock.now()))?;
-    let partitions = facts.iter().flat_map(|group| &group.partitions);
+    // Only the next record tells a lag of one from a marker, and a named offset needs no such check.
+    if named_offset.is_none() {
+        let is_asked = true;
+        RecordTimes::new(is_asked).add_to(cluster, std::slice::from_mut(facts), session.clock.now())?;
+    }
+    let group = &facts.group;
+    let partitions = facts.partitions.iter();
     let mut standing: BTreeMap<TopicPartition, Option<Offset>> = partitions
         .filter(|facts| options.takes(&facts.partition) && has_record_ahead(facts, named_offset))
         .map(|facts| (facts.partition.clone(), facts.position.next()))

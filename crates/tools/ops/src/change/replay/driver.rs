@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use milepost_client::groups::{Committed, describe_one};
-use milepost_client::{Cluster, TopicPartition};
+use milepost_client::{Cluster, TopicPartition, record_counts};
 use milepost_history::{EventId, EventKind};
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::watch::Verdict;
@@ -17,15 +17,13 @@ use milepost_model::Offset;
 use milepost_model::words::format_duration;
 
 use super::route::Route;
-use super::{plan_move, unwatched};
-use crate::change::collector::Collector;
+use super::{Selected, plan_move};
+use crate::change::further_moves::{FurtherMoves, Turn};
 use crate::change::groups::GroupChange;
 use crate::change::live::{POLL_INTERVAL, committed};
-use crate::change::prepared::{Approval, Prepared};
 use crate::change::request::Options;
-use crate::change::steps::Steps;
 use crate::error::Error;
-use crate::log::{Kind, Operation, Origin};
+use crate::log::Operation;
 use crate::quote;
 use crate::recorded::past;
 use crate::recorded::skipped::Skipped;
@@ -40,8 +38,8 @@ pub(super) struct ReplayDriver<'a> {
     session: &'a Session,
     cluster: &'a mut Cluster,
     rewind: &'a mut OffsetPlan,
-    options: &'a Options,
-    approval: Approval,
+    selected: &'a Selected,
+    further_moves: FurtherMoves,
     routes: BTreeMap<TopicPartition, Route>,
     /// The events that the history had before the replay.
     earlier_events: &'a BTreeSet<EventId>,
@@ -69,7 +67,8 @@ impl<'a> ReplayDriver<'a> {
     pub(super) fn new(
         change: &'a mut GroupChange,
         skipped: &'a Skipped,
-        options: &'a Options,
+        selected: &'a Selected,
+        options: &Options,
         operation: &Operation,
     ) -> Self {
         let progressed_at = change.cluster.clock().instant();
@@ -80,20 +79,20 @@ impl<'a> ReplayDriver<'a> {
         let mut own_commits = BTreeSet::new();
         for planned in &rewind.moves {
             own_commits.insert((planned.partition.clone(), planned.new.offset));
-            let ranges = skipped.ranges[&planned.partition].clone();
-            let Some(original) = planned.old.clone() else { continue };
+            let Some(mut ranges) = skipped.ranges.get(&planned.partition).cloned() else { continue };
+            let Some(original) = selected.original(planned) else { continue };
+            // The group reads the rest of a window for the first time.
+            if let (Selected::Window { .. }, [window]) = (selected, &mut ranges[..]) {
+                window.end = window.end.min(original.offset);
+            }
             routes.insert(planned.partition.clone(), Route { ranges, original, current: planned.new.offset });
         }
 
         Self {
             session: &change.session,
             cluster: &mut change.cluster,
-            options,
-            approval: Approval {
-                user: operation.user.clone(),
-                origin: operation.origin.unwrap_or(Origin::CommandLine),
-                reason: operation.reason.clone(),
-            },
+            selected,
+            further_moves: FurtherMoves::after(operation, &change.session, options),
             routes,
             earlier_events: &skipped.events,
             own_commits,
@@ -117,7 +116,7 @@ impl<'a> ReplayDriver<'a> {
         }
 
         let total = self.remaining();
-        let progress = self.session.reporter.progress("skipped offsets", total);
+        let progress = self.session.reporter.progress("offsets", total);
         let mut remaining = total;
         loop {
             self.poll_offsets()?;
@@ -128,7 +127,7 @@ impl<'a> ReplayDriver<'a> {
             if !targets.is_empty() {
                 self.refuse_foreign_moves()?;
                 self.session.detail(&format!(
-                    "{group}: {} of {total} skipped offsets are committed; moving forward in {}",
+                    "{group}: {} of {total} offsets are committed; moving forward in {}",
                     total - remaining,
                     counted(targets.len(), "partition")
                 ));
@@ -155,7 +154,7 @@ impl<'a> ReplayDriver<'a> {
         }
         // For a running group, the result has the caveat already.
         let needs_caveat = unproven_count > 0 && self.rewind.verdicts.is_none();
-        Ok(closing_note(&group, remaining, needs_caveat))
+        Ok(closing_note(&group, self.selected, remaining, needs_caveat))
     }
 
     /// Names the skipped ranges that the group has passed without a commit that proves the replay. Returns
@@ -170,6 +169,10 @@ impl<'a> ReplayDriver<'a> {
                 continue;
             }
             count += 1;
+            // The arguments have named a window already.
+            if matches!(self.selected, Selected::Window { .. }) {
+                continue;
+            }
             for range in &route.ranges {
                 let flags = format!(
                     " --partition {} --from {} --until {}{}",
@@ -245,16 +248,33 @@ impl<'a> ReplayDriver<'a> {
             self.progressed_at = self.session.clock.instant();
             self.report_after = STANDSTILL;
         }
-        self.report_standstill();
+        if self.session.clock.since(self.progressed_at) >= self.report_after
+            && !self.end_ranges_without_records()?
+        {
+            self.report_standstill();
+        }
         Ok(())
     }
 
-    /// Tells the user if the group has made no progress for a while, and doubles the time until the next such
-    /// report.
-    fn report_standstill(&mut self) {
-        if self.session.clock.since(self.progressed_at) < self.report_after {
-            return;
+    /// Ends the ranges in which only markers, aborted records or compacted offsets are left, because most
+    /// consumers commit nothing for those. Returns whether there was any.
+    fn end_ranges_without_records(&mut self) -> Result<bool, Error> {
+        let unfinished = self.routes.iter().filter(|(_, route)| !route.is_done());
+        let rests: Vec<_> = unfinished
+            .filter_map(|(partition, route)| Some((partition.clone(), route.rest_of_range()?)))
+            .collect();
+        let counts = record_counts::in_ranges(self.cluster, &rests, 0)?;
+        for ((partition, _), count) in rests.iter().zip(&counts) {
+            if let (Some(0), Some(route)) = (count, self.routes.get_mut(partition)) {
+                route.end_range();
+            }
         }
+        Ok(counts.contains(&Some(0)))
+    }
+
+    /// Tells the user that the group has made no progress for a while, and doubles the time until the next
+    /// such report.
+    fn report_standstill(&mut self) {
         if let Some((partition, route)) = self.routes.iter().find(|(_, route)| !route.is_done()) {
             self.session.status(&format!(
                 "{}: no progress for {}; {partition} is still at {}; if the consumer fails there, press Ctrl-C, and run the undo",
@@ -317,39 +337,19 @@ impl<'a> ReplayDriver<'a> {
             self.own_commits.insert((planned.partition.clone(), planned.new.offset));
         }
 
-        let is_last = self.routes.values().all(Route::is_done);
-        let (session, collector) = Collector::wrap(self.session);
-        let mut change = GroupChange::empty(&session, self.session.connect()?)?;
-        change.add(plan)?;
-        let live = self.options.live.unwrap_or_default().after_plan();
-        change.allow_live(if is_last { live } else { unwatched(live) })?;
-
-        // The remarks of this plan are not shown, because the plan of the rewind has made them all.
-        // `--strict` applies to the replay as a whole, so it must not refuse this move.
-        let options = Options { is_strict: false, ..self.options.clone() };
-        let prepared = Prepared::new(&session, &options, Kind::Replay, change).with_remarks(collector);
-        let report = prepared.apply(self.approval.clone(), &mut |_| {})?.report;
+        let turn = if self.routes.values().all(Route::is_done) { Turn::Last } else { Turn::Earlier };
+        let outcome = self.further_moves.apply(self.cluster, plan, turn)?;
         self.members.clear();
         self.progressed_at = self.session.clock.instant();
-
-        for warning in report.warnings {
-            self.session.warn(warning);
-        }
-        // Without a snapshot, the notes say only that the group was at the target already.
-        if report.snapshot.is_some() {
-            for note in &report.notes {
-                self.session.note(note);
-            }
-        }
-        self.session.fail(report.errors)
+        self.session.fail(outcome.report.errors)
     }
 }
 
-fn closing_note(group: &str, remaining_offsets: usize, needs_caveat: bool) -> String {
+fn closing_note(group: &str, selected: &Selected, remaining_offsets: usize, needs_caveat: bool) -> String {
     if remaining_offsets > 0 {
         format!(
             "{group}: the group needs no further move; it has not committed {} yet, which may be records or markers",
-            counted(remaining_offsets, "skipped offset")
+            counted(remaining_offsets, selected.noun())
         )
     } else if needs_caveat {
         format!(

@@ -1,5 +1,5 @@
-//! The steps of a replay: a live rewind to the skipped records, and a live move forward wherever the group
-//! has committed them.
+//! The steps of a replay: a live rewind to the skipped records or to a window, and a live move forward
+//! wherever the group has committed them.
 //!
 //! Take a group at 90 that has skipped 10..20 and 40..50. The replay rewinds it to 10. Once it has committed
 //! 20 or more, the replay moves it to 40, and once it has committed 50 or more, back to 90. Whatever the
@@ -12,20 +12,23 @@ mod driver;
 mod route;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::EventId;
 use milepost_kafka_admin::collect::{self, Gathered, Needs};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::plan::{EpochSource, OffsetPlan};
+use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan};
 use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::{counted, gather, shown_name};
+use milepost_model::{Offset, PartitionIndex};
 
+use super::further_moves::unwatched;
 use super::groups::GroupChange;
 use super::request::{Live, Options};
 use super::steps::{Capture, Document, Intent, Notice, Report, Steps};
+use crate::documents::Optional;
+use crate::documents::offset_change::{Change, OffsetChange};
 use crate::documents::plan::ClusterName;
 use crate::log::{Operation, State, Subject};
 use crate::pipeline::check_groups;
@@ -34,16 +37,47 @@ use crate::session::Session;
 use crate::{Code, Error, Remark};
 use driver::ReplayDriver;
 
-/// Turns off the watch after a move that another one follows. During a watch, the group would read on past
-/// the skipped records.
-fn unwatched(live: Live) -> Live {
-    Live { watch: Some(Duration::ZERO), ..live }
+/// How the records of a replay were chosen.
+pub(super) enum Selected {
+    /// The history shows that the group has skipped them.
+    Skipped,
+    /// The user has named a window.
+    Window {
+        /// Where the group goes on in the partitions in which it has no offset.
+        assumed_positions: BTreeMap<TopicPartition, Offset>,
+    },
+}
+
+impl Selected {
+    /// The name of one of the offsets, for messages.
+    const fn noun(&self) -> &'static str {
+        match self {
+            Self::Skipped => "skipped offset",
+            Self::Window { .. } => "offset",
+        }
+    }
+
+    /// Returns the position to which the group returns in the partition of a move.
+    fn original(&self, planned: &Move) -> Option<Committed> {
+        match (&planned.old, self) {
+            (Some(old), _) => Some(old.clone()),
+            (None, Self::Window { assumed_positions }) => {
+                assumed_positions.get(&planned.partition).copied().map(at)
+            }
+            (None, Self::Skipped) => None,
+        }
+    }
+}
+
+const fn at(offset: Offset) -> Committed {
+    Committed { offset, leader_epoch: None, metadata: String::new() }
 }
 
 pub(super) struct Replay {
     rewind: GroupChange,
     options: Options,
     skipped: Skipped,
+    selected: Selected,
     /// The result of the moves after the rewind: a closing note, or the error that has ended them. It is
     /// `None` if they never began.
     end: Option<Result<String, Error>>,
@@ -69,6 +103,26 @@ impl Replay {
         if skipped.ranges.is_empty() {
             session.fail(skipped.missing.clone())?;
         }
+        let replay = Self::new(session, cluster, group, skipped, Selected::Skipped, options)?;
+        if without_bad_record {
+            session.warn(Remark::manual(
+                Code::BadRecord,
+                "a consumer reads on until it has committed, so it may still reach the bad record and fail there",
+                "`milepost consume --skipped GROUP --without-bad-record` gets the records without that risk",
+            ));
+        }
+        Ok(replay)
+    }
+
+    /// Plans the rewind to the first of the ranges of `skipped` in each partition.
+    pub(super) fn new(
+        session: &Session,
+        mut cluster: Cluster,
+        group: &str,
+        skipped: Skipped,
+        selected: Selected,
+        options: &Options,
+    ) -> Result<Self, Error> {
         if !skipped.is_current && !skipped.lacks_log {
             return Err(Error::Failed(
                 "a replay needs a current history, to see whether others move the group; \
@@ -77,44 +131,67 @@ impl Replay {
             ));
         }
 
-        let at = |offset| Committed { offset, leader_epoch: None, metadata: String::new() };
         let starts =
             skipped.ranges.iter().map(|(partition, ranges)| (partition.clone(), at(ranges[0].start)));
         let plan = plan_move(&mut cluster, group, starts.collect())?;
         let group = shown_name(group);
+        let mut count = 0;
         for planned in &plan.moves {
-            let is_rewind = planned.old.as_ref().is_some_and(|old| old.offset > planned.new.offset);
-            if !is_rewind {
-                return Err(Error::Failed(format!(
-                    "{group} {}: the group has no offset after the skipped records; use `milepost group undo` or `milepost consume --skipped`",
-                    planned.partition
-                )));
+            let Some(original) = selected.original(planned).filter(|old| old.offset > planned.new.offset)
+            else {
+                let why = match selected {
+                    Selected::Skipped => {
+                        "the group has no offset after the skipped records; use `milepost group undo` or `milepost consume --skipped`"
+                    }
+                    Selected::Window { .. } => "the group has just gone back; make a new plan",
+                };
+                return Err(Error::Failed(format!("{group} {}: {why}", planned.partition)));
+            };
+            for range in &skipped.ranges[&planned.partition] {
+                count += (range.end.min(original.offset).0 - range.start.0).max(0);
             }
         }
 
-        let count: i64 = skipped.ranges.values().flatten().map(|range| range.end.0 - range.start.0).sum();
         session.note(&format!(
-            "{group}: the group goes back for {}, and then returns; records after them may repeat",
-            counted(count, "skipped offset")
+            "{group}: the group goes back for {}, and returns after its first commit beyond them; \
+             one commit interval may repeat, and what the consumers read until they notice the return",
+            counted(count, selected.noun())
         ));
+        let remedy = match selected {
+            Selected::Skipped => {
+                "if the consumer keeps the last value of each key, use `milepost group undo` instead"
+            }
+            Selected::Window { .. } => {
+                "if the consumer keeps the last value of each key, use `milepost group reset` instead"
+            }
+        };
         session.warn(Remark::manual(
             Code::OutOfOrder,
             "old records then come after newer ones with the same key",
-            "if the consumer keeps the last value of each key, use `milepost group undo` instead",
+            remedy,
         ));
-        if without_bad_record {
-            session.warn(Remark::manual(
-                Code::BadRecord,
-                "a consumer reads on until it has committed, so it may still reach the bad record and fail there",
-                "`milepost consume --skipped GROUP --without-bad-record` gets the records without that risk",
-            ));
+        let rewind = GroupChange::new(session, cluster, vec![plan])?;
+        Ok(Self { rewind, options: options.clone(), skipped, selected, end: None })
+    }
+
+    /// Makes a document count only the records of the window, and not all up to the group's position.
+    fn show_window(&self, change: &mut OffsetChange) {
+        let Some(group) = change.groups.first_mut() else { return };
+        for row in &mut group.partitions {
+            let partition = TopicPartition::new(row.topic.as_str(), PartitionIndex(row.partition));
+            let (Some(ranges), Some(way)) = (self.skipped.ranges.get(&partition), &mut row.way) else {
+                continue;
+            };
+            let window = &ranges[0];
+            row.until_offset = Optional(Some(window.end.0));
+            // The last record before the old position is not one of the window.
+            way.to_time_ms = None;
+            if let (Change::Replays, Some(records)) = (row.change, &mut way.records) {
+                let beyond_count = (*records - (window.end.0 - window.start.0)).max(0);
+                *records -= beyond_count;
+                group.replayed -= beyond_count;
+            }
         }
-        Ok(Self {
-            rewind: GroupChange::new(session, cluster, Gathered::default(), vec![plan])?,
-            options: options.clone(),
-            skipped,
-            end: None,
-        })
     }
 }
 
@@ -133,7 +210,11 @@ fn plan_move(
 
 impl Steps for Replay {
     fn document(&self, report: &Report) -> Document {
-        self.rewind.document(report)
+        let mut document = self.rewind.document(report);
+        if let (Selected::Window { .. }, Document::Offsets(change)) = (&self.selected, &mut document) {
+            self.show_window(change);
+        }
+        document
     }
 
     /// Returns the subjects of the rewind. They count as incomplete if a later move has failed.
@@ -163,8 +244,8 @@ impl Steps for Replay {
         // A move forward follows if the first skipped range of some partition ends before the group's
         // position.
         let needs_further_move = self.rewind.plans[0].moves.iter().any(|planned| {
-            let Some(old) = &planned.old else { return false };
-            self.skipped.ranges[&planned.partition][0].end < old.offset
+            let Some(ranges) = self.skipped.ranges.get(&planned.partition) else { return false };
+            self.selected.original(planned).is_some_and(|original| ranges[0].end < original.offset)
         });
         self.rewind.allow_live(if needs_further_move { unwatched(live) } else { live })
     }
@@ -198,7 +279,8 @@ impl Steps for Replay {
     fn follow(&mut self, operation: &Operation) {
         self.rewind.follow(operation);
         if self.subjects().iter().all(|subject| subject.state == State::Done) {
-            let driver = ReplayDriver::new(&mut self.rewind, &self.skipped, &self.options, operation);
+            let driver =
+                ReplayDriver::new(&mut self.rewind, &self.skipped, &self.selected, &self.options, operation);
             self.end = Some(driver.run());
         }
     }
@@ -219,7 +301,7 @@ impl Steps for Replay {
                 );
                 if let Some(undo) = &report.undo {
                     report.notes.push(format!(
-                        "to return to the old position, without the skipped records that are left: {undo}"
+                        "to return to the old position, without the records that are left: {undo}"
                     ));
                 }
                 report.errors.push(error);

@@ -32,6 +32,17 @@ impl Route {
         self.ranges.iter().find(|range| self.current < range.end)
     }
 
+    /// Returns the offsets from the group's position to the end of the range that it is in.
+    pub(super) fn rest_of_range(&self) -> Option<Range<Offset>> {
+        let range = self.next_range().filter(|range| range.start <= self.current)?;
+        Some(self.current..range.end)
+    }
+
+    /// Drops the range that the group is in, so that it moves on.
+    pub(super) fn end_range(&mut self) {
+        self.ranges.retain(|range| !range.contains(&self.current));
+    }
+
     /// Whether only unread records lie ahead, so that the group needs no further move.
     pub(super) fn is_done(&self) -> bool {
         if self.current >= self.original.offset {

@@ -1,0 +1,170 @@
+//! Finds the partitions of a wait, and the offset that the group must reach in each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use milepost_client::{Cluster, TopicPartition};
+use milepost_kafka_admin::collect::{self, Needs};
+use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, TopicFilter, gather, shown_name};
+use milepost_model::{Offset, TopicId};
+
+use crate::recorded::reading;
+use crate::{Error, Session};
+
+pub(super) type Goals = BTreeMap<TopicPartition, Goal>;
+
+/// The way of the group through one partition.
+pub(super) struct Goal {
+    /// The committed offset when the wait began.
+    pub(super) first: Option<Offset>,
+    /// The committed offset at the last poll.
+    pub(super) position: Option<Offset>,
+    /// The start of the log when the wait began.
+    pub(super) log_start: Offset,
+    /// The end of the log when the wait began.
+    pub(super) end: Offset,
+    /// From here to the end, the log is known to have no record.
+    pub(super) records_end: Offset,
+    pub(super) topic_id: Option<TopicId>,
+    /// The offsets that the group has passed between two polls without a consumer, with the evidence.
+    pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
+}
+
+impl Goal {
+    fn new(first: Option<Offset>, log: &LogFacts, topic_id: Option<TopicId>) -> Self {
+        let end = log.end.offset;
+        Self {
+            first,
+            position: first,
+            log_start: log.start.offset,
+            end,
+            records_end: end,
+            topic_id,
+            doubts: Vec::new(),
+        }
+    }
+
+    /// The offsets that the group had to read when the wait began.
+    pub(super) fn awaited(&self) -> Range<Offset> {
+        self.next_to_read(self.first)..self.end
+    }
+
+    /// The offsets that the group has still to commit.
+    pub(super) fn ahead(&self) -> Range<Offset> {
+        self.next_to_read(self.position)..self.records_end
+    }
+
+    pub(super) fn remaining(&self) -> i64 {
+        let ahead = self.ahead();
+        (ahead.end.0 - ahead.start.0).max(0)
+    }
+
+    fn next_to_read(&self, committed: Option<Offset>) -> Offset {
+        committed.unwrap_or(self.log_start).max(self.log_start)
+    }
+
+    /// Takes the offset of the next poll. `doubt` says why no consumer may have committed since the last one.
+    pub(super) fn see(&mut self, committed: Option<Offset>, doubt: Option<&'static str>) {
+        let from = self.next_to_read(self.position);
+        let to = self.next_to_read(committed);
+        self.position = committed;
+
+        // After an undo, the group passes these offsets anew.
+        if to < from && committed.is_some() {
+            self.doubts.retain_mut(|(offsets, _)| {
+                offsets.end = offsets.end.min(to);
+                !offsets.is_empty()
+            });
+        }
+        let passed = from..to.min(self.end);
+        let Some(doubt) = doubt.filter(|_| !passed.is_empty()) else { return };
+        // A consumer with `assign()` may commit at each poll, so ranges are joined to keep them few.
+        match self.doubts.last_mut() {
+            Some((last, _)) if last.end == passed.start => last.end = passed.end,
+            _ => self.doubts.push((passed, doubt)),
+        }
+    }
+}
+
+/// Returns the group, and its goals in the partitions of `topics`, or else in all that it reads.
+pub(super) fn find(
+    session: &Session,
+    cluster: &mut Cluster,
+    name: &str,
+    topics: &[TopicFilter],
+) -> Result<(GroupFacts, Goals), Error> {
+    let named: BTreeSet<String> = topics.iter().map(|filter| filter.topic.clone()).collect();
+    cluster.locate(&[name], &Vec::from_iter(named.iter().map(String::as_str)))?;
+    let mut gathered = collect::gather(cluster, &Needs { groups: &[name], topics: named, time: None })?;
+    let group = gathered.groups.remove(0);
+    session.fail(Vec::from_iter(group.keeps_no_offsets().or_else(|| group.unknown.clone())))?;
+
+    let mut logs = BTreeMap::new();
+    if topics.is_empty() {
+        for facts in read_partitions(session, cluster, &group)? {
+            logs.insert(facts.partition, facts.log?);
+        }
+    } else {
+        for partition in gather::scope(cluster, topics)?? {
+            let log = gathered.log(&partition)?;
+            logs.insert(partition, log);
+        }
+    }
+    if logs.is_empty() {
+        let why = if group.absence().is_some() { "does not exist" } else { "reads no topic yet" };
+        let group = shown_name(name);
+        return Err(Error::Failed(format!(
+            "{group}: the group {why}; to wait for it anyway, name its topics with --topic"
+        )));
+    }
+
+    let by_partition: BTreeMap<_, _> =
+        group.partitions.iter().map(|facts| (&facts.partition, facts)).collect();
+    let mut goals = Goals::new();
+    for (partition, log) in logs {
+        let first = match by_partition.get(&partition) {
+            Some(facts) => usable_offset(name, facts, &log)?,
+            None => None,
+        };
+        let topic_id = gathered.metadata.topic(&partition.topic).and_then(|topic| topic.id);
+        goals.insert(partition, Goal::new(first, &log, topic_id));
+    }
+    cluster.stop_reusing_metadata();
+    Ok((group, goals))
+}
+
+/// Returns the partitions that the group reads, also in topics where it has not committed yet.
+fn read_partitions(
+    session: &Session,
+    cluster: &mut Cluster,
+    group: &GroupFacts,
+) -> Result<Vec<PartitionFacts>, Error> {
+    let takes_all_topics = true;
+    let reading = reading::find(session, cluster, std::slice::from_ref(group), takes_all_topics)?.remove(0);
+    let mut partitions = group.partitions.clone();
+    partitions.retain(|facts| reading.reads(facts.position != Position::Never));
+    let quiet_topics = reading.quiet_topics(group.topics().into_iter());
+    partitions.extend(collect::without_offsets(cluster, &quiet_topics)?);
+    Ok(partitions)
+}
+
+/// Returns the committed offset. It fails if the group cannot get from there to the end by reading.
+fn usable_offset(group: &str, facts: &PartitionFacts, log: &LogFacts) -> Result<Option<Offset>, Error> {
+    if let Position::Unknown(reason) = &facts.position {
+        return Err(reason.clone().into());
+    }
+    let Some(offset) = facts.position.next() else { return Ok(None) };
+    // A single deleted offset is often only the marker of a transaction.
+    let has_lost_records = offset.plus(1) < log.start.offset && !facts.is_covered_by_commit;
+    if has_lost_records || offset > log.end.offset {
+        return Err(Error::Failed(format!(
+            "{} {}: the committed offset {offset} is outside the log ({} to {}), so the group misses records; \
+             `milepost doctor` has the fix",
+            shown_name(group),
+            facts.partition,
+            log.start.offset,
+            log.end.offset
+        )));
+    }
+    Ok(Some(offset))
+}

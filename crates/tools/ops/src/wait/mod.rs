@@ -1,0 +1,245 @@
+//! Waits until a group has committed the records that its logs had when the wait began.
+//!
+//! The ends are fixed at the start, so the wait ends although producers go on writing. A partition is done
+//! when no committed record lies between the group's offset and its end, because most consumers never commit
+//! past the marker of the last transaction. `skips.rs` then finds out whether the group has read its way there.
+
+mod goal;
+mod skips;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use milepost_client::groups::{self, GroupDescription};
+use milepost_client::{ClientError, Cluster, Options, TopicPartition, record_counts};
+use milepost_kafka_admin::{TopicFilter, counted, shown_name};
+use milepost_model::Offset;
+use milepost_model::words::format_duration;
+
+use crate::documents::group_wait::{GroupWait, Partition, Progress};
+use crate::pipeline::check_groups;
+use crate::{Error, Session};
+use goal::{Goal, Goals};
+use skips::Company;
+
+/// How long a wait takes at most, unless the session has a timeout.
+const DEFAULT_LIMIT: Duration = Duration::from_mins(10);
+/// The pause of a live move lasts longer, so some poll sees it.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// After this time, records that were found ahead of the group are looked for again. Their transaction may
+/// have been aborted meanwhile.
+const RECOUNT_AFTER: Duration = Duration::from_secs(5);
+/// The time until the second line of progress. It doubles with each line, up to the maximum.
+const FIRST_REPORT_AFTER: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL_MAX: Duration = Duration::from_mins(1);
+
+/// Waits for a group, in these topics or else in all that it reads. The session's timeout limits the whole
+/// wait. Also returns why the group does not count as caught up.
+pub fn wait(
+    session: &Session,
+    group: &str,
+    topics: &[TopicFilter],
+) -> Result<(GroupWait, Vec<Error>), Error> {
+    check_groups(session, &[group])?;
+    let begun = session.clock.instant();
+    let limit = session.timeout.unwrap_or(DEFAULT_LIMIT);
+    // A wrong address must not take the whole limit to show.
+    let session = &Session { timeout: Some(limit.min(Options::default().timeout)), ..session.clone() };
+    let mut cluster = session.connect()?;
+    let (facts, goals) = goal::find(session, &mut cluster, group, topics)?;
+
+    let company = facts.known().map_or(Company::Unknown, Company::of);
+    let mut waiting = Waiting { session, cluster, group, goals, company, blocker: None, begun, limit };
+    let is_caught_up = waiting.run()?;
+
+    let Waiting { mut cluster, goals, company, .. } = waiting;
+    let mut skipped = BTreeMap::new();
+    if is_caught_up {
+        skipped = skips::find(session, &mut cluster, group, &goals)?;
+    }
+    let mut errors = Vec::from_iter(skips::error(group, &skipped));
+    errors.extend(behind_error(group, &goals, company, limit));
+
+    let partitions =
+        goals.iter().map(|(partition, goal)| row(partition, goal, skipped.contains_key(partition)));
+    let waited_ms = i64::try_from(session.clock.since(begun).as_millis()).unwrap_or(i64::MAX);
+    Ok((GroupWait::new(group, waited_ms, partitions.collect()), errors))
+}
+
+struct Waiting<'a> {
+    session: &'a Session,
+    cluster: Cluster,
+    group: &'a str,
+    goals: Goals,
+    /// Who was in the group at the last poll.
+    company: Company,
+    /// The partition in which records were last found ahead of the group.
+    blocker: Option<Blocker>,
+    begun: Instant,
+    limit: Duration,
+}
+
+struct Blocker {
+    partition: TopicPartition,
+    position: Option<Offset>,
+    found_at: Instant,
+}
+
+impl Waiting<'_> {
+    /// Polls the group. Returns whether it has caught up within the limit.
+    fn run(&mut self) -> Result<bool, Error> {
+        self.look_for_records()?;
+        if self.remaining() == 0 {
+            return Ok(true);
+        }
+
+        let group = shown_name(self.group);
+        let clock = &self.session.clock;
+        let total = self.remaining();
+        let limit = format_duration(self.limit);
+        self.session.status(&format!("{group}: waiting up to {limit} for {}", counted(total, "record")));
+        let advance = self.session.reporter.progress("records", usize::try_from(total).unwrap_or(usize::MAX));
+
+        let mut fewest = total;
+        let mut reported_at = clock.instant();
+        let mut report_after = FIRST_REPORT_AFTER;
+        loop {
+            self.cluster.pause(POLL_INTERVAL)?;
+            // The time is taken before the poll, so that the last poll covers the whole limit.
+            let is_time_over = clock.since(self.begun) >= self.limit;
+            match self.poll() {
+                Ok(()) => {}
+                // Brokers restart during a long wait.
+                Err(error) if error.is_transient() && !is_time_over => self.company = Company::Unknown,
+                Err(error) => return Err(error.into()),
+            }
+
+            let remaining = self.remaining();
+            if remaining < fewest {
+                advance(usize::try_from(fewest - remaining).unwrap_or(usize::MAX));
+                fewest = remaining;
+            }
+            if remaining == 0 || is_time_over {
+                break;
+            }
+            if clock.since(reported_at) >= report_after {
+                let left = counted(remaining, "record");
+                self.session.status(&format!("{group}: {left} of {total} left{}", self.company.remark()));
+                reported_at = clock.instant();
+                report_after = (report_after * 2).min(REPORT_INTERVAL_MAX);
+            }
+        }
+
+        // The result must not blame partitions in which only markers are left.
+        self.settle(&self.behind())?;
+        Ok(self.remaining() == 0)
+    }
+
+    fn remaining(&self) -> i64 {
+        self.goals.values().map(Goal::remaining).fold(0, i64::saturating_add)
+    }
+
+    fn behind(&self) -> Vec<TopicPartition> {
+        let behind = self.goals.iter().filter(|(_, goal)| goal.remaining() > 0);
+        behind.map(|(partition, _)| partition.clone()).collect()
+    }
+
+    fn poll(&mut self) -> Result<(), ClientError> {
+        let Some(state) = groups::states(&mut self.cluster, &[self.group])?.remove(self.group) else {
+            return Err(ClientError::Incomplete {
+                what: "OffsetFetch".to_owned(),
+                lacks: self.group.to_owned(),
+            });
+        };
+        let description: GroupDescription = state.description?;
+        let mut commits = state.commits?;
+
+        let company = Company::of(&description);
+        let doubt = self.company.doubt_until(company);
+        for (partition, goal) in &mut self.goals {
+            let committed = commits.remove(partition).transpose()?.flatten();
+            goal.see(committed.map(|committed| committed.offset), doubt);
+        }
+        self.company = company;
+        self.look_for_records()
+    }
+
+    /// Finds out whether only offsets without records are left. One partition with records is enough to wait
+    /// on, so this fetches from the others only if the one with the most offsets has none.
+    fn look_for_records(&mut self) -> Result<(), ClientError> {
+        if let Some(blocker) = &self.blocker {
+            let goal = &self.goals[&blocker.partition];
+            let is_recent = self.session.clock.since(blocker.found_at) < RECOUNT_AFTER;
+            if is_recent && goal.position == blocker.position {
+                return Ok(());
+            }
+        }
+
+        let Some(furthest) = self.furthest_behind() else { return Ok(()) };
+        self.settle(std::slice::from_ref(&furthest))?;
+        if self.goals[&furthest].remaining() == 0 {
+            self.settle(&self.behind())?;
+        }
+        self.blocker = self.furthest_behind().map(|partition| Blocker {
+            position: self.goals[&partition].position,
+            partition,
+            found_at: self.session.clock.instant(),
+        });
+        Ok(())
+    }
+
+    fn furthest_behind(&self) -> Option<TopicPartition> {
+        self.behind().into_iter().max_by_key(|partition| self.goals[partition].remaining())
+    }
+
+    /// Notes in which of these partitions no record is left.
+    fn settle(&mut self, partitions: &[TopicPartition]) -> Result<(), ClientError> {
+        let ranges: Vec<_> =
+            partitions.iter().map(|partition| (partition.clone(), self.goals[partition].ahead())).collect();
+        let counts = record_counts::in_ranges(&mut self.cluster, &ranges, 0)?;
+        for ((partition, ahead), count) in ranges.into_iter().zip(counts) {
+            if let (Some(0), Some(goal)) = (count, self.goals.get_mut(&partition)) {
+                goal.records_end = ahead.start;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Names the partition with the most records left, if there is any.
+fn behind_error(group: &str, goals: &Goals, company: Company, limit: Duration) -> Option<Error> {
+    let behind = || goals.iter().filter(|(_, goal)| goal.remaining() > 0);
+    let (partition, goal) = behind().max_by_key(|(_, goal)| goal.remaining())?;
+    let total = behind().map(|(_, goal)| goal.remaining()).fold(0, i64::saturating_add);
+    let position = match goal.position {
+        Some(offset) => format!("is at {offset} of {}", goal.end),
+        None => "has no committed offset".to_owned(),
+    };
+    Some(Error::Failed(format!(
+        "{} has not caught up within {}: {} left in {}; {partition} {position}{}",
+        shown_name(group),
+        format_duration(limit),
+        counted(total, "record"),
+        counted(behind().count(), "partition"),
+        company.remark()
+    )))
+}
+
+fn row(partition: &TopicPartition, goal: &Goal, is_skipped: bool) -> Partition {
+    let result = if is_skipped {
+        Progress::Skipped
+    } else if goal.remaining() > 0 {
+        Progress::Behind
+    } else {
+        Progress::CaughtUp
+    };
+    Partition {
+        topic: partition.topic.to_string(),
+        partition: partition.partition.0,
+        first_offset: goal.first.map(|offset| offset.0),
+        offset: goal.position.map(|offset| offset.0),
+        log_end: goal.end.0,
+        remaining: goal.remaining(),
+        result,
+    }
+}
