@@ -30,7 +30,7 @@ use crate::documents::offset_change::{Partition, Written};
 use crate::documents::plan::ClusterName;
 use crate::documents::{OldAndNew, Optional};
 use crate::log::{Operation, State, Subject};
-use crate::{Code, Error};
+use crate::{Code, Error, Remark};
 
 /// Plans the move of a group to the offset after a bad record.
 pub(super) fn plan_skip(facts: &Facts, target: Offset) -> OffsetPlan {
@@ -275,7 +275,7 @@ impl Steps for SkipSeries {
         self.first.clusters()
     }
 
-    fn refusals(&self) -> Vec<crate::Remark> {
+    fn refusals(&self) -> Vec<Remark> {
         self.first.refusals()
     }
 
@@ -355,7 +355,7 @@ impl Steps for SkipSeries {
         if self.last_result.is_some()
             && let Some(undo) = &mut report.undo
         {
-            *undo = format!("{} --accept {} --yes", Notice::for_people(undo), Code::LaterChange);
+            *undo = format!("{} --accept {} --yes", Notice::for_people(undo), Code::LaterChange.name());
         }
 
         report.errors.extend(self.shortfalls());

@@ -28,6 +28,8 @@ pub(super) struct Goal {
     pub(super) topic_id: Option<TopicId>,
     /// The offsets that the group has passed between two polls without a consumer, with the evidence.
     pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
+    /// The offsets that retention has deleted during the wait, before the group had committed them.
+    pub(super) deleted: Option<Range<Offset>>,
 }
 
 impl Goal {
@@ -41,6 +43,7 @@ impl Goal {
             records_end: end,
             topic_id,
             doubts: Vec::new(),
+            deleted: None,
         }
     }
 
@@ -63,10 +66,21 @@ impl Goal {
         committed.unwrap_or(self.log_start).max(self.log_start)
     }
 
+    /// Takes the start of the log, which must have been read before the group's offset.
+    pub(super) fn see_log_start(&mut self, log_start: Offset) {
+        let ahead = self.ahead();
+        // A single deleted offset is often only the marker of a transaction.
+        if !ahead.is_empty() && ahead.start.plus(1) < log_start {
+            self.deleted.get_or_insert(ahead.start..log_start.min(ahead.end));
+        }
+    }
+
     /// Takes the offset of the next poll. `doubt` says why no consumer may have committed since the last one.
     pub(super) fn see(&mut self, committed: Option<Offset>, doubt: Option<&'static str>) {
         let from = self.next_to_read(self.position);
         let to = self.next_to_read(committed);
+        let has_lost_offset = self.first.is_some() && self.position.is_none();
+        let doubt = if has_lost_offset { Some("the loss of its offset") } else { doubt };
         self.position = committed;
 
         // After an undo, the group passes these offsets anew.

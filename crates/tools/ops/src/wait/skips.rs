@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::{Cluster, TopicPartition, record_counts};
-use milepost_history::{Certainty, Fate, Skip, Timeline};
+use milepost_history::{Certainty, Fate, Skip, Timeline, Timelines};
 use milepost_kafka_admin::collect::{self, Gathered, Needs};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::Offset;
 
 use super::goal::{Goal, Goals};
 use crate::recorded::{self, Found, Reach, past};
@@ -71,7 +72,7 @@ impl Company {
 
 /// Offsets that the group may not have read.
 struct Passed {
-    offsets: Range<milepost_model::Offset>,
+    offsets: Range<Offset>,
     cause: String,
     is_certain: bool,
 }
@@ -145,16 +146,32 @@ pub(super) fn find(
         }
     }
 
-    let unbegun_count =
-        goals.values().filter(|goal| goal.first.is_none() && goal.log_start < goal.records_end).count();
-    if reasons.is_empty() && unbegun_count > 0 {
-        session.note(&format!(
-            "{}: the group had no offset in {}, so auto.offset.reset has decided where it began",
-            shown_name(group),
-            counted(unbegun_count, "partition")
-        ));
+    if reasons.is_empty() {
+        note_unread(session, group, goals, &timelines);
     }
     Ok(reasons)
+}
+
+/// Tells of records that a group which has caught up may not have read, by somebody's choice.
+fn note_unread(session: &Session, group: &str, goals: &Goals, timelines: &Timelines<'_>) {
+    let group = shown_name(group);
+    let is_unbegun = |goal: &&Goal| goal.first.is_none() && goal.log_start < goal.records_end;
+    let unbegun_count = goals.values().filter(is_unbegun).count();
+    if unbegun_count > 0 {
+        let partitions = counted(unbegun_count, "partition");
+        session.note(&format!(
+            "{group}: the group had no offset in {partitions}, so auto.offset.reset has decided where it began"
+        ));
+    }
+
+    for (partition, goal) in goals {
+        let skips = timelines.get(partition).map(Timeline::skips).unwrap_or_default();
+        let to_end = skips.iter().find(|skip| Some(skip.offsets.end) == goal.position);
+        if let Some(passed) = to_end.and_then(Passed::of).filter(|_| goal.awaited().is_empty()) {
+            session.note(&format!("{group} {partition}: before the wait, {}", passed.sentence()));
+            return;
+        }
+    }
 }
 
 /// Names the first of the partitions that [`find`] has returned.
@@ -183,8 +200,14 @@ fn load_history(session: &Session, cluster: &mut Cluster, group: &str) -> Result
     }
 }
 
-/// Says why the group's offset does not belong to the log of the goal, if it does not.
+/// Says why the group cannot have read the log that the wait began with, if that is so.
 fn lost_its_log(now: &Gathered, partition: &TopicPartition, goal: &Goal) -> Option<String> {
+    if let Some(Range { start, end }) = goal.deleted {
+        return Some(format!(
+            "offsets {start} to {} were deleted before the group committed them",
+            end.plus(-1)
+        ));
+    }
     let topic_id = now.metadata.topic(&partition.topic).and_then(|topic| topic.id);
     if goal.topic_id.zip(topic_id).is_some_and(|(before, after)| before != after) {
         return Some("the topic was recreated".to_owned());

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use milepost_client::{Cluster, TopicPartition};
-use milepost_kafka_admin::record_times::RecordTimes;
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, few, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, RecordTimes, few, gather, shown_name};
 use milepost_model::Offset;
 
 use crate::change::live::{POLL_INTERVAL, committed};

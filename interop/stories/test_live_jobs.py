@@ -1,0 +1,471 @@
+"""The replay of a window, the skip of several records and the wait for a group, judged by the records that consumers get.
+
+All run on a real Kafka, and with a consumer's permissions unless a story says otherwise.
+"""
+
+import contextlib
+import json
+import pathlib
+import re
+import shlex
+import time
+
+import pytest
+from confluent_kafka import Producer
+
+from harness import batches, wire, wire_admin
+from harness.application import guarded_kafka
+from harness.live import LiveGroup, wait_for_note
+from harness.member import Refused
+from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.record_check import UpTo, said
+from harness.trips import Distance
+
+pytestmark = pytest.mark.own_binary
+
+CLIENTS = ["java", "librdkafka"]
+BAD = [3, 4, 5, 9, 14, 15, 22, 27, 31, 32, 40, 44, 48]
+ONE_REPLICA = {
+    "transaction.state.log.num.partitions": "1",
+    "transaction.state.log.replication.factor": "1",
+    "transaction.state.log.min.isr": "1",
+}
+
+
+@pytest.fixture(scope="module")
+def kafka(pytestconfig, tmp_path_factory):
+    with guarded_kafka(pytestconfig, tmp_path_factory.mktemp("kafka"), ONE_REPLICA) as guarded:
+        yield guarded
+
+
+@pytest.fixture
+def new_group(kafka, name):
+    groups = []
+
+    def new_group(partitions=1, user="application"):
+        groups.append(LiveGroup(kafka.server, kafka.machine(user), f"app-{name}", partitions))
+        return groups[-1]
+
+    yield new_group
+    kafka.end_machines()
+    for group in groups:
+        group.stop()
+
+
+@pytest.fixture
+def run_client(clients):
+    """Starts a consumer of one partition, which commits after every `interval` offsets, and at the end of the log."""
+    groups = []
+
+    def loop(group, member, interval):
+        while not group.stopped.is_set():
+            # A removed member may neither commit nor seek.
+            with contextlib.suppress(Refused):
+                for _, offset, _ in member.poll(1, seconds=0.3):
+                    if offset in group.blocked:
+                        member.ask("seek", topic=group.name, partition=0, offset=offset)
+                        time.sleep(0.1)
+                        continue
+                    group.check.processed([offset])
+                    if (offset + 1) % interval == 0 or offset + 1 == group.ends[0]:
+                        member.commit()
+
+    def run_client(group, program, interval=1):
+        settings = {"auto_offset_reset": "earliest", "enable_auto_commit": "false", "max_poll_records": 1}
+        member = clients.start(program, group.server, group=group.name, **settings)
+        member.subscribe(group.name)
+        group.loops.append(group.pool.submit(loop, group, member, interval))
+        groups.append(group)
+
+    yield run_client
+    for group in groups:
+        group.stop()
+
+
+def write_values(group, values, timestamp=None):
+    assert group.ask(wire.produce, 0, batches.batch([value.encode() for value in values], timestamp=timestamp))[0] == wire.NO_ERROR
+    group.check.wrote(range(group.ends[0], group.ends[0] + len(values)))
+    group.ends[0] += len(values)
+
+
+class Transactions:
+    """Writes records whose values are their offsets. Each transaction ends with a marker."""
+
+    def __init__(self, group):
+        self.group = group
+        self.producer = Producer({"bootstrap.servers": group.server.bootstrap, "transactional.id": group.name, "log_level": 2})
+        self.producer.init_transactions(PATIENCE_SECONDS)
+
+    def write(self, count, is_aborted=False):
+        group = self.group
+        offsets = range(group.ends[0], group.ends[0] + count)
+        self.producer.begin_transaction()
+        for offset in offsets:
+            self.producer.produce(group.name, str(offset), partition=0)
+        self.producer.flush(PATIENCE_SECONDS)
+        if is_aborted:
+            self.producer.abort_transaction(PATIENCE_SECONDS)
+        else:
+            self.producer.commit_transaction(PATIENCE_SECONDS)
+            group.check.wrote(offsets)
+        group.ends[0] += count + 1
+        wait_until(lambda: group.ask(wire.end_offset) == group.ends[0])
+
+
+def stopped_at(group, offset):
+    """A consumer has read up to this offset, and has ended."""
+    group.blocked = set(group.numbers([offset]))
+    group.consume()
+    group.reach(offset)
+    group.stop()
+    group.blocked = set()
+
+
+def saved_offsets(ran):
+    return [json.loads(line)["offset"] for line in pathlib.Path(json.loads(ran.out)["records_file"]).read_text().splitlines()]
+
+
+def row(ran):
+    return json.loads(ran.out)["groups"][0]["partitions"][0]
+
+
+@pytest.mark.parametrize("program", CLIENTS)
+def test_a_window_repeats_at_most_one_commit_interval_beyond_it(new_group, run_client, program):
+    group = new_group()
+    now_ms = int(time.time() * 1000)
+    for count, age_minutes in [(25, 50), (18, 30), (157, 10)]:
+        write_values(group, ["0"] * count, now_ms - age_minutes * 60_000)
+    run_client(group, program, interval=10)
+    group.reach(200)
+    # The consumer makes its first commit beyond the window at 50, and would never make a second one.
+    group.blocked = {59}
+
+    replayed = group.run("replay", "--from", "@-40m", "--until", "@-20m", "--watch", "1s", "--yes")
+    print(replayed)
+    assert said("replays", replayed.ok()) == 18
+    assert "one commit interval may repeat" in replayed.err and "is back at its position" in replayed.err
+    assert group.offsets() == [200]
+    group.judge(replays=UpTo(59 - 25))
+    assert set(range(25, 50)) <= set(group.check.replayed()) <= set(range(25, 59))
+
+
+@pytest.mark.parametrize("user", ["application", "logreader"])
+def test_a_window_in_several_partitions_leaves_no_finding(new_group, user):
+    group = new_group(partitions=2, user=user)
+    group.write(60)
+    group.consume()
+    group.reach(60)
+    group.blocked = set(group.numbers([20]))
+
+    replayed = group.run("replay", "--from", "-50", "--until", "20", "--watch", "1s", "--yes", "--format", "json")
+    assert (replayed.json()["groups"][0]["replayed"], row(replayed)["until_offset"]) == (20, 20)
+    # A move interrupts the other partition too, between a record and its commit.
+    group.judge(replays=UpTo(22))
+    assert set(group.check.replayed()) == group.numbers(range(10, 20))
+    assert "skipped-records" not in group.cli.run("doctor", group.name, "--format", "json").out
+
+
+@pytest.mark.parametrize("ending", ["interrupted", "killed", "undone"])
+def test_a_replay_that_ends_early_loses_nothing(new_group, ending):
+    group = new_group()
+    group.write(40)
+    stopped_at(group, 30)
+    replay = group.cli.start("group", "replay", group.name, "--from", "10", "--until", "20", "--yes")
+    wait_for_note(replay, "start its consumers")
+    if ending == "killed":
+        replay.end()
+    else:
+        ended = replay.stop()
+        assert ended.code != 0 and "ended early" in ended.err, ended
+    if ending == "undone":
+        group.cli.run(*shlex.split(re.search(r"undo: milepost (.*)", ended.out)[1]), "--yes").ok()
+    group.consume()
+    group.judge(replays=0 if ending == "undone" else frozenset(range(10, 30)))
+
+
+def test_a_window_that_cannot_be_replayed_whole_is_no_success(new_group):
+    group = new_group()
+    group.write(40)
+    stopped_at(group, 30)
+    assert group.ask(wire_admin.delete_records, 0, 5)
+    for words, code, message in [
+        ("--from 10", 2, "--until"),
+        ("--from 20 --until 10", 2, "must come after"),
+        ("--from soon --until 10", 2, "invalid target"),
+        ("--from @10:00 --until @10:20", 2, "T10:00Z for UTC"),
+        ("--from 10 --until 20 --without-bad-record", 2, "cannot be used"),
+        ("--from 10 --until 20 --topic app-other", 2, "does not subscribe"),
+        ("--from 32 --until 35", 1, "has yet to read the window"),
+        ("--from latest --until latest", 1, "no record in this window"),
+        ("--from 2 --until 20", 1, "the log only at 5"),
+        ("--from @-1h --until 20", 0, "retention may have deleted"),
+    ]:
+        ran = group.run("replay", *words.split(), "--dry-run")
+        assert ran.code == code and message in ran.err, (words, ran)
+
+
+def test_a_window_reaches_a_partition_without_an_offset(new_group):
+    group = new_group(partitions=2)
+    group.write(30)
+    group.ask(wire.commit, {(group.name, 0): (30, "")})
+    group.consume(policy="latest")
+    wait_until(lambda: [len(member["assigned"]) for member in group.members()] == [2])
+    group.blocked = set(group.numbers([20]))
+
+    window = ["--from", "10", "--until", "20", "--watch", "1s", "--yes"]
+    refused = group.run("replay", *window)
+    assert refused.code == 1 and "--begin-at" in refused.err, refused
+    group.run("replay", *window, "--begin-at", "latest").ok()
+    group.judge(skips=group.numbers([*range(10), *range(20, 30)]), replays=UpTo(2))
+
+
+def test_a_window_may_end_among_markers(new_group):
+    group = new_group()
+    transactions = Transactions(group)
+    transactions.write(10)
+    transactions.write(3, is_aborted=True)
+    group.write(10)
+    group.consume()
+    group.reach(25)
+    # Without a further record, the consumer's last commit is 10.
+    group.blocked = {15}
+    group.run("replay", "--from", "5", "--until", "14", "--watch", "1s", "--yes").ok()
+    group.judge(replays=frozenset(range(5, 10)))
+
+
+def test_a_return_over_an_accidental_skip_needs_consent(new_group):
+    group = new_group(user="logreader")
+    group.write(40)
+    stopped_at(group, 25)
+    group.ask(wire.commit, {(group.name, 0): (35, "")})
+    refused = group.run("replay", "--from", "10", "--until", "20", "--yes")
+    assert refused.code == 1 and "passes 10 offsets" in refused.err and "--accept skips-records" in refused.err, refused
+    assert group.offsets() == [35]
+
+
+@pytest.mark.parametrize("program", CLIENTS)
+def test_thirteen_bad_records_among_fifty_take_the_one_command_of_peek(new_group, run_client, program):
+    group = new_group()
+    write_values(group, [str(offset) if offset in BAD else f"[{offset}]" for offset in range(50)])
+    group.blocked = set(BAD)
+    run_client(group, program)
+    group.reach(BAD[0])
+
+    command = shlex.split(re.search(r"milepost (group skip .*)", group.run("peek").err)[1])
+    assert said("skips", group.cli.run(*command, "--dry-run").ok()) == 13
+    begun = time.monotonic()
+    skip = group.cli.start(*command, "--yes", "--format", "json")
+    skip.process.wait(240)
+    skipped = skip.rest()
+    print(f"{time.monotonic() - begun:.1f} s", skipped)
+
+    assert skipped.json()["groups"][0]["skipped"] == 13
+    assert saved_offsets(skipped) == row(skipped)["skipped_offsets"] == BAD
+    assert len(list(pathlib.Path(group.cli.folder.name).rglob("*.records"))) == 1
+    group.judge(skips=frozenset(BAD))
+    assert list(group.check.deliveries) == sorted(group.check.deliveries)
+
+    group.blocked = set()
+    group.cli.run(*shlex.split(skipped.json()["undo"])[1:], "--watch", "1s").ok()
+    group.judge(replays=frozenset(range(BAD[0], 51)) - frozenset(BAD))
+
+
+@pytest.mark.parametrize("ending", ["timeout", "interrupted", "killed"])
+def test_a_skip_that_ends_early_passes_no_good_record_and_can_be_run_again(new_group, ending):
+    group = new_group()
+    group.write(30)
+    group.blocked = {5, 8, 12, 20}
+    group.consume()
+    group.reach(5)
+    words = ["--topic", group.name, "--offset", "20,5", "--offset", "12", "--yes", "--format", "json"]
+
+    skip = group.cli.start("group", "skip", group.name, *words, "--watch", "2s" if ending == "timeout" else "10m")
+    wait_for_note(skip, "next is 12")
+    group.reach(8)
+    if ending == "killed":
+        skip.end()
+    else:
+        ended = skip.rest() if ending == "timeout" else skip.stop()
+        assert ended.code == (1 if ending == "timeout" else 130) and "not skipped: offsets 12, 20" in ended.err, ended
+        assert saved_offsets(ended) == row(ended)["skipped_offsets"] == [5]
+    assert group.offsets() == [8]
+
+    group.blocked.remove(8)
+    again = group.run("skip", *words)
+    assert again.code == 0 and saved_offsets(again) == [12, 20], again
+    group.judge(skips=frozenset([5, 12, 20]))
+
+
+def test_a_named_record_that_the_consumer_processes_fails_the_skip_of_the_others_at_its_end(new_group):
+    group = new_group()
+    group.write(30)
+    group.blocked = {5, 20}
+    group.consume()
+    group.reach(5)
+    skip = group.cli.start("group", "skip", group.name, "--topic", group.name, "--offset", "2,5,20", "--yes")
+    ended = skip.rest()
+    print(ended)
+    assert ended.code == 1 and "has passed offset 2 without this skip" in ended.err, ended
+    group.judge(skips=frozenset([5, 20]))
+
+
+def test_a_skip_waits_for_a_stopped_group_and_steps_over_markers(new_group):
+    group = new_group()
+    transactions = Transactions(group)
+    transactions.write(5)
+    transactions.write(2, is_aborted=True)
+    transactions.write(5)
+    group.write(3)
+    stopped_at(group, 2)
+    for offsets, code, message in [("2,5", 1, "no record at offset 5"), ("2,99", 1, "no record"), ("2,", 2, "invalid"), ("0,1", 1, "past all")]:
+        refused = group.run("skip", "--topic", group.name, "--offset", offsets, "--yes")
+        assert refused.code == code and message in refused.err, refused
+
+    skip = group.cli.start("group", "skip", group.name, "--topic", group.name, "--offset", "2,3,9", "--yes")
+    wait_for_note(skip, "start its consumers")
+    assert group.offsets() == [4]
+    group.blocked = {9}
+    group.consume()
+    skip.rest().ok()
+    group.judge(skips=frozenset([2, 3, 9]))
+
+
+def test_a_skip_of_several_waits_for_the_first_commit_of_a_partition(new_group):
+    group = new_group()
+    group.write(20)
+    group.blocked = {0}
+    group.consume()
+    wait_until(lambda: [member for member in group.members() if member["assigned"]])
+    words = ["--topic", group.name, "--offset", "4,9", "--yes"]
+    stopped = group.run("skip", *words, "--watch", "1s")
+    assert stopped.code == 1 and "has no offset, and has not reached offset 4" in stopped.err, stopped
+    group.blocked = {4, 9}
+    group.run("skip", *words).ok()
+    group.judge(skips=frozenset([4, 9]))
+
+
+@pytest.mark.parametrize("words", ["skip --offset 10", "reset 11 --live"])
+def test_a_live_change_returns_at_the_commit_that_shows_its_result(new_group, words):
+    group = new_group()
+    group.write(30)
+    # The consumer commits once after the move, and never again.
+    group.blocked = {10, 12}
+    group.consume()
+    group.reach(10)
+    assert "committed 1 record past the target" in group.run(*words.split(), "--topic", group.name, "--watch", "1h", "--yes").ok()
+    group.blocked = set()
+    group.judge(skips=frozenset([10]))
+
+
+def test_the_plan_of_a_skip_takes_few_round_trips(new_group, kafka):
+    group = new_group()
+    group.write(30)
+    stopped_at(group, 10)
+    admin = kafka.machine()
+    admin.environment.pop("MILEPOST_PROFILE")
+    admin.environment["MILEPOST_BOOTSTRAP"] = kafka.server.bootstrap
+    with contextlib.closing(Distance([kafka.server.port])) as distance:
+        one, many = (
+            distance.run(admin, "group", "skip", group.name, "--topic", f"{group.name}:0", "--offset", offsets, "--dry-run")
+            for offsets in ["10", "10,12,14,16,18,20,22,24"]
+        )
+    print(one, many)
+    assert said("skips", one.ran.ok()) == 1 and said("skips", many.ran.ok()) == 8
+    assert many.trips <= one.trips
+
+
+@pytest.mark.parametrize("program", CLIENTS)
+def test_a_wait_ends_at_the_ends_of_its_start_apart_from_markers(new_group, run_client, program):
+    group = new_group()
+    Transactions(group).write(20)
+    group.blocked = {10, 21}
+    run_client(group, program)
+    group.reach(10)
+
+    late = group.run("wait", "--timeout", "1s", "--format", "json")
+    assert late.code == 1 and json.loads(late.out)["result"] == "behind" and "is at 10 of 21" in late.err, late
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "waiting up to 10m for 11 records")
+    group.write(5)
+    wait_for_note(wait, "11 records of 11 left")
+    group.blocked.remove(10)
+    assert "has caught up in 1 partition" in wait.rest().ok()
+    assert group.check.skipped() == list(range(21, 26))
+    group.blocked.clear()
+    group.judge()
+
+
+@pytest.mark.parametrize("user", ["application", "logreader"])
+@pytest.mark.parametrize("mover", ["tool", "colleague"])
+def test_a_wait_fails_if_a_skip_takes_the_group_there(new_group, kafka, user, mover):
+    group = new_group(user=user)
+    group.write(30)
+    stopped_at(group, 10)
+    if mover == "colleague":
+        group.blocked = {10}
+        group.consume()
+        wait_until(lambda: [member for member in group.members() if member["assigned"]])
+    wait = group.cli.start("group", "wait", group.name, "--format", "json")
+    wait_for_note(wait, "waiting up to")
+
+    if mover == "tool":
+        group.ask(wire.commit, {(group.name, 0): (20, "")})
+        # The wait must see the reset before the consumer is back.
+        wait_for_note(wait, "10 records of 20 left")
+        group.consume()
+    else:
+        kafka.machine().run("group", "reset", group.name, "20", "--all-topics", "--live", "--watch", "0", "--yes").ok()
+    ended = wait.rest()
+    assert ended.code == 1 and json.loads(ended.out)["result"] == "skipped" and "skipped offsets 10 to" in ended.err, ended
+    group.judge(skips=frozenset(range(10, 20)))
+
+
+@pytest.mark.parametrize("is_ended", [False, True])
+def test_a_wait_is_for_the_whole_of_a_replay(new_group, is_ended):
+    group = new_group(user="logreader")
+    group.write(30)
+    stopped_at(group, 30)
+    group.run("reset", "10", "--all-topics", "--yes").ok()
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "waiting up to")
+    if is_ended:
+        group.run("reset", "latest", "--all-topics", "--yes").ok()
+    group.consume()
+    assert wait.rest().code == int(is_ended)
+    group.judge(replays=0 if is_ended else 20)
+
+
+def test_a_wait_covers_a_new_group_and_its_partitions_without_an_offset(new_group):
+    group = new_group(partitions=2)
+    group.write(10)
+    assert "name its topics with --topic" in group.run("wait").err
+    assert group.run("wait", "--topic", "app-missing").code == 1
+    wait = group.cli.start("group", "wait", group.name, "--topic", group.name)
+    wait_for_note(wait, "for 20 records")
+    group.ask(wire.commit, {(group.name, 0): (0, "")})
+    late = group.run("wait", "--timeout", "1s")
+    assert late.code == 1 and "20 records left in 2 partitions" in late.err, late
+    interrupted = group.cli.start("group", "wait", group.name)
+    wait_for_note(interrupted, "waiting up to")
+    assert interrupted.stop().code == 130
+
+    group.consume()
+    ended = wait.rest()
+    assert ended.code == 0 and group.check.skipped() == [], ended
+    group.judge()
+
+
+def test_a_wait_fails_if_records_are_deleted_before_the_group_reads_them(new_group):
+    group = new_group()
+    group.write(30)
+    stopped_at(group, 10)
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "waiting up to")
+    group.ask(wire_admin.delete_records, 0, 20)
+    assert "is outside the log" in group.run("wait").err
+    for _ in range(2):
+        wait_for_note(wait, "of 20 left")
+    group.consume()
+    ended = wait.rest()
+    assert ended.code == 1 and "offsets 10 to 19 were deleted" in ended.err, ended
+    group.judge(skips=frozenset(range(10, 20)))
