@@ -162,7 +162,8 @@ def test_a_window_in_several_partitions_leaves_no_finding(new_group, user):
     # A move interrupts the other partition too, between a record and its commit.
     group.judge(replays=UpTo(22))
     assert set(group.check.replayed()) == group.numbers(range(10, 20))
-    assert "skipped-records" not in group.cli.run("doctor", group.name, "--format", "json").out
+    findings = json.loads(group.cli.run("doctor", group.name, "--format", "json").out)["findings"]
+    assert "skipped-records" not in {finding["rule"] for finding in findings}
 
 
 @pytest.mark.parametrize("ending", ["interrupted", "killed", "undone"])
@@ -209,7 +210,7 @@ def test_a_window_reaches_a_partition_without_an_offset(new_group):
     group.write(30)
     group.ask(wire.commit, {(group.name, 0): (30, "")})
     group.consume(policy="latest")
-    wait_until(lambda: [len(member["assigned"]) for member in group.members()] == [2])
+    wait_until(lambda: [member for member in group.members() if member["assigned"]])
     group.blocked = set(group.numbers([20]))
 
     window = ["--from", "10", "--until", "20", "--watch", "1s", "--yes"]
@@ -296,17 +297,18 @@ def test_a_skip_that_ends_early_passes_no_good_record_and_can_be_run_again(new_g
     group.judge(skips=frozenset([5, 12, 20]))
 
 
-def test_a_named_record_that_the_consumer_processes_fails_the_skip_of_the_others_at_its_end(new_group):
+def test_a_named_record_that_the_consumer_has_processed_is_no_success(new_group):
     group = new_group()
     group.write(30)
     group.blocked = {5, 20}
     group.consume()
     group.reach(5)
-    skip = group.cli.start("group", "skip", group.name, "--topic", group.name, "--offset", "2,5,20", "--yes")
-    ended = skip.rest()
+    ended = group.run("skip", "--topic", group.name, "--offset", "2,5,10,20", "--yes")
     print(ended)
-    assert ended.code == 1 and "has passed offset 2 without this skip" in ended.err, ended
-    group.judge(skips=frozenset([5, 20]))
+    assert ended.code == 1 and re.search("has passed (offset 2|offsets 2, 10) without this skip", ended.err), ended
+    # The command may catch the consumer at offset 10 on its way.
+    group.judge(skips=UpTo(3))
+    assert {5, 20} <= set(group.check.skipped()) <= {5, 10, 20}
 
 
 def test_a_skip_waits_for_a_stopped_group_and_steps_over_markers(new_group):

@@ -13,10 +13,11 @@ use std::time::Instant;
 
 use milepost_client::groups::describe_one;
 use milepost_client::{TopicPartition, record_counts};
+use milepost_kafka_admin::collect::{self, Needs};
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::reset::{self, Destination, Facts, Metadata};
 use milepost_kafka_admin::snapshot::Header;
-use milepost_kafka_admin::{counted, few, gather, shown_name};
+use milepost_kafka_admin::{completion, counted, few, gather, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_duration;
 
@@ -103,9 +104,14 @@ impl SkipSeries {
     fn plan_next(&mut self) -> Result<Option<OffsetPlan>, Error> {
         while let Some(bad) = self.ahead.front().map(|record| record.offset) {
             let reached = self.wait_for(bad)?;
-            let cluster = &mut self.first.cluster;
-            let group = gather::group_to_write(cluster, &self.group)??;
-            let facts = gather::reset(cluster, &group, [self.partition.clone()].into())?;
+            let needs = Needs {
+                groups: &[&self.group],
+                topics: [self.partition.topic.to_string()].into(),
+                time: None,
+            };
+            let gathered = collect::gather(&mut self.first.cluster, &needs)?;
+            let facts =
+                gather::reset(&gathered, gathered.group(&self.group), [self.partition.clone()].into());
             let position = facts.committed.get(&self.partition).map(|committed| committed.offset);
             if position.is_some_and(|position| position > bad) {
                 self.ahead.pop_front();
@@ -298,14 +304,13 @@ impl Steps for SkipSeries {
     /// Waits for the group, and turns the plan into the first move.
     fn recheck(&mut self, is_unattended: bool) -> Result<(), Error> {
         self.first.cluster.stop_reusing_metadata();
-        let Some(plan) = self.plan_next()? else { return self.first.session.fail(self.shortfalls()) };
+        let Some(mut plan) = self.plan_next()? else { return self.first.session.fail(self.shortfalls()) };
 
         // The reviewed plan stays, because it has the group's retention, and the offsets that it lacks.
-        let cluster = self.first.cluster.share(self.first.session.stop.clone());
-        let completed = GroupChange::new(&self.first.session, cluster, vec![plan])?;
+        completion::complete(&mut self.first.cluster, &mut [&mut plan])?;
         for planned in &mut self.first.plans[0].moves {
             if planned.partition == self.partition {
-                planned.clone_from(&completed.plans[0].moves[0]);
+                planned.clone_from(&plan.moves[0]);
             }
         }
         self.first.recheck(is_unattended)

@@ -109,8 +109,8 @@ pub(super) fn find(
 ) -> Result<(GroupFacts, Goals), Error> {
     let named: BTreeSet<String> = topics.iter().map(|filter| filter.topic.clone()).collect();
     cluster.locate(&[name], &Vec::from_iter(named.iter().map(String::as_str)))?;
-    let mut gathered = collect::gather(cluster, &Needs { groups: &[name], topics: named, time: None })?;
-    let group = gathered.groups.remove(0);
+    let gathered = collect::gather(cluster, &Needs { groups: &[name], topics: named, time: None })?;
+    let group = gathered.group(name).clone();
     session.fail(Vec::from_iter(group.keeps_no_offsets().or_else(|| group.unknown.clone())))?;
 
     let mut logs = BTreeMap::new();
@@ -119,7 +119,7 @@ pub(super) fn find(
             logs.insert(facts.partition, facts.log?);
         }
     } else {
-        for partition in gather::scope(cluster, topics)?? {
+        for partition in gather::scope_in(&gathered.metadata, topics)? {
             let log = gathered.log(&partition)?;
             logs.insert(partition, log);
         }

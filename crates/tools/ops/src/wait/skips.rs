@@ -107,7 +107,7 @@ pub(super) fn find(
 ) -> Result<BTreeMap<TopicPartition, String>, Error> {
     let now = collect::gather(cluster, &Needs { groups: &[group], ..Needs::default() })?;
     let found = load_history(session, cluster, group)?;
-    let timelines = found.timelines(&now.groups[0]);
+    let timelines = found.timelines(now.group(group));
     let open_skips = found.unconfirmed_skips(session.clock.now())?;
 
     let mut reasons = BTreeMap::new();

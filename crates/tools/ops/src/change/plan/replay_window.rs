@@ -19,7 +19,7 @@ use super::reset::spare_repartition_topics;
 use crate::change::cover::Gaps;
 use crate::change::replay::{Replay, Selected};
 use crate::change::unread::with_others;
-use crate::change::{Begin, Options, Prepared};
+use crate::change::{Begin, Options, Prepared, gathering};
 use crate::log::Kind;
 use crate::pipeline::check_groups;
 use crate::recorded::skipped::Skipped;
@@ -43,9 +43,8 @@ pub(super) fn plan(
     }
 
     check_groups(session, &[name])?;
-    let mut cluster = session.connect()?;
     let named_topics: Vec<&str> = options.topics.iter().map(|filter| filter.topic.as_str()).collect();
-    cluster.locate(&[name], &named_topics)?;
+    let mut cluster = gathering::connect(session, &[name], named_topics)?;
     let group = gather::group_to_write(&mut cluster, name)??;
     session.fail(Vec::from_iter(group.unknown.clone().or_else(|| group.absence())))?;
 
@@ -127,7 +126,9 @@ fn locate(
 ) -> Result<OffsetPlan, Error> {
     let source = Source::for_target(session, cluster, target, std::slice::from_ref(&group.group))?;
     let wanted = Wanted { session, target, source: source.as_ref(), topics };
-    let (plan, _) = wanted.named().plan(cluster, group, Metadata::Cleared)??;
+    let mut gathered = wanted.gather(cluster, std::slice::from_ref(&group.group))?;
+    // Both ends count from the same committed offsets, although the group runs.
+    let (plan, _) = wanted.named().plan(cluster, &mut gathered, group, Metadata::Cleared)??;
     Ok(plan)
 }
 

@@ -8,10 +8,11 @@ use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
 use milepost_client::groups::Committed;
-use milepost_client::{ClientError, Cluster, Isolation, Reader, Record, TopicPartition, topics};
-use milepost_kafka_admin::collect::{self, Needs};
+use milepost_client::{
+    ClientError, Cluster, Isolation, Reader, Record, TopicPartition, record_counts, topics,
+};
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
-use milepost_kafka_admin::plan::Presence;
 use milepost_kafka_admin::plan::reset::Facts;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{LogFacts, counted, gather, shown_name};
@@ -96,15 +97,16 @@ fn plan_for_group(
     let mut options = options.clone();
     options.live.get_or_insert_default().is_skip = true;
     if offsets.len() > 1 {
-        return skip_several::plan(session, cluster, &facts, &partition, &named, &options);
+        return skip_several::plan(session, cluster, gathered, &facts, &partition, &named, &options);
     }
-    plan_one(session, cluster, &facts, &partition, last_named, &options)
+    plan_one(session, cluster, gathered, &facts, &partition, last_named, &options)
 }
 
 /// Finds the bad record, reads it and the records before it, and plans the move to the offset after it.
 fn plan_one(
     session: &Session,
     mut cluster: Cluster,
+    gathered: Gathered,
     facts: &Facts,
     partition: &TopicPartition,
     named: Option<Offset>,
@@ -335,12 +337,11 @@ fn is_hidden(
 ) -> Result<bool, Error> {
     // Without a stable end, milepost cannot tell, and makes no claim.
     let Some(stable_end) = log.stable_end else { return Ok(false) };
-    let mut is_hidden = true;
-    read(cluster, partition, offset..stable_end.min(offset.plus(1)), Isolation::ReadCommitted, |record| {
-        is_hidden = record.offset != offset;
-        Ok(ControlFlow::Break(()))
-    })?;
-    Ok(is_hidden)
+    if offset >= stable_end {
+        return Ok(true);
+    }
+    let record = [(partition.clone(), offset..offset.plus(1))];
+    Ok(record_counts::in_ranges(cluster, &record, 0)? == [Some(0)])
 }
 
 /// A batch that no consumer can read.

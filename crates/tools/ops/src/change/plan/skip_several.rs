@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use milepost_client::{Cluster, Isolation, TopicPartition};
 use milepost_history::SKIP_LASTS_MS;
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::plan::reset::Facts;
 use milepost_kafka_admin::{LogFacts, counted, shown_name};
 use milepost_model::Offset;
@@ -28,6 +29,7 @@ const SHOWN_MAX: usize = 3;
 pub(super) fn plan(
     session: &Session,
     mut cluster: Cluster,
+    gathered: Gathered,
     facts: &Facts,
     partition: &TopicPartition,
     named: &BTreeSet<Offset>,
@@ -57,7 +59,7 @@ pub(super) fn plan(
         counted(ahead.len(), "skip"),
         few_offsets(&ahead)
     ));
-    let whole = GroupChange::new(session, cluster, vec![plan_skip(facts, last.plus(1))])?;
+    let whole = GroupChange::new(session, cluster, gathered, vec![plan_skip(facts, last.plus(1))])?;
     Ok(Prepared::new(session, options, Kind::Skip, SkipSeries::new(whole, options, records, not_skipped)))
 }
 

@@ -19,7 +19,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(6);
 pub(super) fn choose(
     session: &Session,
     cluster: &mut Cluster,
-    facts: &mut GroupFacts,
+    facts: &GroupFacts,
     named_offset: Option<Offset>,
     options: &Options,
 ) -> Result<TopicPartition, Error> {
@@ -37,9 +37,10 @@ pub(super) fn choose(
     }
 
     // Only the next record tells a lag of one from a marker, and a named offset needs no such check.
+    let mut facts = facts.clone();
     if named_offset.is_none() {
         let is_asked = true;
-        RecordTimes::new(is_asked).add_to(cluster, std::slice::from_mut(facts), session.clock.now())?;
+        RecordTimes::new(is_asked).add_to(cluster, std::slice::from_mut(&mut facts), session.clock.now())?;
     }
     let group = &facts.group;
     let partitions = facts.partitions.iter();

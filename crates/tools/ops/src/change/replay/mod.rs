@@ -170,7 +170,7 @@ impl Replay {
             "old records then come after newer ones with the same key",
             remedy,
         ));
-        let rewind = GroupChange::new(session, cluster, vec![plan])?;
+        let rewind = GroupChange::new(session, cluster, Gathered::default(), vec![plan])?;
         Ok(Self { rewind, options: options.clone(), skipped, selected, end: None })
     }
 
