@@ -63,7 +63,8 @@ impl FurtherMoves {
         let mut change = GroupChange::empty(&session, cluster.share(session.stop.clone()))?;
         change.add(plan)?;
         let mut prepared = Prepared::new(&session, &options, self.kind, change);
-        // Adjacent records can be skipped in a stopped group, whose own retention only the review carries over.
+        // Adjacent records can be skipped in a stopped group, whose own retention only the review carries
+        // over.
         if self.kind == Kind::Skip && !is_running {
             let names_loss = true;
             prepared.review(None, names_loss, None)?;

@@ -2,8 +2,8 @@
 //! [`Prepared::apply`] does the rest.
 //!
 //! `plan/` turns each kind of request into a change, and `prepared` runs the steps of that change. `groups`,
-//! `readers`, `replay`, `skip_series`, `deletion`, `keepers`, `members`, `protection`, `retention` and `init_offsets` each
-//! implement those steps.
+//! `readers`, `replay`, `skip_series`, `deletion`, `keepers`, `members`, `protection`, `retention` and
+//! `init_offsets` each implement those steps.
 
 mod capture;
 mod collector;

@@ -86,8 +86,8 @@ pub enum Request {
     Skip {
         /// A group or an address.
         name: String,
-        /// The records; by default the one at the position. Each of several is skipped only when the group has
-        /// reached it.
+        /// The records; by default the one at the position. Each of several is skipped only when the group
+        /// has reached it.
         offsets: Vec<String>,
     },
     /// Send a group through a window of its logs again, and return it to its position.

@@ -1,8 +1,8 @@
 //! The steps of a skip of several records: it waits until the group is at each of them, and moves it by one.
 //!
 //! Take a group at 8, and the bad records 10 and 13. Once the group has committed 10, it moves to 11. The
-//! consumer then processes 11 and 12, and once it has committed 13, it moves to 14. A move never passes a good
-//! record, so a command that ends early has lost none, and can be run again.
+//! consumer then processes 11 and 12, and once it has committed 13, it moves to 14. A move never passes a
+//! good record, so a command that ends early has lost none, and can be run again.
 //!
 //! The plan is reviewed and shown as one move from 8 to 14, which skips two records. After the approval it
 //! becomes the first real move, and [`FurtherMoves`] makes the others.
@@ -348,7 +348,9 @@ impl Steps for SkipSeries {
 
     fn conclude(&mut self, state: State, report: &mut Report) {
         self.first.conclude(state, report);
-        if let Some(file) = self.file.take().filter(|_| !self.skipped.is_empty()) {
+        if let Some(file) = self.file.take()
+            && !self.skipped.is_empty()
+        {
             report.notes.push(format!(
                 "saved {} in {}",
                 counted(self.skipped.len(), "record"),

@@ -114,7 +114,8 @@ impl Classifier {
 struct Comparison {
     usual: Shape,
     usual_count: usize,
-    /// The values from the group's position on whose shape is neither the usual one, nor one that it has passed.
+    /// The values from the group's position on whose shape is neither the usual one, nor one that it has
+    /// passed.
     unusual: Vec<(Offset, Shape)>,
 }
 

@@ -91,7 +91,10 @@ impl Goal {
             });
         }
         let passed = from..to.min(self.end);
-        let Some(doubt) = doubt.filter(|_| !passed.is_empty()) else { return };
+        if passed.is_empty() {
+            return;
+        }
+        let Some(doubt) = doubt else { return };
         // A consumer with `assign()` may commit at each poll, so ranges are joined to keep them few.
         match self.doubts.last_mut() {
             Some((last, _)) if last.end == passed.start => last.end = passed.end,

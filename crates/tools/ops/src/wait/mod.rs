@@ -2,7 +2,8 @@
 //!
 //! The ends are fixed at the start, so the wait ends although producers go on writing. A partition is done
 //! when no committed record lies between the group's offset and its end, because most consumers never commit
-//! past the marker of the last transaction. `skips.rs` then finds out whether the group has read its way there.
+//! past the marker of the last transaction. `skips.rs` then finds out whether the group has read its way
+//! there.
 
 mod goal;
 mod skips;

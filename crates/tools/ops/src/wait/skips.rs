@@ -1,7 +1,7 @@
 //! Finds out whether a skip has taken a group to the ends of its logs.
 //!
-//! The history decides. A consumer's permissions give none that is current, and then the polls of the wait add
-//! what they have seen: a tool can commit only while the group has no members, or in a live move.
+//! The history decides. A consumer's permissions give none that is current, and then the polls of the wait
+//! add what they have seen: a tool can commit only while the group has no members, or in a live move.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -167,7 +167,9 @@ fn note_unread(session: &Session, group: &str, goals: &Goals, timelines: &Timeli
     for (partition, goal) in goals {
         let skips = timelines.get(partition).map(Timeline::skips).unwrap_or_default();
         let to_end = skips.iter().find(|skip| Some(skip.offsets.end) == goal.position);
-        if let Some(passed) = to_end.and_then(Passed::of).filter(|_| goal.awaited().is_empty()) {
+        if let Some(passed) = to_end.and_then(Passed::of)
+            && goal.awaited().is_empty()
+        {
             session.note(&format!("{group} {partition}: before the wait, {}", passed.sentence()));
             return;
         }

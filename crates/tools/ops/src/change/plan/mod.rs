@@ -16,6 +16,7 @@ mod restore_choice;
 mod retention;
 mod skip;
 mod skip_message;
+mod skip_records;
 mod skip_several;
 mod stuck_partition;
 mod undo;

@@ -3,21 +3,18 @@
 //! A consumer commits after a batch, so the bad record may lie some way after the committed offset. The good
 //! records between the two are passed too. The plan reads them, so that the change can save them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
-use std::time::Duration;
 
 use milepost_client::groups::Committed;
-use milepost_client::{
-    ClientError, Cluster, Isolation, Reader, Record, TopicPartition, record_counts, topics,
-};
+use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, record_counts, topics};
 use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::reset::Facts;
-use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{LogFacts, counted, gather, shown_name};
 use milepost_model::Offset;
 
+use super::skip_records::{describe, no_record, read};
 use super::{skip_several, stuck_partition};
 use crate::addresses::is_kafka;
 use crate::change::gathering;
@@ -26,21 +23,12 @@ use crate::change::passed::PassedRecords;
 use crate::change::prepared::Prepared;
 use crate::change::request::Options;
 use crate::change::skip_series::plan_skip;
-use crate::decoding::{Decoder, Side};
 use crate::documents;
-use crate::documents::content::Content;
-use crate::documents::record::Header;
 use crate::error::Error;
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, check_groups};
 use crate::session::Session;
 use crate::{Code, Remark};
-
-/// How long one fetch waits for records.
-const WAIT: Duration = Duration::from_millis(500);
-/// How much of a key, a value or a header a plan shows, and how many headers.
-const SHOWN_CHARS: usize = 400;
-const SHOWN_HEADERS: usize = 20;
 
 /// Plans the skip of the records at `offsets`, or else of the one at the position, for a Kafka group or a
 /// reader in another system.
@@ -158,13 +146,6 @@ fn plan_one(
     let mut prepared = Prepared::new(session, options, Kind::Skip, change);
     prepared.passed = Some(passed);
     Ok(prepared)
-}
-
-pub(super) fn no_record(offset: Offset, log: &LogFacts) -> String {
-    format!(
-        "there is no record at offset {offset} (the log is {} to {}); `milepost group peek` shows the next ones",
-        log.start.offset, log.end.offset
-    )
 }
 
 /// Finds the bad record among `offsets`: the `named` one, or else the first. It adds all records up to there
@@ -303,31 +284,6 @@ fn parse_offset(text: &str) -> Result<Offset, Error> {
     offset.ok_or_else(|| Error::Usage(format!("invalid offset {text:?}: expected a number from 0 on")))
 }
 
-/// Describes a record in one line, with its key and value decoded and shortened.
-pub(super) fn describe(session: &Session, record: &Record<'_>) -> String {
-    let time = record.timestamp.map(|time| format!(" of {}", write_time(time))).unwrap_or_default();
-    let mut decoder = Decoder::new(session);
-    let mut show = |side: Side, bytes: Option<&[u8]>| {
-        let decoded = decoder.decode(&record.partition.topic, side, bytes);
-        bytes.map_or_else(
-            || "null".to_owned(),
-            |bytes| Content::new(bytes).with_decoded(&decoded).line(SHOWN_CHARS),
-        )
-    };
-    let key = show(Side::Key, record.key);
-    let value = show(Side::Value, record.value);
-    let headers: Vec<String> = record
-        .headers
-        .take(SHOWN_HEADERS)
-        .map(|header| format!(", header {}", Header::from(header).line(SHOWN_CHARS)))
-        .collect();
-    let headers = headers.concat();
-    format!(
-        "the record at offset {} in {}{time}: key {key}, value {value}{headers}",
-        record.offset, record.partition
-    )
-}
-
 /// Whether a consumer with `isolation.level=read_committed` does not get the record at this offset.
 fn is_hidden(
     cluster: &mut Cluster,
@@ -342,67 +298,4 @@ fn is_hidden(
     }
     let record = [(partition.clone(), offset..offset.plus(1))];
     Ok(record_counts::in_ranges(cluster, &record, 0)? == [Some(0)])
-}
-
-/// A batch that no consumer can read.
-pub(super) struct CorruptBatch {
-    pub(super) offsets: Range<Offset>,
-    bytes: Vec<u8>,
-}
-
-/// Calls `take` for each record from the first offset on, until it breaks or the batch with the last offset
-/// has ended. So `take` may get records beyond the range. If a corrupt batch comes first, the read ends there
-/// and returns that batch.
-pub(super) fn read(
-    cluster: &mut Cluster,
-    partition: &TopicPartition,
-    offsets: Range<Offset>,
-    isolation: Isolation,
-    mut take: impl FnMut(&Record<'_>) -> Result<ControlFlow<()>, Error>,
-) -> Result<Option<CorruptBatch>, Error> {
-    let ends = BTreeMap::from([(partition.clone(), offsets.end)]);
-    let mut reader = Reader::new(cluster.options(), isolation);
-    reader.assign([(partition.clone(), offsets.start)]);
-    while !reader.has_reached(&ends) {
-        reader.check_progress(&ends)?;
-        let polled = match reader.poll(cluster, WAIT) {
-            Err(ClientError::Damaged { offset, end, bytes, .. }) => {
-                return Ok(Some(CorruptBatch {
-                    offsets: Offset(offset)..Offset(end),
-                    bytes: bytes.to_vec(),
-                }));
-            }
-            polled => polled?,
-        };
-        if let Some(moved) = polled.moved.first() {
-            return Err(Error::Failed(format!(
-                "{partition}: retention has just deleted the records before {}; make a new plan",
-                moved.to
-            )));
-        }
-        for fetched in polled.fetched {
-            // The callback of `each` can return only the client's errors, so an error of `take` is kept here.
-            let mut failure = None;
-            let taken = fetched.each(|record| {
-                Ok(take(record).unwrap_or_else(|error| {
-                    failure = Some(error);
-                    ControlFlow::Break(())
-                }))
-            });
-            match taken {
-                Ok(ControlFlow::Continue(())) => {}
-                Ok(ControlFlow::Break(())) => return failure.map_or(Ok(None), Err),
-                // The batch's checksum is right, but its producer has written records that cannot be decoded.
-                Err(ClientError::Records { offset, .. }) => {
-                    let batch = fetched.batches().find(|batch| batch.base_offset().0 == offset);
-                    return Ok(batch.map(|batch| CorruptBatch {
-                        offsets: batch.base_offset()..batch.next_offset(),
-                        bytes: batch.bytes().to_vec(),
-                    }));
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-    Ok(None)
 }

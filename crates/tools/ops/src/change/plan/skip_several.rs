@@ -10,7 +10,7 @@ use milepost_kafka_admin::plan::reset::Facts;
 use milepost_kafka_admin::{LogFacts, counted, shown_name};
 use milepost_model::Offset;
 
-use super::skip::{describe, no_record, read};
+use super::skip_records::{describe, no_record, read};
 use crate::change::groups::GroupChange;
 use crate::change::passed::{self, BadRecord};
 use crate::change::skip_series::{SkipSeries, few_offsets, plan_skip};
@@ -20,7 +20,8 @@ use crate::{Error, Session, documents};
 
 /// The most offsets in one command. Each interrupts the group for some seconds.
 pub(super) const OFFSETS_MAX: usize = 1_000;
-/// A read goes on to the next named record if that is at most this far ahead. Otherwise a new one begins there.
+/// A read goes on to the next named record if that is at most this far ahead. Otherwise a new one begins
+/// there.
 const GAP_MAX: i64 = 1_000;
 /// How many of the records a plan shows.
 const SHOWN_MAX: usize = 3;
