@@ -319,7 +319,8 @@ def test_a_skip_waits_for_a_stopped_group_and_steps_over_markers(new_group):
     transactions.write(5)
     group.write(3)
     stopped_at(group, 2)
-    for offsets, code, message in [("2,5", 1, "no record at offset 5"), ("2,99", 1, "no record"), ("2,", 2, "invalid"), ("0,1", 1, "past all")]:
+    refusals = [("2,5", 1, "no record at offset 5"), ("2,99", 1, "no record"), ("2,", 2, "invalid"), ("0,1", 1, "past all")]
+    for offsets, code, message in refusals:
         refused = group.run("skip", "--topic", group.name, "--offset", offsets, "--yes")
         assert refused.code == code and message in refused.err, refused
 

@@ -72,10 +72,11 @@ fn skipped_lately(
     partition: &TopicPartition,
 ) -> Result<BTreeSet<Offset>, Error> {
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
-    let log = Log::read_or_note(session, Some(session.clock.now().plus_ms(-SKIP_LASTS_MS)));
+    let since = session.clock.now().plus_ms(-SKIP_LASTS_MS);
+    let log = Log::read_or_note(session, Some(since), |operation| operation.kind == Kind::Skip);
     let mut skipped = BTreeSet::new();
-    for (operation, subject) in events::changed(&log, cluster_id.as_deref()) {
-        if operation.kind != Kind::Skip || subject.name != group {
+    for (_, subject) in events::changed(&log, cluster_id.as_deref()) {
+        if subject.name != group {
             continue;
         }
         for (moved, [_, target]) in subject.lanes.iter().filter_map(events::offsets) {
