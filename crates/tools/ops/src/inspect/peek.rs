@@ -12,7 +12,7 @@ use milepost_kafka_admin::{
 };
 use milepost_model::{Offset, Timestamp};
 
-use super::peek_shapes::{Classifier, Shape, compared_windows, first_unusual};
+use super::peek_shapes::{Classifier, Shape, compared_windows, first_unusual, unusual_series};
 use super::windows::{read_what_is_readable, read_windows};
 use crate::decoding::{Decoder, Side};
 use crate::documents::group_peek::{GroupPeek, Hidden, Partition, Place, Record};
@@ -133,7 +133,7 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
             }
             if let Some((offset, difference)) = &unusual {
                 let topic = quote::flag("--topic", &partition.to_string());
-                let series = peek_shapes::unusual_series(&shapes[&partition], excerpt.position, *offset);
+                let series = unusual_series(&excerpt.shapes, excerpt.position, *offset);
                 let offsets = series.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
                 let flags =
                     format!("{topic} --offset {offsets}{}{}", group.begin_flag(), session.cluster_flags());
