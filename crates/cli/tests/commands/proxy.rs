@@ -46,6 +46,7 @@ struct Losses {
     requests: Arc<Mutex<Vec<i16>>>,
     disguises: Arc<Mutex<BTreeMap<i16, Disguise>>>,
     fetched_bytes_per_second: Arc<OnceLock<f64>>,
+    commit_pause: Arc<OnceLock<Duration>>,
     remote_readers: Arc<Mutex<Option<RemoteReaders>>>,
 }
 
@@ -131,6 +132,11 @@ impl Proxied {
         self.losses.fetched_bytes_per_second.set(bytes_per_second).unwrap();
     }
 
+    /// Passes each commit on only after a pause from now on, also if its client has gone meanwhile.
+    pub(crate) fn slow_down_commits(&self, pause: Duration) {
+        self.losses.commit_pause.set(pause).unwrap();
+    }
+
     /// Limits the searches that find this timestamp to the free places of a queue from now on.
     pub(crate) fn limit_searches(&self, found_ms: i64, free_places: &[usize]) {
         let readers = RemoteReaders { found_ms, free_places: free_places.to_vec() };
@@ -166,6 +172,9 @@ fn join(client: TcpStream, server: TcpStream, losses: &Losses) {
             asked.lock().unwrap().insert(number(&frame[8..12]), api);
             if let Some(disguise) = losses.disguises.lock().unwrap().get(&api) {
                 replace(&mut frame, &disguise.of_client, &disguise.of_server);
+            }
+            if let (OFFSET_COMMIT, Some(pause)) = (api, losses.commit_pause.get()) {
+                thread::sleep(*pause);
             }
             is_cut |= losses.take(api, Loss::Request);
             if !is_cut && to_server.write_all(&frame).is_err() {

@@ -1,5 +1,7 @@
 //! What a command reports about a change if the cluster does not answer.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::commands::proxy::{
@@ -60,6 +62,7 @@ fn a_write_that_did_not_arrive_has_failed_and_the_undo_is_printed() {
     assert!(ran.code == 4 && ran.stdout.contains("g: 2 partitions FAILED"), "{ran:?}");
     assert!(ran.stdout.contains("undo: milepost group snapshot restore"), "{ran:?}");
     assert!(ran.stderr.contains("the change is incomplete"), "{ran:?}");
+    assert!(ran.stderr.contains("the outcome is unknown"), "the commit could still arrive: {ran:?}");
     assert_eq!(committed(&proxied), [Some(2), Some(2)]);
 
     proxied.lose(DELETE_GROUPS, Loss::Request);
@@ -105,6 +108,39 @@ fn a_stop_during_the_write_reports_the_result() {
     let ran = reset.end();
     assert!(ran.stdout.contains("g: 2 partitions verified"), "{ran:?}");
     assert_eq!(committed(&proxied), [Some(5), Some(5)]);
+}
+
+/// Adds groups that have the committed offset 2 in the partition `t:0`.
+fn add_groups(proxied: &Proxied, count: usize) {
+    let rows: String = (0..count).map(|number| format!("many-{number},t,0,2\n")).collect();
+    proxied.server.run_with(&["group", "import", "-", "--begin-at", "earliest", "--yes"], &rows).ok();
+    proxied.take_requests();
+}
+
+#[test]
+fn a_stop_waits_for_the_commits_that_are_on_their_way() {
+    let proxied = proxied();
+    add_groups(&proxied, 8);
+    proxied.slow_down_commits(Duration::from_millis(100));
+    let reset = proxied.server.spawn(&["group", "reset", "--all-groups", "5", "--all", "--yes"]);
+    eventually("the first commit is on its way", || proxied.take_requests().contains(&OFFSET_COMMIT));
+    reset.signal("INT");
+    let ran = reset.end();
+    assert!(ran.stdout.contains("18 partitions verified") && !ran.stdout.contains("FAILED"), "{ran:?}");
+    assert_eq!(committed(&proxied), [Some(5), Some(5)]);
+}
+
+#[test]
+fn after_a_stop_no_further_part_of_the_groups_is_written() {
+    let proxied = proxied();
+    add_groups(&proxied, 250);
+    proxied.lose(OFFSET_COMMIT, Loss::Answer);
+    let renewal = proxied.server.spawn(&["group", "reset", "--all-groups", "5", "--all", "--renew", "--yes"]);
+    eventually("a commit is done, and its answer lost", || proxied.lost() > 0);
+    renewal.signal("INT");
+    let ran = renewal.end();
+    let commits = proxied.take_requests().into_iter().filter(|api| *api == OFFSET_COMMIT).count();
+    assert!(ran.code != 0 && commits == 100, "{commits} commits: {ran:?}");
 }
 
 #[test]

@@ -154,6 +154,11 @@ impl Cluster {
         self.options.timeout = timeout;
     }
 
+    /// Gives each later operation this much time.
+    pub const fn set_timeout(&mut self, timeout: Duration) {
+        self.options.timeout = timeout;
+    }
+
     /// Does some work in which no operation may take longer than `timeout`.
     pub fn within<T>(&mut self, timeout: Duration, work: impl FnOnce(&mut Self) -> T) -> T {
         let usual = self.options.timeout;

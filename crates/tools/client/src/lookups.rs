@@ -74,8 +74,8 @@ pub(crate) fn read_at_each<T: Send>(
     search(cluster, &sizes, portion.isolation, Effort::Brief, read)
 }
 
-/// Like [`read_at_each`], with a size for each lookup. If `read` returns [`ClientError::Stopped`], so does the
-/// search.
+/// Like [`read_at_each`], with a size for each lookup. If `read` returns [`ClientError::Stopped`], so does
+/// the search.
 pub(crate) fn search<T: Send>(
     cluster: &mut Cluster,
     asked: &Sizes,
@@ -195,12 +195,17 @@ impl<T> Search<'_, T> {
             if open.is_empty() {
                 return Ok(());
             }
-            // A broker handles the requests of a connection in turn, so the waits of single ones would add up.
+            // A broker handles the requests of a connection in turn, so the waits of single ones would add
+            // up.
             let is_shared = attempt > 0 || (is_first_round && open.len() > ALONE_MAX);
             let part_size = if is_shared { PARTITIONS_PER_REQUEST } else { 1 };
             let ranks = open.chunk_by_mut(|lookup, next| lookup.rank == next.rank);
             let mut parts: Vec<_> = ranks.flat_map(|rank| split(rank, part_size)).collect();
             let round = self.round(connection, &mut parts, WAITS_MS[attempt])?;
+            if !round.throttle.is_zero() {
+                // The broker ignores this socket during the pause, so other work gets a new one.
+                connection.retire();
+            }
 
             if self.is_too_long(round.throttle) {
                 break;
@@ -290,7 +295,8 @@ impl<T> Search<'_, T> {
         }
     }
 
-    /// Returns whether the answer has brought a lookup further. `throttle` grows to the pause that it demands.
+    /// Returns whether the answer has brought a lookup further. `throttle` grows to the pause that it
+    /// demands.
     fn take_answer(
         &self,
         answer: Answer<'_>,

@@ -22,7 +22,8 @@ pub(crate) struct MetadataCache {
     cluster_id: Option<String>,
     /// The last answer that was only about the brokers.
     brokers: Option<(Instant, Metadata)>,
-    /// The brokers in the last answer about topics, in which a milepost cluster also lists its absent servers.
+    /// The brokers in the last answer about topics, in which a milepost cluster also lists its absent
+    /// servers.
     brokers_of_topics: Metadata,
     topics: BTreeMap<String, (Instant, TopicMetadata)>,
     broker_settings: Option<(Instant, BrokerSettings)>,

@@ -1,9 +1,10 @@
 //! Reads known ranges of offsets in many logs together, and downloads little beyond them.
 //!
 //! A Fetch has a size, but no last offset. So the first *round* takes a small sample of each range, or its
-//! first batch if that is larger. Each later round asks for as many batches of the sample's size as the rest of
-//! the range needs. For example, a sample of two batches with 10 offsets and 2 KB each leads to a Fetch of 20 KB
-//! for the remaining 95 offsets. No batch is downloaded twice, except for the truncated end of an answer.
+//! first batch if that is larger. Each later round asks for as many batches of the sample's size as the rest
+//! of the range needs. For example, a sample of two batches with 10 offsets and 2 KB each leads to a Fetch of
+//! 20 KB for the remaining 95 offsets. No batch is downloaded twice, except for the truncated end of an
+//! answer.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};

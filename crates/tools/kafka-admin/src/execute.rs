@@ -33,7 +33,9 @@ enum Reply {
     Done,
     /// The cluster refused the change.
     Refused(Reason),
-    /// There was no answer, for this reason; the change may be done or not.
+    /// The cluster refused the last attempt, but an earlier one may have worked.
+    LastRefused(Reason),
+    /// There was no answer, for this reason; the change may be done or not, or still be on its way.
     Missing(Reason),
 }
 
@@ -70,8 +72,8 @@ struct Writing<'a> {
 }
 
 /// Writes and deletes the offsets of these plans, then reads their groups again. The commits from outside
-/// take one round trip together, and so does the reading. A partition is done if the cluster shows the planned
-/// offset, even if the answer to the change was lost.
+/// take one round trip together, and so does the reading. A partition is done if the cluster shows the
+/// planned offset, even if the answer to the change was lost.
 ///
 /// # Errors
 /// [`ClientError::Stopped`] before anything was written. After that, each partition's outcome has its error.
@@ -165,7 +167,7 @@ fn commit(cluster: &mut Cluster, writings: &mut [Writing<'_>]) {
         for (partition, reply) in
             replies_by_partition(committer.commit(cluster, &plan.group, wanted), wanted.keys())
         {
-            let reply = if let Reply::Refused(reason) = reply { Reply::Missing(reason) } else { reply };
+            let reply = if let Reply::Refused(reason) = reply { Reply::LastRefused(reason) } else { reply };
             replies.insert(partition, reply);
         }
     }
@@ -271,7 +273,7 @@ pub fn delete_groups(cluster: &mut Cluster, groups: &[&str]) -> BTreeMap<String,
             Reply::Done => Ok(()),
             // The group existed, so an earlier attempt whose answer was lost has deleted it.
             Reply::Refused(reason) if reason.code() == Some("GROUP_ID_NOT_FOUND") => Ok(()),
-            Reply::Refused(reason) => Err(reason),
+            Reply::Refused(reason) | Reply::LastRefused(reason) => Err(reason),
             Reply::Missing(reason) => {
                 unanswered.insert(group, reason);
                 continue;
@@ -288,9 +290,8 @@ pub fn delete_groups(cluster: &mut Cluster, groups: &[&str]) -> BTreeMap<String,
     let mut described = groups::describe(cluster, &names).unwrap_or_default();
     for (group, reason) in unanswered {
         let outcome = match described.remove(group) {
-            Some(Ok(description)) if description.exists() => Err(reason),
-            Some(Ok(_)) => Ok(()),
-            Some(Err(_)) | None => Err(in_doubt(reason)),
+            Some(Ok(description)) if !description.exists() => Ok(()),
+            _ => Err(in_doubt(reason)),
         };
         outcomes.insert(group.to_owned(), outcome);
     }
@@ -384,14 +385,15 @@ fn judge(
                 ..reason
             })
         }
-        (Reply::Missing(reason), Err(_)) => Err(in_doubt(reason)),
         // The right offset is enough, even if the reply was lost.
         (_, Ok(stored)) if is_as_wanted(stored, wanted) => Ok(()),
         (Reply::Done, Ok(stored)) => {
             let shown = stored.map_or_else(|| "no offset".to_owned(), |stored| stored.offset.to_string());
             Err(Reason::other(format!("{partition}: committed, but the cluster now returns {shown}")))
         }
-        (Reply::Missing(reason), Ok(_)) => Err(reason),
+        (Reply::LastRefused(reason), Ok(_)) => Err(reason),
+        // The read-back has used another socket, so it may have overtaken a change without an answer.
+        (Reply::Missing(reason), _) | (Reply::LastRefused(reason), Err(_)) => Err(in_doubt(reason)),
     }
 }
 

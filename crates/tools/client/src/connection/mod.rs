@@ -10,7 +10,7 @@ mod sasl;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use milepost_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use milepost_wire::{ApiKey, ErrorCode, Request, Response, decode_response, encode_request};
@@ -29,6 +29,12 @@ use crate::versions::Versions;
 
 /// A buffer that grew beyond this size for an answer is freed after it.
 const BUFFER_KEPT_BYTES: usize = 1 << 20;
+/// A broker carries out these requests even if nobody waits for them, so a stop does not abandon them at
+/// once.
+const CHANGES: [ApiKey; 4] =
+    [ApiKey::OffsetCommit, ApiKey::OffsetDelete, ApiKey::DeleteGroups, ApiKey::DeleteTopics];
+/// How long the answers to all such requests of a connection may take after a stop.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An unanswered request.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +78,8 @@ pub struct Connection {
     frame: Vec<u8>,
     /// When the login must be renewed, which a new connection does.
     login_ends: Option<Instant>,
+    /// When the wait for unanswered changes ends, once it has seen a stop.
+    finish_by: Option<Deadline>,
 }
 
 impl Connection {
@@ -104,6 +112,7 @@ impl Connection {
             unanswered: VecDeque::new(),
             frame: Vec::new(),
             login_ends: None,
+            finish_by: None,
         })
     }
 
@@ -138,6 +147,7 @@ impl Connection {
             unanswered: VecDeque::new(),
             frame: Vec::new(),
             login_ends: self.login_ends,
+            finish_by: None,
         }
     }
 
@@ -339,9 +349,23 @@ impl Connection {
         }
 
         let patience = Patience { deadline, stop: &self.stop };
-        self.frame = self.link.receive(request.correlation_id, spare, patience)?;
+        self.frame = match self.link.receive(request.correlation_id, spare, patience) {
+            Err(ClientError::Stopped) if CHANGES.contains(&request.api) => self.await_after_stop(request)?,
+            answer => answer?,
+        };
         self.unanswered.pop_front();
+        if self.unanswered.is_empty() {
+            self.finish_by = None;
+        }
         Ok(request)
+    }
+
+    /// Waits a little longer for the answer to a change, so that the caller learns its result.
+    fn await_after_stop(&mut self, request: Unanswered) -> Result<Vec<u8>, ClientError> {
+        let deadline = *self.finish_by.get_or_insert_with(|| Deadline::after(FINISH_TIMEOUT));
+        let patience = Patience { deadline, stop: &Stop::default() };
+        // A connection error would make the caller send the change again.
+        self.link.receive(request.correlation_id, Vec::new(), patience).map_err(|_| ClientError::Stopped)
     }
 
     fn answer_to(&self, request: Unanswered) -> Answer<'_> {

@@ -68,8 +68,16 @@ pub fn alter(
     group: &str,
     offsets: &BTreeMap<TopicPartition, Committed>,
 ) -> Result<PerPartition<()>, ClientError> {
-    let commits = BTreeMap::from([(group, OutsideCommit { offsets, retention_ms: None })]);
-    let results = alter_many(cluster, &commits).remove(group).unwrap_or_default();
+    alter_one(cluster, group, OutsideCommit { offsets, retention_ms: None })
+}
+
+/// Like [`alter`], with or without a retention time.
+pub(crate) fn alter_one(
+    cluster: &mut Cluster,
+    group: &str,
+    commit: OutsideCommit<'_>,
+) -> Result<PerPartition<()>, ClientError> {
+    let results = alter_many(cluster, &[(group, commit)].into()).remove(group).unwrap_or_default();
     let is_stopped = |result: &Result<(), ClientError>| matches!(result, Err(ClientError::Stopped));
     if !results.is_empty() && results.values().all(is_stopped) {
         Err(ClientError::Stopped)
@@ -149,7 +157,7 @@ pub fn check_retention_commits(cluster: &mut Cluster, group: &str) -> Result<(),
     })
 }
 
-/// Like [`alter`], on behalf of any sender, and one request after the other.
+/// Like [`alter`], for a member or after a removal of members, and one request after the other.
 pub(crate) fn alter_as(
     cluster: &mut Cluster,
     group: &str,

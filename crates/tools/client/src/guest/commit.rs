@@ -7,7 +7,7 @@ use milepost_wire::ErrorCode;
 use super::{ATTEMPTS, Guest, HEARTBEAT_INTERVAL, Membership};
 use crate::cluster::Cluster;
 use crate::error::ClientError;
-use crate::groups::alter::{Sender, alter_as};
+use crate::groups::alter::{OutsideCommit, Sender, alter_as, alter_one};
 use crate::groups::remove::Removal;
 use crate::groups::{Committed, alter, describe_one};
 use crate::leaders::PerPartition;
@@ -45,7 +45,8 @@ impl Committer<'_> {
             let results = match self {
                 Self::Outside => return alter(cluster, group, offsets),
                 Self::Retaining(retention_ms) => {
-                    return alter_as(cluster, group, Sender::Retaining(retention_ms), offsets);
+                    let commit = OutsideCommit { offsets, retention_ms: Some(retention_ms) };
+                    return alter_one(cluster, group, commit);
                 }
                 Self::Evicting => {
                     let members = describe_one(cluster, group)?.members;

@@ -4,13 +4,30 @@ use std::thread;
 
 use milepost_client::{Cluster, topics};
 use milepost_kafka_admin::collect::{self, Gathered, Needs};
-use milepost_kafka_admin::history::kept::DEFAULT_TOPIC;
 use milepost_kafka_admin::offsets_topic::TOPIC;
+use milepost_kafka_admin::reading::Reading;
+use milepost_kafka_admin::{GroupFacts, NameMap};
 
+use crate::recorded::tracks;
 use crate::{Error, Session};
 
-/// The topics with the past of groups, which the check of a plan reads.
-pub(super) const HISTORY_TOPICS: [&str; 2] = [TOPIC, DEFAULT_TOPIC];
+/// Says which partitions the groups of a change read.
+#[derive(Default)]
+pub(super) enum Reads {
+    /// Each group reads what its members or its history show.
+    #[default]
+    Own,
+    /// The plan has found that out for its single group.
+    Known(Reading),
+    /// A copy reads what its source in the same cluster does, under these names.
+    Like(Box<GroupFacts>, NameMap),
+}
+
+/// Returns the topics with the past of groups. The check of a plan reads `__consumer_offsets` on any cluster.
+pub(super) fn history_topics(session: &Session, cluster: &mut Cluster) -> Result<Vec<&'static str>, Error> {
+    let topics = tracks::topics_to_locate(session, cluster)?;
+    Ok(if topics.is_empty() { vec![TOPIC] } else { topics })
+}
 
 /// Connects, and finds the coordinators and leaders of what the request names.
 pub(super) fn connect<'a>(
@@ -19,8 +36,9 @@ pub(super) fn connect<'a>(
     topics: impl IntoIterator<Item = &'a str>,
 ) -> Result<Cluster, Error> {
     let mut cluster = session.connect()?;
-    let topics: Vec<&str> = topics.into_iter().chain(HISTORY_TOPICS).collect();
-    cluster.locate(groups, &topics)?;
+    let mut located: Vec<&str> = topics.into_iter().collect();
+    located.extend(history_topics(session, &mut cluster)?);
+    cluster.locate(groups, &located)?;
     Ok(cluster)
 }
 

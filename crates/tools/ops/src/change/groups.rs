@@ -18,11 +18,10 @@ use milepost_kafka_admin::snapshot::{Header, Scope, StoreError};
 use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, completion, counted, gather, shown_name};
 
 use super::capture::{Earlier, Present};
-use super::gathering::HISTORY_TOPICS;
+use super::gathering::{Reads, history_topics};
 use super::live::LiveMoves;
 use super::read_before::Counted;
 use super::request::Live;
-use super::review::Reads;
 use super::{group_warnings, renewal};
 use crate::change::steps::{Capture, Document, Effort, Intent, Notice, Passed, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
@@ -100,7 +99,8 @@ impl GroupChange {
         })
     }
 
-    /// Makes the change that applies these plans, which rest on the `gathered` facts. Its review completes them.
+    /// Makes the change that applies these plans, which rest on the `gathered` facts. Its review completes
+    /// them.
     pub(super) fn new(
         session: &Session,
         cluster: Cluster,
@@ -123,9 +123,12 @@ impl GroupChange {
         let parts =
             changed(plans).map(|plan| (plan.group.as_str(), Scope::Partitions(plan.touched()))).collect();
         let times = std::mem::replace(&mut self.record_times, RecordTimes::new(true));
-        let topics: &[&str] = if gathered.groups.is_empty() { &[] } else { &HISTORY_TOPICS };
-        let earlier =
-            Earlier { groups: &gathered.groups, times: self.takes_snapshot.then_some(times), topics };
+        let topics = if gathered.groups.is_empty() { Vec::new() } else { history_topics(session, cluster)? };
+        let earlier = Earlier {
+            groups: &gathered.groups,
+            times: self.takes_snapshot.then_some(times),
+            topics: &topics,
+        };
 
         let has_named_history = session.named_history()?.is_some();
         thread::scope(|scope| {
@@ -173,24 +176,34 @@ impl GroupChange {
     fn write_plans(&mut self) -> Result<(), ClientError> {
         let outcomes = self.outcomes.insert(BTreeMap::new());
         let mut stopped = Vec::new();
+        let mut alone = Vec::new();
         let mut running = Vec::new();
         for (index, plan) in self.plans.iter_mut().enumerate().filter(|(_, plan)| !plan.is_noop()) {
             match self.live.as_ref().map_or(Committer::Outside, |live| live.committer(index)) {
+                // A deleted group gets its offsets back before the next is deleted.
+                Committer::Outside if plan.deletion == Deletion::WithGroup => alone.push(plan),
+                Committer::Outside if plan.share.is_some() => alone.push(plan),
                 Committer::Outside => stopped.push(plan),
                 committer => running.push((plan, committer)),
             }
         }
 
-        // Another change can come between the last look of a renewal and its commit, so that time stays short.
+        // Another change can come between the last look of a renewal and its commit, so that time stays
+        // short.
         let part_size =
             if stopped.iter().any(|plan| plan.is_renewal()) { RENEWALS_AT_ONCE } else { usize::MAX };
-        for part in stopped.chunks_mut(part_size) {
+        // The cluster gets a new stop in order to finish a write, so only the session still knows the old
+        // one.
+        let check_stop = || if self.session.stop.is_set() { Err(ClientError::Stopped) } else { Ok(()) };
+        for part in stopped.chunks_mut(part_size).chain(alone.chunks_mut(1)) {
+            check_stop()?;
             for (group, written) in renewal::write(&self.session, &mut self.cluster, part)? {
                 self.overwritten.insert(group.clone(), written.overwritten);
                 outcomes.insert(group, written.outcomes);
             }
         }
         for (plan, committer) in running {
+            check_stop()?;
             // If the plan has an expiry, a member has joined since the plan was made, so the offsets do not
             // expire.
             plan.expiry = None;

@@ -90,8 +90,8 @@ fn count_passed(
             passed.harmless_count = remove_moves_without_records(cluster, &mut moves)?;
             passed.has_no_records = passed.harmless_count == passed.count;
         }
-        if moves.is_empty() { Ok(recorded::Found::default()) } else { loading.join() }
-    });
+        Ok::<_, Error>(if moves.is_empty() { Ok(recorded::Found::default()) } else { loading.join() })
+    })?;
     let history = match loaded {
         Ok(found) => found.history,
         Err(Error::Stopped) => return Err(Error::Stopped),

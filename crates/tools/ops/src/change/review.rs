@@ -8,15 +8,16 @@ use std::thread;
 
 use milepost_client::groups::{Hold, Retention, holds};
 use milepost_client::{Branch, ClientError, Cluster};
+use milepost_kafka_admin::GroupFacts;
 use milepost_kafka_admin::collect::LOOKUPS_BESIDE_MAX;
 use milepost_kafka_admin::completion::{self, Completion};
 use milepost_kafka_admin::history::offsets_log;
 use milepost_kafka_admin::plan::{OffsetPlan, Unchanged};
 use milepost_kafka_admin::reading::Reading;
-use milepost_kafka_admin::{GroupFacts, NameMap};
 use milepost_model::Timestamp;
 
 use super::cover::{self, Cover};
+use super::gathering::Reads;
 use super::groups::{GroupChange, changed};
 use super::outlook::{self, Expiries, Facts};
 use super::read_before::Counted;
@@ -26,18 +27,6 @@ use super::{expiry, kept, outside};
 use crate::log::Kind;
 use crate::recorded::reading;
 use crate::{Code, Error, Session};
-
-/// Says which partitions the groups of a change read.
-#[derive(Default)]
-pub(super) enum Reads {
-    /// Each group reads what its members or its history show.
-    #[default]
-    Own,
-    /// The plan has found that out for its single group.
-    Known(Reading),
-    /// A copy reads what its source in the same cluster does, under these names.
-    Like(Box<GroupFacts>, NameMap),
-}
 
 /// What the cluster says beyond the groups and their logs.
 struct Surroundings {
@@ -280,7 +269,8 @@ impl GroupChange {
         Ok(topics_by_plan)
     }
 
-    /// Gives the plans their missing offsets. Returns the indexes of those for which the user must choose some.
+    /// Gives the plans their missing offsets. Returns the indexes of those for which the user must choose
+    /// some.
     fn cover(
         &mut self,
         intent: &Intent<'_>,

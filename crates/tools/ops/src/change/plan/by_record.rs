@@ -80,7 +80,8 @@ fn awaits_mirror(source: &Source) -> bool {
     matches!(source.located, Err(Refusal::NotMirrored) | Ok(Located { precision: Precision::Behind, .. }))
 }
 
-/// Reads the marks that the positions lack. A position that gets none keeps the reason in [`Source::located`].
+/// Reads the marks that the positions lack. A position that gets none keeps the reason in
+/// [`Source::located`].
 fn add_marks(
     session: &Session,
     from: &mut Cluster,

@@ -19,8 +19,8 @@ use milepost_systems::kafka::{self, logs};
 use super::{by_record, check_new_name, copy_reader};
 use crate::addresses::{check_one, has_stored_offsets, is_address, is_kafka};
 use crate::change::gathering;
+use crate::change::gathering::Reads;
 use crate::change::groups::GroupChange;
-use crate::change::review::Reads;
 use crate::change::{Mapping, Options, Prepared, condition, kept};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, Poller, check_groups, kafka_groups};
@@ -93,7 +93,8 @@ pub(super) fn plan(
         None => Origin::SameCluster,
     };
 
-    // The logs of the target are asked for after the offsets of the source, which would otherwise pass their ends.
+    // The logs of the target are asked for after the offsets of the source, which would otherwise pass their
+    // ends.
     let mut gathered = Gathered::default();
     if is_source_here {
         gathered = gathering::gather(&mut cluster, &Needs { groups: groups_here, ..Needs::default() })?;
@@ -135,7 +136,8 @@ pub(super) fn plan(
         }
     };
     if let Places::ByRecord(limits) = mapping.places {
-        // The search reads the source and the target together, so it needs two instances even within one cluster.
+        // The search reads the source and the target together, so it needs two instances even within one
+        // cluster.
         let mut source_cluster = match other_cluster {
             Some(other) => other,
             None => cluster.share(session.stop.clone()),

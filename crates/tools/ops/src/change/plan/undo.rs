@@ -39,9 +39,9 @@ use super::undo_doubt::{GroupPast, check_dropped_removals, refuse_after_unfinish
 use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::gathering;
+use crate::change::gathering::Reads;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
-use crate::change::review::Reads;
 use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
