@@ -216,6 +216,23 @@ fn a_search_finds_a_key_in_all_partitions_and_says_when_it_is_cut_short() {
 }
 
 #[test]
+fn a_search_finds_a_text_that_json_has_escaped() {
+    let server = server();
+    read_four(&server);
+    let values = [r#"{"name": "M\u00fcller", "path": "a\/b"}"#, r#"{"name": "Muller \"jun.\""}"#];
+    server.run_with(&["produce", "t", "--partition", "1"], &values.join("\n")).ok();
+
+    let found = |text: &str| {
+        let format = ["--format", "csv", "--columns", "offset", "--no-headers"];
+        server.run(&[&["trace", "t", "--value", text], &format[..]].concat()).lines()
+    };
+    assert_eq!(found("Müller"), ["0"]);
+    assert_eq!(found(r#""name": "Müller""#), ["0"]);
+    assert_eq!(found("a/b"), ["0"]);
+    assert_eq!(found(r#"Muller "jun.""#), ["1"]);
+}
+
+#[test]
 fn a_search_finds_a_whole_header_or_a_part_of_a_value() {
     let server = server();
     read_four(&server);

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
+use std::time::Duration;
 
 use milepost_client::groups::{
     self, Commits, GroupDescription, GroupKind, GroupState, Pending, PerGroup, ShareOffsets,
@@ -30,6 +31,8 @@ const PARTS_AT_ONCE: usize = 2;
 /// The most partitions whose records are looked up beside other requests. A broker answers in order, so more
 /// could keep those waiting until they time out.
 pub const LOOKUPS_BESIDE_MAX: usize = 64;
+/// An assessment takes the facts of a group for present ones, so they are collected again after this time.
+pub const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// The facts to collect about a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,8 +51,8 @@ pub struct Needs<'a> {
     pub groups: &'a [&'a str],
     /// Further topics whose logs are needed.
     pub topics: BTreeSet<String>,
-    /// A time to look up in the chosen partitions. If none is chosen, it is looked up in those in which a group
-    /// has an offset or a member.
+    /// A time to look up in the chosen partitions. If none is chosen, it is looked up in those in which a
+    /// group has an offset or a member.
     pub time: Option<(Timestamp, &'a [TopicFilter])>,
 }
 
@@ -336,7 +339,8 @@ pub fn groups_in_topics(
     Ok(gathered)
 }
 
-/// Returns the groups with all partitions of their topics, and the metadata of those and the `further` topics.
+/// Returns the groups with all partitions of their topics, and the metadata of those and the `further`
+/// topics.
 fn groups_without_logs(
     cluster: &mut Cluster,
     names: &[&str],

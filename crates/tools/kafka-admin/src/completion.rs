@@ -8,6 +8,7 @@ use milepost_client::stamps::{self, Stamp};
 use milepost_client::{ClientError, Cluster, TopicPartition, epochs};
 use milepost_model::{LeaderEpoch, Offset};
 
+use crate::collect::LOOKUPS_BESIDE_MAX;
 use crate::commit_metadata;
 use crate::plan::{OffsetPlan, SpanEnd, Unchanged};
 
@@ -27,15 +28,15 @@ impl Completion {
     /// If the cluster does not answer.
     pub fn ask(cluster: &mut Cluster, plans: &[&OffsetPlan]) -> Result<Self, ClientError> {
         // Like a consumer, we commit each offset with the leader epoch of the record before it.
-        let without_epoch = plans.iter().flat_map(|plan| plan.without_epoch()).collect();
-        thread::scope(|scope| {
-            // The two ends of a span are usually far apart, so neither waits for what the other's Fetch covers.
-            let firsts = cluster.spawn(scope, |cluster| span_stamps(cluster, plans, SpanEnd::From));
-            let lasts = cluster.spawn(scope, |cluster| span_stamps(cluster, plans, SpanEnd::To));
+        let without_epoch: BTreeMap<_, _> = plans.iter().flat_map(|plan| plan.without_epoch()).collect();
+        if without_epoch.len() > LOOKUPS_BESIDE_MAX {
             let epochs = epochs::before(cluster, &without_epoch)?;
-            let mut stamps = firsts.join()?;
-            stamps.extend(lasts.join()?);
-            Ok(Self { epochs, stamps })
+            return Ok(Self { epochs, stamps: stamps_of_spans(cluster, plans)? });
+        }
+        thread::scope(|scope| {
+            let stamps = cluster.spawn(scope, |cluster| stamps_of_spans(cluster, plans));
+            let epochs = epochs::before(cluster, &without_epoch)?;
+            Ok(Self { epochs, stamps: stamps.join()? })
         })
     }
 
@@ -77,6 +78,16 @@ pub fn complete(cluster: &mut Cluster, plans: &mut [&mut OffsetPlan]) -> Result<
         completion.apply(plan);
     }
     Ok(())
+}
+
+/// The two ends of a span are usually far apart, so neither waits for what the other's Fetch covers.
+fn stamps_of_spans(cluster: &mut Cluster, plans: &[&OffsetPlan]) -> Result<Stamps, ClientError> {
+    thread::scope(|scope| {
+        let lasts = cluster.spawn(scope, |cluster| span_stamps(cluster, plans, SpanEnd::To));
+        let mut stamps = span_stamps(cluster, plans, SpanEnd::From)?;
+        stamps.extend(lasts.join()?);
+        Ok(stamps)
+    })
 }
 
 fn span_stamps(cluster: &mut Cluster, plans: &[&OffsetPlan], end: SpanEnd) -> Result<Stamps, ClientError> {

@@ -340,8 +340,8 @@ pub fn copy(
     }
 }
 
-/// Returns the facts for restoring a group from a snapshot, whose topics must be gathered. `topic_ids` has the
-/// ids that the topics had at that time.
+/// Returns the facts for restoring a group from a snapshot, whose topics must be gathered. `topic_ids` has
+/// the ids that the topics had at that time.
 #[must_use]
 pub fn restore(
     gathered: &Gathered,

@@ -266,6 +266,12 @@ impl Session {
         Ok(())
     }
 
+    /// Returns the timeout that [`Session::connect`] gives each step.
+    pub fn usual_timeout(&self) -> Result<Duration, Error> {
+        let (_, options) = self.brokers_and_options(Options::default().timeout)?;
+        Ok(options.timeout)
+    }
+
     /// Whether the session connects to Kafka with a login or a certificate of its own.
     pub fn has_credentials(&self) -> Result<bool, Error> {
         let settings = ClientSettings::new(self.client_settings()?, self.kerberos.as_ref())?;

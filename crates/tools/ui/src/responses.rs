@@ -20,7 +20,7 @@ pub(crate) const JSON: &str = "application/json";
 /// A shorter body fits into one packet anyway.
 const COMPRESSED_BYTES_MIN: usize = 1024;
 /// The views that can show the secret id of a plan beside text from the request.
-const PATHS_WITH_SECRETS: [&str; 3] = ["/plan", "/apply", "/operation"];
+const PATHS_WITH_SECRETS: [&str; 4] = ["/plan", "/api/plan", "/apply", "/operation"];
 
 /// Only the page's own files run, and no other site may frame or read it.
 const HEADERS: [(&str, &str); 6] = [

@@ -65,8 +65,8 @@ pub struct Sought<'a> {
     pub target: TopicPartition,
 }
 
-/// Finds these positions in the cluster `target`, and returns the answers in their order. If the source of the
-/// marks is given, more cases can be proven. The other arguments are those of [`read_marks`].
+/// Finds these positions in the cluster `target`, and returns the answers in their order. If the source of
+/// the marks is given, more cases can be proven. The other arguments are those of [`read_marks`].
 ///
 /// # Errors
 /// If a cluster does not answer.

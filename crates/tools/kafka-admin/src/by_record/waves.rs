@@ -1,8 +1,8 @@
 //! Lets many searches advance together, so that their round trips are those of the longest one.
 //!
 //! A search is an `async` function only so that it can pause; there is no runtime. When it needs something
-//! from a log, it leaves a question at the [`Desk`] of that cluster. [`run_all`] lets each search run until it
-//! has done so or has ended, and then answers all questions in one *wave*.
+//! from a log, it leaves a question at the [`Desk`] of that cluster. [`run_all`] lets each search run until
+//! it has done so or has ended, and then answers all questions in one *wave*.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! The facts of a checkup that concern the whole cluster. Their questions are asked together, and beside those
-//! about the groups.
+//! The facts of a checkup that concern the whole cluster. Their questions are asked together, and beside
+//! those about the groups.
 
 use std::collections::BTreeMap;
 use std::thread;

@@ -8,13 +8,14 @@ mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
+use std::time::Duration;
 
 use milepost_client::groups::{self, Pending, Retention};
 use milepost_client::topics::{self, Settings};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_doctor as doctor;
 use milepost_history::Skip;
-use milepost_model::PartitionIndex;
+use milepost_model::{PartitionIndex, Timestamp};
 
 use crate::collect::{self, Detail, GROUPS_AT_ONCE};
 use crate::facts::{GroupFacts, PartitionFacts};
@@ -78,6 +79,8 @@ pub type TopicSettings = BTreeMap<String, Result<Settings, ClientError>>;
 pub struct Seen<'a> {
     /// The groups.
     pub groups: &'a [GroupFacts],
+    /// When the last answer about them arrived.
+    pub collected: Timestamp,
     /// The settings of those of their topics that no earlier part has had.
     pub settings: &'a TopicSettings,
     /// The holds of all groups.
@@ -114,8 +117,17 @@ pub fn gather_with(
     let mut checkup = Checkup::default();
     checkup.note_cluster(cluster, &answers)?;
 
-    while let Some(part) = next_part {
-        observer(cluster, &Seen { groups: &part.groups, settings: &part.settings, holds: &answers.holds })?;
+    while let Some(mut part) = next_part {
+        part.renew_if_stale(cluster)?;
+        observer(
+            cluster,
+            &Seen {
+                groups: &part.groups,
+                collected: part.collected,
+                settings: &part.settings,
+                holds: &answers.holds,
+            },
+        )?;
         settings.extend(part.settings);
         checkup.note_groups(part.groups, &part.pending);
         next_part = parts.next().map(|names| Part::collect(cluster, names, &settings)).transpose()?;
@@ -141,6 +153,7 @@ type PendingOffsets = BTreeMap<String, BTreeSet<TopicPartition>>;
 /// The answers about some of the groups.
 struct Part {
     groups: Vec<GroupFacts>,
+    collected: Timestamp,
     pending: PendingOffsets,
     settings: TopicSettings,
 }
@@ -148,10 +161,11 @@ struct Part {
 impl Part {
     /// Collects groups, and the settings of their topics that are not `known`.
     fn collect(cluster: &mut Cluster, names: &[&str], known: &TopicSettings) -> Result<Self, ClientError> {
-        let (groups, (pending, mut settings)) = thread::scope(|scope| {
+        let (groups, collected, (pending, mut settings)) = thread::scope(|scope| {
             let beside = cluster.spawn(scope, |cluster| pending_and_settings(cluster, names, known));
             let groups = collect::groups(cluster, names, Detail::Members)?;
-            Ok::<_, ClientError>((groups, beside.join()?))
+            let collected = cluster.clock().now();
+            Ok::<_, ClientError>((groups, collected, beside.join()?))
         })?;
 
         // Members may also read topics in which their group has no offset.
@@ -160,7 +174,19 @@ impl Part {
         settings.retain(|topic, _| unasked.remove(topic.as_str()));
         unasked.retain(|topic| !known.contains_key(*topic));
         settings.extend(topics::settings_of_topics(cluster, &Vec::from_iter(unasked))?);
-        Ok(Self { groups, pending, settings })
+        Ok(Self { groups, collected, pending, settings })
+    }
+
+    /// Collects the groups again if the questions beside them have taken long.
+    fn renew_if_stale(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let age_ms = u64::try_from(cluster.clock().now().0 - self.collected.0).unwrap_or(0);
+        if Duration::from_millis(age_ms) <= collect::STALE_AFTER {
+            return Ok(());
+        }
+        let names: Vec<&str> = self.groups.iter().map(|group| group.group.as_str()).collect();
+        self.groups = collect::groups(cluster, &names, Detail::Members)?;
+        self.collected = cluster.clock().now();
+        Ok(())
     }
 }
 

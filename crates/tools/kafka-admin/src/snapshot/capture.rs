@@ -124,8 +124,8 @@ impl Capturing {
         let partitions = groups.iter().flat_map(|group| &group.partitions).map(|facts| &facts.partition);
         let named = scopes.iter().flat_map(|scope| scope.named());
         let mut topics: BTreeSet<&str> = partitions.chain(named).map(|partition| &*partition.topic).collect();
-        // The answer for `NO_TOPIC` shows whether topics may be hidden. Brokers log a denial for it, so we ask
-        // only if that matters.
+        // The answer for `NO_TOPIC` shows whether topics may be hidden. Brokers log a denial for it, so we
+        // ask only if that matters.
         if scopes.iter().any(|scope| matches!(scope, Scope::Everything)) {
             topics.insert(NO_TOPIC);
         }
@@ -192,8 +192,8 @@ fn topic_ids(metadata: Metadata) -> BTreeMap<String, String> {
     metadata.topics.into_iter().filter_map(|topic| Some((topic.name, topic.id?.to_string()))).collect()
 }
 
-/// Returns the rows of a group that has only the partitions of the scope, and adds to `lacking` what could not
-/// be read.
+/// Returns the rows of a group that has only the partitions of the scope, and adds to `lacking` what could
+/// not be read.
 fn group_rows(
     group: &GroupFacts,
     scope: &Scope,

@@ -115,7 +115,6 @@ impl<'a> Lookout<'a> {
 
         let looks = in_time(cluster, count, |cluster| {
             thread::scope(|scope| {
-                let others = shared.others.is_none().then(|| cluster.spawn(scope, others::read));
                 let quotas = shared.quotas.is_none().then(|| cluster.spawn(scope, quotas::read));
                 let begun =
                     each(cluster, groups, |cluster, (group, _)| lookout.look_at_settings(cluster, group))?;
@@ -123,6 +122,7 @@ impl<'a> Lookout<'a> {
                     shared.quotas = Some(quotas.join()?);
                 }
 
+                let others = shared.others.is_none().then(|| cluster.spawn(scope, others::read));
                 let quotas = shared.quotas.as_ref().expect("this look or an earlier one has read them");
                 let looks = each(
                     cluster,

@@ -103,8 +103,8 @@ impl ClusterFolder {
         if ledger::shared(session, cluster).is_id_hidden.load(Ordering::Relaxed) { &[] } else { &[TOPIC] }
     }
 
-    /// Opens the folder for a memory. What a person reads through the web UI does not belong on the disk of its
-    /// server, and the cluster's permissions do not guard that disk.
+    /// Opens the folder for a memory. What a person reads through the web UI does not belong on the disk of
+    /// its server, and the cluster's permissions do not guard that disk.
     pub(crate) fn for_memory(session: &Session, cluster: &mut Cluster) -> Result<Option<Self>, ClientError> {
         if session.identity.login.is_some() {
             return Ok(None);

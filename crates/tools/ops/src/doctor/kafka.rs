@@ -438,7 +438,7 @@ fn gather(
         let checkup = checkup::gather_with(cluster, names, |cluster, seen| {
             outages.note_groups(cluster, seen.groups);
             if let Some(watch) = &mut watch {
-                polling.add(scope.session, cluster, seen.groups)?;
+                polling.add_at(cluster, seen.groups, seen.collected)?;
                 watch.observe(cluster, seen)?;
             }
             progress(seen.groups.len());

@@ -110,8 +110,8 @@ pub fn describe<E: From<Error>>(
     Ok(describer.finish(&mut cluster, &names)?)
 }
 
-/// The groups of a first list, which are collected while the client checks that the list is complete. They are
-/// shown in order, so any other final list makes them useless.
+/// The groups of a first list, which are collected while the client checks that the list is complete. They
+/// are shown in order, so any other final list makes them useless.
 struct Early {
     groups: Vec<GroupFacts>,
     remarks: Remarks,

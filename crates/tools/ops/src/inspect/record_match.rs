@@ -2,11 +2,12 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::LazyLock;
 
 use milepost_client::Record;
 use milepost_kafka_admin::counted;
 use milepost_schemas::hex;
-use regex::bytes::Regex;
+use regex::bytes::{Captures, Regex};
 use serde_json::Value;
 
 use crate::decoding::{Decoder, Side};
@@ -87,6 +88,20 @@ fn equals_hex(bytes: &[u8], text: &str) -> bool {
     has_hex_length(bytes, text) && is_hex(text) && hex(bytes).eq_ignore_ascii_case(text)
 }
 
+/// Whether a text is in bytes that may be JSON. Many programs write `ü` there as `\u00fc`, or `/` as `\/`.
+fn is_in_json(text: &Regex, bytes: &[u8]) -> bool {
+    static STRING: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r#""(?:[^"\\]|\\.)*""#).expect("the pattern is valid"));
+    let unescape = |string: &Captures<'_>| match serde_json::from_slice::<String>(&string[0]) {
+        Ok(content) => format!("\"{content}\"").into_bytes(),
+        Err(_) => string[0].to_vec(),
+    };
+    if text.is_match(bytes) {
+        return true;
+    }
+    bytes.contains(&b'\\') && text.is_match(&STRING.replace_all(bytes, unescape))
+}
+
 /// The key that is sought.
 struct Key<'a> {
     text: &'a str,
@@ -160,17 +175,18 @@ impl<'a> Matcher<'a> {
         let Some(text) = &self.value else { return true };
         let Some(bytes) = record.value else { return false };
         let Some(decoded) = self.decoder.decode(&record.partition.topic, Side::Value, Some(bytes)).0 else {
-            return text.is_match(bytes);
+            return is_in_json(text, bytes);
         };
         if decoded.json.is_some() {
             return decoded
                 .json
                 .iter()
                 .chain(&decoded.annotated_json.0)
-                .any(|json| text.is_match(json.as_bytes()));
+                .any(|json| is_in_json(text, json.as_bytes()));
         }
 
-        // Avro and Protobuf keep strings as they are, so the bytes can show a match. They cannot rule one out.
+        // Avro and Protobuf keep strings as they are, so the bytes can show a match. They cannot rule one
+        // out.
         let is_match = text.is_match(bytes);
         if !is_match {
             self.undecoded_values += 1;

@@ -5,7 +5,8 @@ use std::thread;
 
 use milepost_client::ranges::{Flow, Visible};
 use milepost_client::{Branch, Cluster, TopicPartition, start};
-use milepost_kafka_admin::collect::{self, GROUPS_AT_ONCE};
+use milepost_kafka_admin::checkup::GROUPS_PER_PART;
+use milepost_kafka_admin::collect;
 use milepost_kafka_admin::peek::Window;
 use milepost_kafka_admin::{GroupFacts, LogFacts, Position, Reason, TopicFilter};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
@@ -23,9 +24,6 @@ use crate::{Error, Session, quote};
 
 pub use super::record_match::{Criteria, HeaderCriterion};
 pub use super::record_search::{SEARCHED_MS, SEARCHED_RECORDS, SearchQuery};
-
-/// How many groups are collected together. Only the partitions of one topic are kept of each.
-const GROUPS_PER_PART: usize = 4 * GROUPS_AT_ONCE;
 
 /// Which records of a topic to trace.
 #[derive(Clone, Debug)]

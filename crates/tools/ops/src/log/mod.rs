@@ -11,9 +11,7 @@ mod outline;
 pub(crate) mod recorded;
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use milepost_kafka_admin::snapshot::{EXTENSION as SNAPSHOT_EXTENSION, Store, StoreError, automatic_time};
 use milepost_model::Timestamp;
@@ -110,9 +108,8 @@ impl Log {
 
         let mut log = Self::default();
         let mut unlogged_snapshots: BTreeSet<&String> = snapshots.iter().collect();
-        let mut buffer = Vec::new();
         for id in ids.iter().filter(is_wanted) {
-            match load(store, id, &choose, &mut buffer) {
+            match load(store, id, &choose) {
                 Ok(operation) => {
                     log.operations.extend(operation);
                     unlogged_snapshots.remove(id);
@@ -226,17 +223,17 @@ fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), Sto
     written.map_err(|source| StoreError::Io { path, source })
 }
 
-/// Reads as much of an operation as `choose` says. `buffer` is memory that the next file can use again.
+/// Reads as much of an operation as `choose` says.
 fn load(
     store: &Store,
     id: &str,
     choose: &dyn Fn(&Operation) -> Detail,
-    buffer: &mut Vec<u8>,
 ) -> Result<Option<Operation>, StoreError> {
     let path = path(store, id)?;
     let unreadable = |why: String| StoreError::Unreadable { path: path.clone(), why };
-    read_whole(&path, buffer).map_err(unreadable)?;
-    if let Some(outline) = outline::parse(buffer) {
+    let bytes = milepost_properties::input::read(&path, FILE_BYTES_MAX)
+        .map_err(|error| unreadable(error.to_string()))?;
+    if let Some(outline) = outline::parse(&bytes) {
         match choose(&outline) {
             Detail::Nothing => return Ok(None),
             Detail::Outline => return Ok(Some(outline)),
@@ -244,17 +241,8 @@ fn load(
         }
     }
 
-    let operation = parse(buffer).map_err(unreadable)?;
+    let operation = parse(&bytes).map_err(unreadable)?;
     Ok((choose(&operation) != Detail::Nothing).then_some(operation))
-}
-
-fn read_whole(path: &Path, buffer: &mut Vec<u8>) -> Result<(), String> {
-    buffer.clear();
-    let read = fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(buffer));
-    if read.map_err(|error| error.to_string())? as u64 > FILE_BYTES_MAX {
-        return Err(format!("the file is too large; the limit is {FILE_BYTES_MAX} bytes"));
-    }
-    Ok(())
 }
 
 fn parse(bytes: &[u8]) -> Result<Operation, String> {

@@ -158,6 +158,7 @@ impl Monitor {
         names: &[&str],
     ) -> Result<(), ClientError> {
         let mut groups = self.present_facts(cluster, names)?;
+        let collected = self.clock.instant();
         groups.retain(|group| group.unknown.is_none());
 
         let unwarned = groups.iter().filter(|group| !self.memory.has_warning_to_explain(&group.group));
@@ -166,9 +167,6 @@ impl Monitor {
         if groups.is_empty() {
             return Ok(());
         }
-        for group in &groups {
-            self.note_sample(group);
-        }
 
         let unmeasured = Past::default();
         let with_samples =
@@ -176,6 +174,10 @@ impl Monitor {
         let looks = lookout.look_at_each(cluster, &Vec::from_iter(with_samples))?;
         for (group, around) in groups.iter().zip(looks) {
             self.add_surroundings(&group.group, around);
+        }
+        if self.clock.since(collected) > collect::STALE_AFTER {
+            let names: Vec<&str> = groups.iter().map(|group| group.group.as_str()).collect();
+            groups = collect::groups(cluster, &names, Detail::Members)?;
         }
         self.renew_lookups();
         self.times.multiply_lookups(groups.len());
@@ -204,7 +206,10 @@ impl Monitor {
         }
 
         if !unread.is_empty() {
-            groups.extend(collect::groups(cluster, &unread, Detail::Members)?);
+            for group in collect::groups(cluster, &unread, Detail::Members)? {
+                self.note_sample(&group);
+                groups.push(group);
+            }
         }
         groups.sort_by_key(|group| names.iter().position(|name| *name == group.group));
         Ok(groups)

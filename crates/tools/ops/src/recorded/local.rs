@@ -48,8 +48,8 @@ pub(super) fn read(session: &Session, folder: &ClusterFolder, groups: Option<&BT
 }
 
 /// All logins share the memory. So the events of a group stay only if the cluster tells this login its
-/// offsets, and only in the topics that the login may describe. The cluster has told those of `permitted_groups`
-/// already.
+/// offsets, and only in the topics that the login may describe. The cluster has told those of
+/// `permitted_groups` already.
 pub(super) fn keep_permitted(
     session: &Session,
     cluster: &mut Cluster,

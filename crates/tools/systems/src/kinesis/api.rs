@@ -1,7 +1,7 @@
 //! Signed JSON calls to Kinesis and DynamoDB, within their limits.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use milepost_aws::{Endpoints, Keys, Scope, Search};
@@ -39,7 +39,7 @@ const WRONG_KEYS: [&str; 3] =
     ["ExpiredTokenException", "UnrecognizedClientException", "InvalidSignatureException"];
 
 /// When each shard may next be read. Several addresses of a command can name one stream.
-static NEXT_READS: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
+static NEXT_READS: Mutex<BTreeMap<String, Arc<Mutex<Instant>>>> = Mutex::new(BTreeMap::new());
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Call<'a> {
@@ -164,9 +164,13 @@ impl Aws {
         let keys = self.keys.get(self.timeout).map_err(Problem::denied)?;
 
         // The application shares the capacity of a shard with milepost, so reads are paced.
-        let paced_shard = if let Call::Read(shard) = call { Some(format!("{url} {shard}")) } else { None };
-        if let Some(shard) = &paced_shard {
-            self.retries.wait(reserve_read(shard));
+        // The size of an answer decides the pause after it, so the lock is held until that has arrived.
+        let turn =
+            if let Call::Read(shard) = call { Some(next_read(format!("{url} {shard}"))) } else { None };
+        let mut next_read = turn.as_deref().map(lock);
+        if let Some(next_read) = &mut next_read {
+            self.retries.wait(next_read.saturating_duration_since(Instant::now()));
+            **next_read = Instant::now() + READ_INTERVAL;
         }
 
         let content_type = format!("application/x-amz-json-{json_version}");
@@ -177,8 +181,10 @@ impl Aws {
         headers.extend(signature.iter().map(|(name, value)| (name.as_str(), value.as_str())));
 
         let answer = self.client.send("POST", url, &headers, Some(body));
-        if let (Some(shard), Ok(response)) = (paced_shard, &answer) {
-            delay_next_read(shard, response.body.len());
+        if let (Some(mut next_read), Ok(response)) = (next_read, &answer) {
+            // The shard must regain the capacity that the answer has taken.
+            let pause = Duration::from_secs_f64(response.body.len() as f64 / ANSWER_BYTES_PER_SECOND);
+            *next_read = (Instant::now() + pause).max(*next_read);
         }
         Ok(answer)
     }
@@ -216,24 +222,16 @@ impl Service for Aws {
     }
 }
 
-/// Reserves the next time at which a shard may be read, and returns how long the caller must wait for it.
-fn reserve_read(shard: &str) -> Duration {
+/// Returns the time at which a shard may next be read. Its lock is the turn to read.
+fn next_read(shard: String) -> Arc<Mutex<Instant>> {
     let now = Instant::now();
-    let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
-    next_reads.retain(|_, next| *next > now);
-
-    let next = next_reads.entry(shard.to_owned()).or_insert(now);
-    let reserved = *next;
-    *next = reserved + READ_INTERVAL;
-    reserved - now
+    let mut next_reads = lock(&NEXT_READS);
+    next_reads.retain(|_, next| Arc::strong_count(next) > 1 || *lock(next) > now);
+    Arc::clone(next_reads.entry(shard).or_insert_with(|| Arc::new(Mutex::new(now))))
 }
 
-/// Puts the next read off until the shard has regained the capacity that an answer took.
-fn delay_next_read(shard: String, answer_bytes: usize) {
-    let regained = Instant::now() + Duration::from_secs_f64(answer_bytes as f64 / ANSWER_BYTES_PER_SECOND);
-    let mut next_reads = NEXT_READS.lock().unwrap_or_else(PoisonError::into_inner);
-    let next = next_reads.entry(shard).or_insert(regained);
-    *next = regained.max(*next);
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the URL of a service: the option `endpoint`, or else what the variables and files of AWS choose

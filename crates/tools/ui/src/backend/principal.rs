@@ -403,7 +403,11 @@ impl Backend for Principal {
         let story = match &subject.address {
             None => {
                 let names = std::slice::from_ref(&key.name);
-                let check = |cluster: &mut Cluster| self.check_groups(key.source, cluster, names);
+                let check = |cluster: &mut Cluster| {
+                    // The connection has the short timeout of a poll.
+                    cluster.set_timeout(subject.session.usual_timeout()?);
+                    self.check_groups(key.source, cluster, names)
+                };
                 let look =
                     |cluster: &mut Cluster, group: &GroupFacts| self.look_around(key.source, cluster, group);
                 past::group_story(self.connect(key.source)?, &subject, period, polls, check, look)?

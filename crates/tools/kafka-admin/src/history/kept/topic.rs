@@ -97,8 +97,8 @@ impl TopicLogs {
         Ok(Some(logs))
     }
 
-    /// Usually the last record tells the time. If it is damaged, the whole log is read to find the last intact
-    /// one.
+    /// Usually the last record tells the time. If it is damaged, the whole log is read to find the last
+    /// intact one.
     fn find_newest(&self, cluster: &mut Cluster, tier: Tier) -> Result<Option<Timestamp>, HistoryError> {
         let Range { start, end } = self.offsets[tier as usize];
         let last_cached = self.cache.resume_at(&partition(&self.name, tier), &(start..end));
