@@ -297,6 +297,33 @@ def test_a_skip_that_ends_early_passes_no_good_record_and_can_be_run_again(new_g
     group.judge(skips=frozenset([5, 12, 20]))
 
 
+def test_the_undo_of_several_skips_comes_first_and_covers_only_them(new_group):
+    group = new_group()
+    group.write(30)
+    stopped_at(group, 3)
+    skipped = group.run("skip", "--topic", group.name, "--offset", "3,4", "--yes").ok()
+    assert skipped.index("undo: ") < skipped.index("verified")
+    undo = [*shlex.split(re.search(r"undo: milepost (.*)", skipped)[1]), "--yes"]
+    assert "later change" not in group.cli.run(*undo[:-1], "--dry-run").err
+    assert "includes offset 3, which `group skip` has named" in group.run("replay", "--from", "0", "--until", "5", "--dry-run").err
+
+    group.run("reset", "25", "--all-topics", "--yes").ok()
+    refused = group.cli.run(*undo)
+    assert refused.code == 1 and "--accept later-change" in refused.err, refused
+    assert group.offsets() == [25]
+
+
+def test_an_overwritten_skip_of_a_series_is_no_success(new_group):
+    group = new_group()
+    group.write(30)
+    stopped_at(group, 3)
+    skip = group.cli.start("group", "skip", group.name, "--topic", group.name, "--offset", "3,9", "--watch", "10s", "--yes")
+    wait_for_note(skip, "next is 9")
+    group.ask(wire.commit, {(group.name, 0): (3, "")})
+    ended = skip.rest()
+    assert ended.code == 1 and "the skip of offset 3 was overwritten" in ended.err and "verified" not in ended.out, ended
+
+
 def test_a_named_record_that_the_consumer_has_processed_is_no_success(new_group):
     group = new_group()
     group.write(30)
@@ -320,7 +347,7 @@ def test_a_skip_waits_for_a_stopped_group_and_steps_over_markers(new_group):
     group.write(3)
     stopped_at(group, 2)
     refusals = [("2,5", 1, "no record at offset 5"), ("2,99", 1, "no record"), ("2,", 2, "invalid"), ("0,1", 1, "past all")]
-    for offsets, code, message in refusals:
+    for offsets, code, message in [*refusals, ("2,000", 2, "no comma within one")]:
         refused = group.run("skip", "--topic", group.name, "--offset", offsets, "--yes")
         assert refused.code == code and message in refused.err, refused
 
@@ -458,17 +485,16 @@ def test_a_wait_covers_a_new_group_and_its_partitions_without_an_offset(new_grou
     group.judge()
 
 
-def test_a_wait_fails_if_records_are_deleted_before_the_group_reads_them(new_group):
-    group = new_group()
+@pytest.mark.parametrize("user", ["application", "logreader"])
+def test_a_wait_fails_if_records_are_deleted_before_the_group_reads_them(new_group, user):
+    group = new_group(user=user)
     group.write(30)
     stopped_at(group, 10)
     wait = group.cli.start("group", "wait", group.name)
     wait_for_note(wait, "waiting up to")
     group.ask(wire_admin.delete_records, 0, 20)
     assert "is outside the log" in group.run("wait").err
-    for _ in range(2):
-        wait_for_note(wait, "of 20 left")
     group.consume()
     ended = wait.rest()
-    assert ended.code == 1 and "offsets 10 to 19 were deleted" in ended.err, ended
+    assert ended.code == 1 and "offsets 10 to 19" in ended.err, ended
     group.judge(skips=frozenset(range(10, 20)))

@@ -190,10 +190,15 @@ impl ChangeFlags {
 
     /// Whether the undo command is printed after the result, and not before the write.
     ///
-    /// A move in another system takes several steps, so a user who kills it halfway must have the undo
-    /// command already. A commit in Kafka is either written or not, so there the undo command can wait.
+    /// A change may take several steps, and a user who kills it halfway must have the undo command already.
+    /// A single commit in Kafka is either written or not, so there the undo command can wait.
     fn prints_undo_last(&self, document: &Document) -> bool {
-        self.report.is_for_people() && !matches!(document, Document::Moves(_))
+        let has_several_steps = match document {
+            Document::Moves(_) => true,
+            Document::Offsets(change) => change.has_further_moves(),
+            _ => false,
+        };
+        self.report.is_for_people() && !has_several_steps
     }
 
     fn tell_after_write(&self, Outcome { report, document, state }: &Outcome) {

@@ -14,7 +14,8 @@ const EXAMPLE: &str = "Example: milepost group undo billing --dry-run";
 
 const HELP: &str = "\
 `group undo` restores the offsets, leader epochs and metadata that a group had before a reset, deletion or \
-expiry. If a partition had no committed offset at that time, the command deletes its current one.
+expiry. A partition that had no committed offset at that time goes to the start of its log if the group read \
+its topic, and otherwise loses its offset.
 
 You can undo a reset even if the consumers have read further since. `group undo` then shows which skipped \
 records the group will recover, and which records it will read twice.

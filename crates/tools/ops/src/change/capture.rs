@@ -42,7 +42,7 @@ impl Present {
             match scope {
                 Scope::Everything => _ = topics.insert(NO_TOPIC),
                 Scope::Partitions(partitions) => {
-                    topics.extend(partitions.iter().map(|partition| &*partition.topic))
+                    topics.extend(partitions.iter().map(|partition| &*partition.topic));
                 }
             }
             let Some(group) = earlier.groups.get(*name) else { continue };

@@ -1,8 +1,8 @@
 //! The steps of a skip of several records: it waits until the group is at each of them, and moves it by one.
 //!
 //! Take a group at 8, and the bad records 10 and 13. Once the group has committed 10, it moves to 11. The
-//! consumer then processes 11 and 12, and once it has committed 13, it moves to 14. A move never passes a
-//! good record, so a command that ends early has lost none, and can be run again.
+//! consumer then processes 11 and 12, and once it has committed 13, it moves to 14. A move passes no
+//! other committed record, so a command that ends early has lost none, and can be run again.
 //!
 //! The plan is reviewed and shown as one move from 8 to 14, which skips two records. After the approval it
 //! becomes the first real move, and [`FurtherMoves`] makes the others.
@@ -31,7 +31,7 @@ use crate::documents::offset_change::{Partition, Written};
 use crate::documents::plan::ClusterName;
 use crate::documents::{OldAndNew, Optional};
 use crate::log::{Operation, State, Subject};
-use crate::{Code, Error, Remark};
+use crate::{Error, Remark};
 
 /// Plans the move of a group to the offset after a bad record.
 pub(super) fn plan_skip(facts: &Facts, target: Offset) -> OffsetPlan {
@@ -66,6 +66,8 @@ pub(super) struct SkipSeries {
     file: Option<PathBuf>,
     /// The result of the last move after the first one.
     last_result: Option<Partition>,
+    /// Whether a commit has taken the group back to the record of the last move.
+    is_overwritten: bool,
     /// What has ended the series early.
     failure: Option<Error>,
 }
@@ -90,6 +92,7 @@ impl SkipSeries {
             not_skipped,
             file: None,
             last_result: None,
+            is_overwritten: false,
             failure: None,
             first: whole,
         }
@@ -158,6 +161,14 @@ impl SkipSeries {
                 checked_from = Some(from);
             }
 
+            if is_time_over && let Some(last) = self.skipped.last().filter(|last| from <= last.offset) {
+                self.is_overwritten = true;
+                return Err(Error::Failed(format!(
+                    "{}: the skip of offset {} was overwritten, and the group is at {from}; run the command again",
+                    self.place(),
+                    last.offset
+                )));
+            }
             if is_time_over {
                 let at = position.map_or("has no offset".to_owned(), |offset| format!("is at {offset}"));
                 return Err(Error::Failed(format!(
@@ -265,6 +276,9 @@ impl Steps for SkipSeries {
             way.to_time_ms = None;
         }
         row.skipped_offsets = Optional(Some(offsets));
+        if self.is_overwritten {
+            row.result = Some(Written::Failed);
+        }
 
         if let Document::Offsets(change) = &mut document {
             let counted_before = first.way.and_then(|way| way.records).unwrap_or(0);
@@ -357,12 +371,6 @@ impl Steps for SkipSeries {
                 file.display()
             ));
             report.records = Some(file);
-        }
-        // The restore of the first snapshot takes back the further moves too, which needs consent.
-        if self.last_result.is_some()
-            && let Some(undo) = &mut report.undo
-        {
-            *undo = format!("{} --accept {} --yes", Notice::for_people(undo), Code::LaterChange.name());
         }
 
         report.errors.extend(self.shortfalls());

@@ -247,6 +247,13 @@ struct Skipped {
 }
 
 impl OffsetChange {
+    /// Whether further moves follow the first write, as in a skip of several records or a replay of a window.
+    #[must_use]
+    pub fn has_further_moves(&self) -> bool {
+        let mut rows = self.groups.iter().flat_map(|group| &group.partitions);
+        rows.any(|row| row.skipped_offsets.0.is_some() || row.until_offset.0.is_some())
+    }
+
     /// Adds the file in which skipped records are saved, and the command that sends them again.
     pub(crate) fn with_records(self, file: Option<&Path>, resend: Option<String>) -> Self {
         Self {

@@ -133,7 +133,12 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
             }
             if let Some((offset, difference)) = &unusual {
                 let topic = quote::flag("--topic", &partition.to_string());
-                let series = unusual_series(&excerpt.shapes, excerpt.position, *offset);
+                // A consumer that fails before its next commit never reaches the first offset of a series.
+                let series = if *offset == excerpt.position {
+                    unusual_series(&excerpt.shapes, excerpt.position, *offset)
+                } else {
+                    vec![*offset]
+                };
                 let offsets = series.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
                 let flags =
                     format!("{topic} --offset {offsets}{}{}", group.begin_flag(), session.cluster_flags());

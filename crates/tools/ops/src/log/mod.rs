@@ -124,7 +124,7 @@ impl Log {
         for name in unlogged_snapshots.into_iter().filter(is_wanted) {
             match legacy::operation(store, name) {
                 Some(Ok(operation)) if choose(&operation) != Detail::Nothing => {
-                    log.operations.push(operation)
+                    log.operations.push(operation);
                 }
                 Some(Err(error)) => log.unreadable.push(error.into()),
                 Some(Ok(_)) | None => {}

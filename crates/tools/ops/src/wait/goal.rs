@@ -28,7 +28,7 @@ pub(super) struct Goal {
     pub(super) topic_id: Option<TopicId>,
     /// The offsets that the group has passed between two polls without a consumer, with the evidence.
     pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
-    /// The offsets that retention has deleted during the wait, before the group had committed them.
+    /// Offsets that the group has passed between two polls, and that the log no longer had at the second.
     pub(super) deleted: Option<Range<Offset>>,
 }
 
@@ -66,13 +66,11 @@ impl Goal {
         committed.unwrap_or(self.log_start).max(self.log_start)
     }
 
-    /// Takes the start of the log, which must have been read before the group's offset.
-    pub(super) fn see_log_start(&mut self, log_start: Offset) {
-        let ahead = self.ahead();
+    /// Returns the offsets ahead of the group that a log with this start has lost.
+    pub(super) fn deleted_before(&self, log_start: Offset) -> Option<Range<Offset>> {
+        let deleted = self.next_to_read(self.position)..log_start.min(self.end);
         // A single deleted offset is often only the marker of a transaction.
-        if !ahead.is_empty() && ahead.start.plus(1) < log_start {
-            self.deleted.get_or_insert(ahead.start..log_start.min(ahead.end));
-        }
+        (deleted.start.plus(1) < log_start && !deleted.is_empty()).then_some(deleted)
     }
 
     /// Takes the offset of the next poll. `doubt` says why no consumer may have committed since the last one.

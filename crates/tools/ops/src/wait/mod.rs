@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use milepost_client::groups;
 use milepost_client::{ClientError, Cluster, Options, TopicPartition, record_counts};
 use milepost_history::is_repartition_topic;
-use milepost_kafka_admin::{Logs, TopicFilter, collect, counted, shown_name};
+use milepost_kafka_admin::{TopicFilter, collect, counted, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_duration;
 
@@ -31,8 +31,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// After this time, records that were found ahead of the group are looked for again. Their transaction may
 /// have been aborted meanwhile.
 const RECOUNT_AFTER: Duration = Duration::from_secs(5);
-/// How often the wait looks whether retention has passed the group.
-const LOG_START_INTERVAL: Duration = Duration::from_secs(5);
 /// The time until the second line of progress. It doubles with each line, up to the maximum.
 const FIRST_REPORT_AFTER: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -53,8 +51,7 @@ pub fn wait(
     let (facts, goals) = goal::find(session, &mut cluster, group, topics)?;
 
     let company = facts.known().map_or(Company::Unknown, Company::of);
-    let mut waiting =
-        Waiting { session, cluster, group, goals, company, blocker: None, logs_read_at: begun, begun, limit };
+    let mut waiting = Waiting { session, cluster, group, goals, company, blocker: None, begun, limit };
     let is_caught_up = waiting.run()?;
 
     let Waiting { mut cluster, goals, company, .. } = waiting;
@@ -80,7 +77,6 @@ struct Waiting<'a> {
     company: Company,
     /// The partition in which records were last found ahead of the group.
     blocker: Option<Blocker>,
-    logs_read_at: Instant,
     begun: Instant,
     limit: Duration,
 }
@@ -151,15 +147,6 @@ impl Waiting<'_> {
     }
 
     fn poll(&mut self) -> Result<(), ClientError> {
-        let mut logs = Logs::new();
-        if self.session.clock.since(self.logs_read_at) >= LOG_START_INTERVAL {
-            let mut partitions = self.behind();
-            // Kafka Streams deletes the records of a repartition topic before its commit shows.
-            partitions.retain(|partition| !is_repartition_topic(self.group, &partition.topic));
-            logs = collect::logs(&mut self.cluster, partitions)?;
-            self.logs_read_at = self.session.clock.instant();
-        }
-
         let Some(state) = groups::states(&mut self.cluster, &[self.group])?.remove(self.group) else {
             return Err(ClientError::Incomplete {
                 what: "OffsetFetch".to_owned(),
@@ -167,19 +154,41 @@ impl Waiting<'_> {
             });
         };
         let description = state.description?;
-        let mut commits = state.commits?;
+        let mut positions = BTreeMap::new();
+        for (partition, commit) in state.commits? {
+            if self.goals.contains_key(&partition) {
+                positions.extend(commit?.map(|committed| (partition, committed.offset)));
+            }
+        }
+        self.note_deletions(&positions)?;
 
         let company = Company::of(&description);
         let doubt = self.company.doubt_until(company);
         for (partition, goal) in &mut self.goals {
-            let committed = commits.remove(partition).transpose()?.flatten();
-            goal.see(committed.map(|committed| committed.offset), doubt);
-            if let Some(Ok(log)) = logs.get(partition) {
-                goal.see_log_start(log.start.offset);
-            }
+            goal.see(positions.get(partition).copied(), doubt);
         }
         self.company = company;
         self.look_for_records()
+    }
+
+    /// Notes where retention may have taken the group to its new position.
+    fn note_deletions(&mut self, positions: &BTreeMap<TopicPartition, Offset>) -> Result<(), ClientError> {
+        let mut advanced = self.behind();
+        advanced.retain(|partition| positions.get(partition).copied() > self.goals[partition].position);
+        // Kafka Streams deletes the records of a repartition topic before its commit shows.
+        advanced.retain(|partition| !is_repartition_topic(self.group, &partition.topic));
+        if advanced.is_empty() {
+            return Ok(());
+        }
+        for (partition, log) in collect::logs(&mut self.cluster, advanced)? {
+            // The result reports a log that is gone.
+            if let (Ok(log), Some(goal)) = (log, self.goals.get_mut(&partition))
+                && goal.deleted.is_none()
+            {
+                goal.deleted = goal.deleted_before(log.start.offset);
+            }
+        }
+        Ok(())
     }
 
     /// Finds out whether only offsets without records are left. One partition with records is enough to wait

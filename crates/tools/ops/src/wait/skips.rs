@@ -113,7 +113,12 @@ pub(super) fn find(
     let mut reasons = BTreeMap::new();
     let mut suspects = Vec::new();
     for (partition, goal) in goals {
-        if let Some(reason) = lost_its_log(&now, partition, goal) {
+        // A current history knows whether the group has read deleted records, if it had an offset before
+        // them.
+        let is_deletion_open = !found.is_current() || goal.first.is_none();
+        let deletion = goal.deleted.clone().filter(|_| is_deletion_open);
+        let doubt = deletion.map(|offsets| deleted(&offsets, "and the group may not have read them"));
+        if let Some(reason) = lost_its_log(&now, partition, goal).or(doubt) {
             reasons.insert(partition.clone(), reason);
             continue;
         }
@@ -204,22 +209,24 @@ fn load_history(session: &Session, cluster: &mut Cluster, group: &str) -> Result
 
 /// Says why the group cannot have read the log that the wait began with, if that is so.
 fn lost_its_log(now: &Gathered, partition: &TopicPartition, goal: &Goal) -> Option<String> {
-    if let Some(Range { start, end }) = goal.deleted {
-        return Some(format!(
-            "offsets {start} to {} were deleted before the group committed them",
-            end.plus(-1)
-        ));
-    }
     let topic_id = now.metadata.topic(&partition.topic).and_then(|topic| topic.id);
     if goal.topic_id.zip(topic_id).is_some_and(|(before, after)| before != after) {
         return Some("the topic was recreated".to_owned());
     }
-    let log_end = now.log(partition).ok()?.end.offset;
+    let log = now.log(partition).ok()?;
+    if let Some(offsets) = goal.deleted_before(log.start.offset) {
+        return Some(deleted(&offsets, "and the group has not committed them"));
+    }
+    let log_end = log.end.offset;
     let position = goal.position?;
     if position > log_end {
         return Some(format!("the committed offset {position} is beyond the log end {log_end}"));
     }
     None
+}
+
+fn deleted(offsets: &Range<Offset>, consequence: &str) -> String {
+    format!("offsets {} to {} were deleted, {consequence}", offsets.start, offsets.end.plus(-1))
 }
 
 /// Returns the awaited offsets that the group has passed without reading them.

@@ -132,7 +132,7 @@ impl Connect {
         for ((name, connector), offsets) in sources.into_iter().zip(all_offsets) {
             match offsets {
                 Ok(offsets) => {
-                    listing.readers.push(connectors::reader(&self.address, name, connector, &offsets))
+                    listing.readers.push(connectors::reader(&self.address, name, connector, &offsets));
                 }
                 // The connector was deleted after it was listed.
                 Err(problem) if problem.cause == Cause::NotFound => {}

@@ -1,5 +1,7 @@
 //! Finds a later change that an undo would take back too.
 
+use std::collections::BTreeSet;
+
 use milepost_client::TopicPartition;
 use milepost_history::{Step, Timelines};
 use milepost_kafka_admin::plan::OffsetPlan;
@@ -20,10 +22,18 @@ struct Change {
     label: String,
 }
 
-/// Returns the last of the `later` changes that still stands. An undo goes back to `target`.
-fn last_standing(later: impl Iterator<Item = Change>, target: Option<Offset>) -> Option<Change> {
+/// Returns the last of the `later` changes that still stands. An undo goes back to `target`. `own_targets`
+/// are those of the further moves of the undone command.
+fn last_standing(
+    later: impl Iterator<Item = Change>,
+    target: Option<Offset>,
+    own_targets: &BTreeSet<Offset>,
+) -> Option<Change> {
     let mut standing: Vec<Change> = Vec::new();
     for change in later {
+        if change.from < change.to && change.to.is_some_and(|to| own_targets.contains(&to)) {
+            continue;
+        }
         if change.to == target {
             // An earlier attempt at the same undo has taken back all before it.
             standing.clear();
@@ -40,6 +50,7 @@ fn last_standing(later: impl Iterator<Item = Change>, target: Option<Offset>) ->
 pub(super) fn in_history(
     timelines: &Timelines<'_>,
     plan: &OffsetPlan,
+    own_targets: &BTreeSet<Offset>,
     is_undone: impl Fn(&TopicPartition, &Step<'_>) -> bool,
 ) -> Option<Remark> {
     for partition in plan.touched() {
@@ -54,7 +65,7 @@ pub(super) fn in_history(
             .filter(|step| step.is_change() && !step.event.kind.is_removal());
         let later =
             later.map(|step| Change { from: step.from, to: step.to, label: words::headline(step.event) });
-        if let Some(change) = last_standing(later, undone.from) {
+        if let Some(change) = last_standing(later, undone.from, own_targets) {
             return Some(warning(plan, &partition, &change));
         }
     }
@@ -67,6 +78,7 @@ pub(super) fn in_log(
     cluster_id: Option<&str>,
     plan: &OffsetPlan,
     undone: &Operation,
+    own_targets: &BTreeSet<Offset>,
 ) -> Option<Remark> {
     let later: Vec<_> = events::changed(log, cluster_id)
         .skip_while(|(operation, _)| operation.id != undone.id)
@@ -84,7 +96,7 @@ pub(super) fn in_log(
             }
             Some(Change { from, to, label: label(operation) })
         });
-        if let Some(change) = last_standing(changes, *target) {
+        if let Some(change) = last_standing(changes, *target, own_targets) {
             return Some(warning(plan, &partition, &change));
         }
     }
@@ -121,7 +133,7 @@ mod tests {
             to: Some(Offset(*to)),
             label: String::new(),
         };
-        Some(last_standing(later.iter().map(change), Some(Offset(50)))?.to?.0)
+        Some(last_standing(later.iter().map(change), Some(Offset(50)), &[Offset(70)].into())?.to?.0)
     }
 
     #[test]
@@ -131,5 +143,7 @@ mod tests {
         assert_eq!(standing(&[(10, 100), (104, 10)]), None);
         assert_eq!(standing(&[(10, 100), (100, 20), (20, 100)]), Some(100));
         assert_eq!(standing(&[(10, 100), (100, 50)]), None);
+        assert_eq!(standing(&[(60, 70)]), None, "the undone command has made this move too");
+        assert_eq!(standing(&[(60, 70), (80, 70)]), Some(70));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Both ends are targets of a reset, so each is found as the plan of a reset that is never applied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
@@ -16,6 +16,7 @@ use milepost_kafka_admin::{
 use milepost_model::Offset;
 
 use super::reset::spare_repartition_topics;
+use super::skip_several::skipped_lately;
 use crate::change::cover::Gaps;
 use crate::change::replay::{Replay, Selected};
 use crate::change::unread::with_others;
@@ -64,6 +65,7 @@ pub(super) fn plan(
         }
     }
     window.report(session, name, &from, options.begin)?;
+    window.warn_of_bad_record(session, &skipped_lately(session, &mut cluster, name)?);
 
     // The window needs no history. The replay only asks it whether others move the group.
     let mut found = recorded::load(session, &mut cluster, &past::want_events(name))?;
@@ -219,6 +221,19 @@ impl Window {
             }
         }
         self.ranges.insert(partition.clone(), vec![offsets]);
+    }
+
+    /// Warns of the first of the records that `group skip` has `named`, if the window has any.
+    fn warn_of_bad_record(&self, session: &Session, named: &BTreeSet<(TopicPartition, Offset)>) {
+        let is_in_window = |(partition, offset): &&(TopicPartition, Offset)| {
+            self.ranges.get(partition).is_some_and(|ranges| ranges.iter().any(|range| range.contains(offset)))
+        };
+        let Some((partition, offset)) = named.iter().find(is_in_window) else { return };
+        session.warn(Remark::manual(
+            Code::BadRecord,
+            format!("{partition}: the window includes offset {offset}, which `group skip` has named; a consumer may fail on it again"),
+            "mend the consumer first, or choose a window without it",
+        ));
     }
 
     /// Says what is special about some partitions. It fails if there is nothing to replay.

@@ -23,7 +23,7 @@ use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
-use crate::change::{Options, Prepared};
+use crate::change::{Options, Prepared, passed};
 use crate::log::{self, Kind, LaneChange, Log, Operation, State, events};
 use crate::pipeline::{KafkaGroups, Pipeline};
 use crate::{Error, Remark, Session, snapshots};
@@ -196,9 +196,13 @@ pub(super) fn plan_for_groups(
         take_back(session, &mut cluster, &gathered, &mut plans, operation)?;
         let history = way_back::history_for(session, &mut cluster, &plans)?;
         passes = way_back::passes(session, history.as_ref(), &plans, operation);
+        let own_targets = passed::further_targets(session, operation);
         for plan in plans.iter().filter(|plan| !plan.is_noop()) {
-            let logged = later_change::in_log(log, header.cluster_id.as_deref(), plan, operation);
-            if let Some(warning) = logged.or_else(|| recorded_after(history.as_ref()?, plan, operation)) {
+            let logged =
+                later_change::in_log(log, header.cluster_id.as_deref(), plan, operation, &own_targets);
+            if let Some(warning) =
+                logged.or_else(|| recorded_after(history.as_ref()?, plan, operation, &own_targets))
+            {
                 session.warn(warning);
             }
         }
@@ -228,10 +232,15 @@ fn start_added_partitions(
 }
 
 /// Warns of a change after an operation that only the history has, such as one on another machine.
-fn recorded_after(history: &History, plan: &OffsetPlan, operation: &Operation) -> Option<Remark> {
+fn recorded_after(
+    history: &History,
+    plan: &OffsetPlan,
+    operation: &Operation,
+    own_targets: &BTreeSet<Offset>,
+) -> Option<Remark> {
     let moves = way_back::moves_of(operation, &plan.group);
     // The clocks of this machine and the broker may differ, so the offsets identify the operation.
-    later_change::in_history(&history.timelines(&plan.group), plan, |partition, step| {
+    later_change::in_history(&history.timelines(&plan.group), plan, own_targets, |partition, step| {
         moves.get(partition) == Some(&[step.from, step.to])
     })
 }

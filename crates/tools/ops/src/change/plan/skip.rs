@@ -65,6 +65,12 @@ fn plan_for_group(
     if offsets.len() > skip_several::OFFSETS_MAX {
         return Err(Error::Usage(format!("name at most {} offsets", skip_several::OFFSETS_MAX)));
     }
+    // `1,000` arrives as two offsets.
+    if let Some(text) = offsets.iter().skip(1).find(|text| text.len() > 1 && text.starts_with('0')) {
+        return Err(Error::Usage(format!(
+            "invalid offset {text:?}: a comma separates offsets, so write no comma within one"
+        )));
+    }
     let named = offsets.iter().map(|text| parse_offset(text)).collect::<Result<BTreeSet<_>, _>>()?;
     check_groups(session, &[name])?;
     let topics: Vec<&str> = options.topics.iter().map(|filter| filter.topic.as_str()).collect();

@@ -50,8 +50,8 @@ pub(super) fn plan(
     let mut not_skipped: Vec<Offset> = named.range(..position).copied().collect();
     if !not_skipped.is_empty() {
         session.note(&format!("{place}: the group is past {} already", few_offsets(&not_skipped)));
-        let skipped = skipped_lately(session, &mut cluster, &facts.group, partition)?;
-        not_skipped.retain(|offset| !skipped.contains(offset));
+        let skipped = skipped_lately(session, &mut cluster, &facts.group)?;
+        not_skipped.retain(|offset| !skipped.contains(&(partition.clone(), *offset)));
     }
 
     let records = read_named(session, &mut cluster, (&place, partition), &log, &ahead)?;
@@ -64,13 +64,12 @@ pub(super) fn plan(
     Ok(Prepared::new(session, options, Kind::Skip, SkipSeries::new(whole, options, records, not_skipped)))
 }
 
-/// Returns the offsets for which the log of this machine has a recent skip.
-fn skipped_lately(
+/// Returns the offsets of a group for which the log of this machine has a recent skip.
+pub(super) fn skipped_lately(
     session: &Session,
     cluster: &mut Cluster,
     group: &str,
-    partition: &TopicPartition,
-) -> Result<BTreeSet<Offset>, Error> {
+) -> Result<BTreeSet<(TopicPartition, Offset)>, Error> {
     let cluster_id = cluster.metadata(Some(&[]))?.cluster_id;
     let since = session.clock.now().plus_ms(-SKIP_LASTS_MS);
     let log = Log::read_or_note(session, Some(since), |operation| operation.kind == Kind::Skip);
@@ -79,10 +78,8 @@ fn skipped_lately(
         if subject.name != group {
             continue;
         }
-        for (moved, [_, target]) in subject.lanes.iter().filter_map(events::offsets) {
-            if moved == *partition {
-                skipped.extend(target.map(|target| target.plus(-1)));
-            }
+        for (partition, [_, target]) in subject.lanes.iter().filter_map(events::offsets) {
+            skipped.extend(target.map(|target| (partition, target.plus(-1))));
         }
     }
     Ok(skipped)

@@ -333,7 +333,9 @@ fn partitions_in_doubt(operation: &Operation, group: &str) -> BTreeSet<TopicPart
 fn report_later_change(past: &GroupPast<'_>, chosen: &Step<'_>, plan: &OffsetPlan) {
     let GroupPast { session, found, timelines, .. } = past;
     let is_undone = |_: &TopicPartition, step: &Step<'_>| is_same_change(step, chosen);
-    let Some(warning) = later_change::in_history(timelines, plan, is_undone) else { return };
+    let Some(warning) = later_change::in_history(timelines, plan, &BTreeSet::new(), is_undone) else {
+        return;
+    };
 
     let open_skips = found.history.unconfirmed_skips(session.clock.now());
     let is_open_skip = open_skips.iter().any(|skip| skip.event.id() == chosen.event.id());
