@@ -173,3 +173,21 @@ fn a_copy_starts_an_empty_partition_without_a_word() {
 
     assert_eq!(run("consume orders --group copy --from latest --until-end").lines(), ["late"]);
 }
+
+#[test]
+fn a_reset_in_place_gives_a_first_offset_if_the_user_says_where() {
+    let server = server();
+    server.run(&["group", "reset", "g", "+0", "--all-topics", "--begin-at", "earliest", "--yes"]).ok();
+    let offsets =
+        server.run(&["group", "describe", "g", "--columns", "committed", "--format", "csv", "--no-headers"]);
+    assert_eq!(offsets.lines(), ["10", "8", "0"]);
+}
+
+#[test]
+fn no_warning_names_a_target_that_begin_at_has_replaced() {
+    let server = server();
+    let ran =
+        server.run_with(&["group", "import", "-", "--begin-at", "earliest", "--yes"], "g,orders,2,15\n");
+    assert!(ran.code == 0 && !ran.stderr.contains("using 10"), "{ran:?}");
+    assert_eq!(described(&server)["partitions"][2]["offset"], 0);
+}

@@ -72,8 +72,9 @@ pub(super) fn whole_topics(
         return topics;
     }
 
-    // A renewal must move nothing.
-    if intent.covers_topics && !plan.is_renewal() && !plan.is_in_place {
+    // A renewal must move nothing, and `+0` only what the user asks for.
+    let may_add_offsets = !plan.is_renewal() && (!plan.is_in_place || intent.options.begin.is_some());
+    if intent.covers_topics && may_add_offsets {
         let filters = &intent.options.topics;
         let is_whole = |topic: &&String| {
             filters.is_empty()

@@ -17,7 +17,7 @@ pub(super) fn expects_new_group(kind: Kind) -> bool {
     matches!(kind, Kind::Create | Kind::Import | Kind::Restore | Kind::Undo | Kind::Undelete)
 }
 
-/// Warns of a group that is new, unknown or only a copy, and of targets outside the log.
+/// Warns of a group that is new, unknown or only a copy.
 pub(super) fn report(session: &Session, plan: &OffsetPlan, kind: Kind) {
     let group = shown_name(&plan.group);
     match &plan.presence {
@@ -43,6 +43,12 @@ pub(super) fn report(session: &Session, plan: &OffsetPlan, kind: Kind) {
         let message = format!("{group}: {}. This change does not reach it", elsewhere.description());
         session.warn(Remark::manual(Code::PositionElsewhere, message, elsewhere.how_to_move()));
     }
+}
+
+/// Warns of targets outside the log. The plan must have its final offsets, which `--begin-at` may have
+/// chosen.
+pub(super) fn report_clamped(session: &Session, plan: &OffsetPlan, kind: Kind) {
+    let group = shown_name(&plan.group);
     for planned in &plan.moves {
         if let Some(clamped) = planned.clamped {
             // The undo of an event has its own warning of deleted records.

@@ -23,7 +23,7 @@ use super::outlook::{self, Expiries, Facts};
 use super::read_before::Counted;
 use super::steps::Intent;
 use super::stopped::StoppedGroups;
-use super::{expiry, kept, outside};
+use super::{expiry, group_warnings, kept, outside};
 use crate::log::Kind;
 use crate::recorded::reading;
 use crate::{Code, Error, Session};
@@ -173,6 +173,9 @@ impl GroupChange {
 
         let topics_by_plan = self.add_partitions(intent, &mut groups, &readings)?;
         let undecided = self.cover(intent, &groups, &readings, &topics_by_plan, &holds)?;
+        for plan in &self.plans {
+            group_warnings::report_clamped(&self.session, plan, intent.kind);
+        }
         if !intent.options.is_like_kafka {
             self.refusals.extend(cover::missing_targets(&self.plans, intent));
         }
