@@ -34,9 +34,9 @@ class Trouble(Distance):
         self.broken = []
         self.is_cut_off = False
 
-    def relay(self, process):
+    def relay(self, process, has_ended):
         self.process = process
-        return super().relay(process)
+        return super().relay(process, has_ended)
 
     def hold_answer(self, connection, frame):
         api = connection.unanswered_apis[0]
