@@ -90,6 +90,9 @@ impl Remedy {
 }
 
 impl Remark {
+    /// The most warnings with one code that a change keeps.
+    pub(crate) const ALIKE_MAX: usize = 1_000;
+
     /// A remark with any remedy.
     pub fn new(code: Code, message: impl Into<String>, remedy: Remedy) -> Self {
         Self { code, message: message.into(), remedy }
@@ -133,7 +136,8 @@ impl Remark {
                 folded.extend(alike.iter().copied().cloned());
                 continue;
             }
-            let message = format!("{} (and {} more like this)", alike[0].message, alike.len() - 1);
+            let bound = if alike.len() >= Self::ALIKE_MAX { "at least " } else { "" };
+            let message = format!("{} (and {bound}{} more like this)", alike[0].message, alike.len() - 1);
             folded.push(Self { message, ..alike[0].clone() });
         }
         folded

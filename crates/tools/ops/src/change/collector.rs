@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::{Code, LogProgress, Progress, Remark, Reporter, Session};
 
-/// The most notes of a plan, and the most warnings with one code.
+/// The most notes of a plan.
 const KEPT_MAX: usize = 1_000;
 
 pub(super) struct Collector {
@@ -82,7 +82,7 @@ impl Reporter for Collector {
     fn warn(&self, warning: Remark) {
         let mut state = self.state();
         let alike = state.warnings.entry(warning.code).or_default();
-        if alike.len() < KEPT_MAX && !alike.contains(&warning) {
+        if alike.len() < Remark::ALIKE_MAX && !alike.contains(&warning) {
             alike.push(warning);
         }
     }

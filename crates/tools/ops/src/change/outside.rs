@@ -31,9 +31,13 @@ pub(super) fn warn(
     let now = session.clock.now();
     let mut found = BTreeMap::new();
     let mut unknown = Vec::new();
-    for (name, group) in descriptions.iter().filter(|(_, group)| can_be_judged(group)) {
-        if let Some(series @ OutsideCommit { last, silent_at, since, .. }) = ledger.outside_commit(name, now)
-            && series.remains_without(count_own_commits(session, cluster_id, name, since))
+    let judged = || descriptions.iter().filter(|(_, group)| can_be_judged(group));
+    let series_of = |name: &str| ledger.outside_commit(name, now);
+    let starts = judged().filter_map(|(name, _)| Some((name.as_str(), series_of(name)?.since))).collect();
+    let own_counts = count_own_commits(session, cluster_id, &starts);
+    for (name, group) in judged() {
+        if let Some(series @ OutsideCommit { last, silent_at, .. }) = series_of(name)
+            && series.remains_without(own_counts.get(name).copied().unwrap_or(0))
         {
             // The commit's time is from another clock, and may lie in the future. Its age is then shown as 0.
             let message = format!(
@@ -77,17 +81,25 @@ pub(super) fn warn(
     found
 }
 
-/// Counts the logged operations that have added a commit to a group's series, so that a few changes in a row
-/// do not look like a consumer. A move back adds none.
-fn count_own_commits(session: &Session, cluster_id: Option<&str>, group: &str, since: Timestamp) -> usize {
-    let log = Log::read_or_note(session, Some(since.plus_ms(-OPERATION_LEAD_MS)), |operation| {
-        operation.names(|name| name == group)
+/// Counts the logged operations that have added a commit to each group's series, so that a few changes in a
+/// row do not look like a consumer. A move back adds none. `starts` says when the series began.
+fn count_own_commits(
+    session: &Session,
+    cluster_id: Option<&str>,
+    starts: &BTreeMap<&str, Timestamp>,
+) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    let Some(oldest) = starts.values().min() else { return counts };
+    let log = Log::read_or_note(session, Some(oldest.plus_ms(-OPERATION_LEAD_MS)), |operation| {
+        operation.names(|name| starts.contains_key(name))
     });
-    let adds_commit = |[from, to]: [Option<Offset>; 2]| to.is_some() && to >= from;
-    events::changed(&log, cluster_id)
-        .filter(|(_, subject)| subject.name == group)
-        .filter(|(_, subject)| {
-            subject.lanes.iter().filter_map(events::offsets).any(|(_, moved)| adds_commit(moved))
-        })
-        .count()
+    let adds_commit = |(_, [from, to]): (_, [Option<Offset>; 2])| to.is_some() && to >= from;
+    for (operation, subject) in events::changed(&log, cluster_id) {
+        let Some(start) = starts.get(subject.name.as_str()) else { continue };
+        let is_in_series = operation.time_ms >= start.plus_ms(-OPERATION_LEAD_MS).0;
+        if is_in_series && subject.lanes.iter().filter_map(events::offsets).any(adds_commit) {
+            *counts.entry(subject.name.clone()).or_default() += 1;
+        }
+    }
+    counts
 }

@@ -132,24 +132,9 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
                 session.note(&note);
             }
             if let Some((offset, difference)) = &unusual {
-                let topic = quote::flag("--topic", &partition.to_string());
-                // A consumer that fails before its next commit never reaches the first offset of a series.
-                let series = if *offset == excerpt.position {
-                    unusual_series(&excerpt.shapes, excerpt.position, *offset)
-                } else {
-                    vec![*offset]
-                };
-                let offsets = series.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-                let flags =
-                    format!("{topic} --offset {offsets}{}{}", group.begin_flag(), session.cluster_flags());
-                let condition = match series.len() {
-                    1 => "if the consumer fails on it".to_owned(),
-                    count => format!("if the consumer fails on all {count} unusual records"),
-                };
-                session.note(&format!(
-                    "{partition}: offset {offset} is unusual: {difference}; {condition}: {}",
-                    quote::command("group skip", [name], &flags)
-                ));
+                let series = unusual_series(&excerpt.shapes, excerpt.position, *offset);
+                let skips = skip_commands(session, &group, &partition, &series, excerpt.position);
+                session.note(&format!("{partition}: offset {offset} is unusual: {difference}; {skips}"));
             }
         }
 
@@ -161,6 +146,33 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
         partitions.push(excerpt.into_document(&partition, unusual.map(|(offset, _)| offset), &mut decoder));
     }
     Ok((document, errors))
+}
+
+/// Says how to skip a series of unusual records, which has at least one.
+fn skip_commands(
+    session: &Session,
+    group: &GroupFacts,
+    partition: &TopicPartition,
+    series: &[Offset],
+    position: Offset,
+) -> String {
+    let command = |offsets: &[Offset]| {
+        let topic = quote::flag("--topic", &partition.to_string());
+        let offsets = offsets.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+        let flags = format!("{topic} --offset {offsets}{}{}", group.begin_flag(), session.cluster_flags());
+        quote::command("group skip", [group.group.as_str()], &flags)
+    };
+    let whole = command(series);
+    if series.len() == 1 {
+        return format!("if the consumer fails on it: {whole}");
+    }
+    let condition = format!("if the consumer fails on all {} unusual records", series.len());
+    if series[0] == position {
+        return format!("{condition}: {whole}");
+    }
+    format!(
+        "if the consumer commits only whole batches, name just that offset; otherwise, {condition}: {whole}"
+    )
 }
 
 /// Asks the history what became of the records before the committed offsets.

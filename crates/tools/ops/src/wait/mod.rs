@@ -126,6 +126,8 @@ impl Waiting<'_> {
             }
             if clock.since(reported_at) >= report_after {
                 let left = counted(remaining, "record");
+                // The group may go back, or lose its offsets.
+                let total = total.max(remaining);
                 self.session.status(&format!("{group}: {left} of {total} left{}", self.company.remark()));
                 reported_at = clock.instant();
                 report_after = (report_after * 2).min(REPORT_INTERVAL_MAX);

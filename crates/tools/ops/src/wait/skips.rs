@@ -113,11 +113,9 @@ pub(super) fn find(
     let mut reasons = BTreeMap::new();
     let mut suspects = Vec::new();
     for (partition, goal) in goals {
-        // A current history knows whether the group has read deleted records, if it had an offset before
-        // them.
-        let is_deletion_open = !found.is_current() || goal.first.is_none();
-        let deletion = goal.deleted.clone().filter(|_| is_deletion_open);
-        let doubt = deletion.map(|offsets| deleted(&offsets, "and the group may not have read them"));
+        // A history from `__consumer_offsets` takes a jump to the start of the log for reading.
+        let doubt =
+            goal.deleted.as_ref().map(|offsets| deleted(offsets, "and the group may not have read them"));
         if let Some(reason) = lost_its_log(&now, partition, goal).or(doubt) {
             reasons.insert(partition.clone(), reason);
             continue;
