@@ -154,3 +154,19 @@ fn added_partitions_are_found_if_the_answer_is_lost() {
     let ran = run(&proxied, &["topic", "alter", "t", "--partitions", "3", "--no-init-offsets", "--yes"]);
     assert_eq!(ran.ok(), "t now has 3 partitions (before: 2)\n");
 }
+
+#[test]
+fn a_plan_tells_of_a_killed_change_until_a_later_one_has_ended() {
+    let proxied = proxied();
+    proxied.lose(OFFSET_COMMIT, Loss::Answer);
+    let reset = proxied.server.spawn(&["group", "reset", "g", "5", "--all", "--yes"]);
+    eventually("the commit is done, and its answer lost", || proxied.lost() > 0);
+    reset.signal("KILL");
+    reset.end();
+    proxied.lose_nothing();
+
+    for (target, is_told) in [("4", true), ("3", false)] {
+        let ran = proxied.server.run(&["group", "reset", "g", target, "--all", "--yes"]);
+        assert_eq!(ran.stderr.contains("an earlier change was killed"), is_told, "{ran:?}");
+    }
+}

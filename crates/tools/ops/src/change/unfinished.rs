@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_kafka_admin::plan::OffsetPlan;
 
-use crate::log::{Kind, Log, State, events};
+use crate::log::{self, Kind, Log, State, events};
 use crate::{Session, quote};
 
 /// How far back the log of operations is read.
@@ -16,13 +16,15 @@ pub(super) fn note(session: &Session, cluster_id: Option<&str>, kind: Kind, plan
     if session.identity.login.is_some() {
         return;
     }
-    let planned: BTreeSet<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
     // The change itself reports a folder that it cannot use.
-    let log = Log::read_or_note(
-        &session.with_notes().0,
-        Some(session.clock.now().plus_ms(-AGE_MS_MAX)),
-        |operation| operation.names(|name| planned.contains(name)),
-    );
+    let Ok(store) = session.store() else { return };
+    let since = session.clock.now().plus_ms(-AGE_MS_MAX);
+    let Ok(Some(oldest)) = log::oldest_unfinished(&store, since) else { return };
+
+    let planned: BTreeSet<&str> = plans.iter().map(|plan| plan.group.as_str()).collect();
+    let log = Log::read_or_note(&session.with_notes().0, Some(oldest), |operation| {
+        operation.names(|name| planned.contains(name))
+    });
     let last_by_group: BTreeMap<_, _> =
         events::changed(&log, cluster_id).map(|(operation, subject)| (&subject.name, operation)).collect();
 

@@ -11,6 +11,8 @@ mod outline;
 pub(crate) mod recorded;
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::io::Read as _;
 use std::path::PathBuf;
 
 use milepost_kafka_admin::snapshot::{EXTENSION as SNAPSHOT_EXTENSION, Store, StoreError, automatic_time};
@@ -32,6 +34,8 @@ const GROWTH_EXTENSION: &str = "growth";
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
 /// The version of the files. Version 1 lacks the deadlines and the known results of lanes.
 const FORMAT_VERSION: u32 = 2;
+/// This much of a file usually has all that comes before the subjects.
+const START_BYTES: usize = 1024;
 /// Enough for some million partitions.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 /// The longest wait of a live move for its members. It gets its id before that wait and its time afterwards,
@@ -221,6 +225,21 @@ fn write(store: &Store, operation: &Operation, replaces: bool) -> Result<(), Sto
         out.write_all(b"\n")
     });
     written.map_err(|source| StoreError::Io { path, source })
+}
+
+/// Returns the time of the oldest operation since a time that may not be done. It reads only the start of
+/// each file.
+pub(crate) fn oldest_unfinished(store: &Store, since: Timestamp) -> Result<Option<Timestamp>, StoreError> {
+    let is_done = |id: &str| {
+        let mut start = [0; START_BYTES];
+        // A file that cannot be read proves nothing.
+        let Ok(path) = path(store, id) else { return false };
+        let read = fs::File::open(path).and_then(|mut file| file.read(&mut start));
+        read.is_ok_and(|count| outline::is_done(&start[..count]))
+    };
+    let [ids] = store.names_by_extension([EXTENSION])?;
+    let with_times = ids.iter().filter_map(|id| Some((id, automatic_time(id)?)));
+    Ok(with_times.filter(|(id, time)| *time >= since && !is_done(id)).map(|(_, time)| time).min())
 }
 
 /// Reads as much of an operation as `choose` says.

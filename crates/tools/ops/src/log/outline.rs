@@ -15,8 +15,15 @@ use super::Operation;
 const LANES_KEY: &[u8] = br#""lanes""#;
 const LANES_START: &[u8] = br#""lanes":["#;
 const NEXT_SUBJECT: &[u8] = br#"]},{"name":"#;
+/// The state of an operation stands before its subjects, and that of a subject before its lanes.
+const DONE: &[u8] = br#""state":"done","subjects":["#;
 /// The end of a file whose last field is `subjects`.
 const FILE_END: &[u8] = b"]}]}}\n";
+
+/// Whether the start of a file proves that its operation is done.
+pub(super) fn is_done(start: &[u8]) -> bool {
+    memchr::memmem::find(start, DONE).is_some()
+}
 
 /// Returns the operation in a file, with no lanes in its subjects. Returns `None` if the file is not as
 /// milepost writes most of them, as after an edit or damage. It must then be parsed whole.
@@ -76,6 +83,13 @@ mod tests {
             }
             assert_eq!(parse(file.as_bytes()), Some(expected));
         }
+    }
+
+    #[test]
+    fn only_the_state_of_the_operation_itself_proves_it_done() {
+        let done = file(&[r#""state":"done","subjects":["#]);
+        assert!(is_done(done.as_bytes()));
+        assert!(!is_done(done.replacen(r#""state":"done""#, r#""state":"started""#, 1).as_bytes()));
     }
 
     #[test]
