@@ -89,7 +89,8 @@ def lose_records(cli: Cli, flink: Flink, name: str, savepoint: State, count: int
     recorder = cli.start("record", current.address, "--poll-interval", "1")
     wait_until(lambda: "below-log-start" in cli.run("group", "history", current.address).out, "the recorder kept no loss", 0.3)
     recorder.stop()
-    cli.run("group", "reset", name, "latest", "--topic", f"{name}:0", "--yes").ok()
+    # The job has committed at each checkpoint, and has only just stopped.
+    cli.run("group", "reset", name, "latest", "--topic", f"{name}:0", "--yes", "--accept", "may-be-overwritten").ok()
     assert "two-stores-differ" in rules(cli, named)
     later = flink.run("savepoint", name, name, 3, restore=savepoint)
     assert later.records == [1003, 1004, 1005]
