@@ -269,6 +269,9 @@ def compact_array(items):
 
 def read_compact_text(reader):
     length = reader.take(1)[0]
+    # Another story may have left a topic with a long name on a shared server.
+    if length >= 128:
+        length += (reader.take(1)[0] - 1) * 128
     return None if length == 0 else reader.take(length - 1).decode()
 
 

@@ -485,16 +485,30 @@ def test_a_wait_covers_a_new_group_and_its_partitions_without_an_offset(new_grou
     group.judge()
 
 
-@pytest.mark.parametrize("user", ["application", "logreader"])
-def test_a_wait_fails_if_records_are_deleted_before_the_group_reads_them(new_group, user):
+@pytest.mark.parametrize(("user", "log_start"), [("application", 20), ("logreader", 20), ("application", 11)])
+def test_a_wait_fails_if_records_are_deleted_before_the_group_reads_them(new_group, user, log_start):
     group = new_group(user=user)
     group.write(30)
     stopped_at(group, 10)
     wait = group.cli.start("group", "wait", group.name)
     wait_for_note(wait, "waiting up to")
-    group.ask(wire_admin.delete_records, 0, 20)
-    assert "is outside the log" in group.run("wait").err
+    group.ask(wire_admin.delete_records, 0, log_start)
+    # A wait that begins now cannot tell whether a single deleted offset was a marker.
+    if log_start > 11:
+        assert "is outside the log" in group.run("wait").err
     group.consume()
     ended = wait.rest()
-    assert ended.code == 1 and "offsets 10 to 19" in ended.err, ended
-    group.judge(skips=frozenset(range(10, 20)))
+    assert ended.code == 1 and f"offsets 10 to {log_start - 1}" in ended.err, ended
+    group.judge(skips=frozenset(range(10, log_start)))
+
+
+def test_a_wait_takes_no_deleted_marker_for_a_record(new_group):
+    group = new_group(partitions=2)
+    Transactions(group).write(10)
+    group.ask(wire.produce, 1, batches.batch([b"0", b"1", b"2"]))
+    group.ask(wire.commit, {(group.name, 0): (10, ""), (group.name, 1): (0, "")})
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 3 records")
+    group.ask(wire_admin.delete_records, 0, 11)
+    group.ask(wire.commit, {(group.name, 1): (3, "")})
+    wait.rest().ok()

@@ -11,6 +11,7 @@ import threading
 
 import pytest
 
+from harness import wire
 from harness.beside import Brokers
 from harness.cli import Cli
 from harness.patience import PATIENCE_SECONDS, wait_until
@@ -108,6 +109,9 @@ def topic(request, pytestconfig, new_server, shared_kafka):
 @pytest.mark.parametrize("line_bytes", [100, 1024])
 def test_20_mb_take_ten_round_trips(topic, line_bytes):
     topic.create()
+    # A new Kafka broker must fetch its first producer ids, which would cost further round trips.
+    with topic.brokers[0].connect() as connection:
+        wire.init_producer_id(connection)
     lines = numbered(20, line_bytes)
     counted = topic.produce(lines)
     print(f"\n{counted!r}")

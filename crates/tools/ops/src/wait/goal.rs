@@ -25,6 +25,8 @@ pub(super) struct Goal {
     pub(super) end: Offset,
     /// From here to the end, the log is known to have no record.
     pub(super) records_end: Offset,
+    /// Whether the first awaited offset counts as a record, because it is not known to be a marker.
+    pub(super) begins_with_record: bool,
     pub(super) topic_id: Option<TopicId>,
     /// The offsets that the group has passed between two polls without a consumer, with the evidence.
     pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
@@ -41,6 +43,7 @@ impl Goal {
             log_start: log.start.offset,
             end,
             records_end: end,
+            begins_with_record: false,
             topic_id,
             doubts: Vec::new(),
             deleted: None,
@@ -68,9 +71,11 @@ impl Goal {
 
     /// Returns the offsets ahead of the group that a log with this start has lost.
     pub(super) fn deleted_before(&self, log_start: Offset) -> Option<Range<Offset>> {
-        let deleted = self.next_to_read(self.position)..log_start.min(self.end);
+        let deleted = self.next_to_read(self.position)..log_start.min(self.records_end);
         // A single deleted offset is often only the marker of a transaction.
-        (deleted.start.plus(1) < log_start && !deleted.is_empty()).then_some(deleted)
+        let is_record = self.begins_with_record && deleted.start == self.awaited().start;
+        let may_be_marker = log_start == deleted.start.plus(1) && !is_record;
+        (!deleted.is_empty() && !may_be_marker).then_some(deleted)
     }
 
     /// Takes the offset of the next poll. `doubt` says why no consumer may have committed since the last one.

@@ -90,7 +90,9 @@ struct Blocker {
 impl Waiting<'_> {
     /// Polls the group. Returns whether it has caught up within the limit.
     fn run(&mut self) -> Result<bool, Error> {
-        self.look_for_records()?;
+        // Once retention has deleted an offset, nobody can tell whether it was a record.
+        self.settle(&self.behind())?;
+        self.look_at_first_offsets()?;
         if self.remaining() == 0 {
             return Ok(true);
         }
@@ -162,7 +164,9 @@ impl Waiting<'_> {
                 positions.extend(commit?.map(|committed| (partition, committed.offset)));
             }
         }
-        self.note_deletions(&positions)?;
+        let mut advanced = self.behind();
+        advanced.retain(|partition| positions.get(partition).copied() > self.goals[partition].position);
+        self.note_deletions(advanced.clone())?;
 
         let company = Company::of(&description);
         let doubt = self.company.doubt_until(company);
@@ -170,13 +174,29 @@ impl Waiting<'_> {
             goal.see(positions.get(partition).copied(), doubt);
         }
         self.company = company;
+        advanced.retain(|partition| self.goals[partition].remaining() == 1);
+        self.settle(&advanced)?;
         self.look_for_records()
     }
 
-    /// Notes where retention may have taken the group to its new position.
-    fn note_deletions(&mut self, positions: &BTreeMap<TopicPartition, Offset>) -> Result<(), ClientError> {
-        let mut advanced = self.behind();
-        advanced.retain(|partition| positions.get(partition).copied() > self.goals[partition].position);
+    /// Notes in which partitions the first awaited offset is a record.
+    fn look_at_first_offsets(&mut self) -> Result<(), ClientError> {
+        let mut ranges = Vec::new();
+        for partition in self.behind() {
+            let first = self.goals[&partition].awaited().start;
+            ranges.push((partition, first..first.plus(1)));
+        }
+        let counts = record_counts::in_ranges(&mut self.cluster, &ranges, 0)?;
+        for ((partition, _), count) in ranges.iter().zip(counts) {
+            if let Some(goal) = self.goals.get_mut(partition) {
+                goal.begins_with_record = count != Some(0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes in which of the `advanced` partitions retention may have taken the group to its new position.
+    fn note_deletions(&mut self, mut advanced: Vec<TopicPartition>) -> Result<(), ClientError> {
         // Kafka Streams deletes the records of a repartition topic before its commit shows.
         advanced.retain(|partition| !is_repartition_topic(self.group, &partition.topic));
         if advanced.is_empty() {

@@ -30,8 +30,11 @@ fn last_standing(
     own_targets: &BTreeSet<Offset>,
 ) -> Option<Change> {
     let mut standing: Vec<Change> = Vec::new();
+    let mut has_gone_back = false;
     for change in later {
-        if change.from < change.to && change.to.is_some_and(|to| own_targets.contains(&to)) {
+        // The moves of a skip all go forward, so none of them comes after a move back.
+        has_gone_back |= change.to < change.from;
+        if !has_gone_back && change.to.is_some_and(|to| own_targets.contains(&to)) {
             continue;
         }
         if change.to == target {
@@ -145,5 +148,6 @@ mod tests {
         assert_eq!(standing(&[(10, 100), (100, 50)]), None);
         assert_eq!(standing(&[(60, 70)]), None, "the undone command has made this move too");
         assert_eq!(standing(&[(60, 70), (80, 70)]), Some(70));
+        assert_eq!(standing(&[(60, 70), (80, 50), (50, 70)]), Some(70));
     }
 }
