@@ -114,8 +114,9 @@ fn a_reader_gets_all_partitions_although_the_cache_cannot_hold_their_indexes() {
 fn a_reader_does_not_wait_for_thousands_of_extents_of_another() {
     // The download of the partition 50 runs already, and that of the partition 99 waits.
     for (reader, partition) in [(Reader::Client(2), 50), (Reader::Client(2), 99), (Reader::Server, 99)] {
-        let mut cold =
-            Cold::with_parts(100, 50, 10, VolumeSettings { part_bytes: 10, ..VolumeSettings::default() });
+        // Each extent fills a part. Much smaller parts would cut the manifests into millions of pieces.
+        let settings = VolumeSettings { part_bytes: 500, ..VolumeSettings::default() };
+        let mut cold = Cold::with_parts(100, 50, settings.part_bytes, settings);
         cold.owner.segments.set_reader(Reader::Client(1));
         assert!((0..100).all(|partition| !cold.read(partition)));
         cold.owner.segments.take_downloaded();
