@@ -25,7 +25,8 @@ pytestmark = pytest.mark.own_binary
 
 CLIENTS = ["java", "librdkafka"]
 BAD = [3, 4, 5, 9, 14, 15, 22, 27, 31, 32, 40, 44, 48]
-ONE_REPLICA = {
+SETTINGS = {
+    "log.cleaner.backoff.ms": "500",
     "transaction.state.log.num.partitions": "1",
     "transaction.state.log.replication.factor": "1",
     "transaction.state.log.min.isr": "1",
@@ -34,7 +35,7 @@ ONE_REPLICA = {
 
 @pytest.fixture(scope="module")
 def kafka(pytestconfig, tmp_path_factory):
-    with guarded_kafka(pytestconfig, tmp_path_factory.mktemp("kafka"), ONE_REPLICA) as guarded:
+    with guarded_kafka(pytestconfig, tmp_path_factory.mktemp("kafka"), SETTINGS) as guarded:
         yield guarded
 
 
@@ -415,9 +416,9 @@ def test_a_wait_ends_at_the_ends_of_its_start_apart_from_markers(new_group, run_
     late = group.run("wait", "--timeout", "1s", "--format", "json")
     assert late.code == 1 and json.loads(late.out)["result"] == "behind" and "is at 10 of 21" in late.err, late
     wait = group.cli.start("group", "wait", group.name)
-    wait_for_note(wait, "waiting up to 10m for 11 records")
+    wait_for_note(wait, "waiting up to 10m for 10 records")
     group.write(5)
-    wait_for_note(wait, "11 records of 11 left")
+    wait_for_note(wait, "10 records of 10 left")
     group.blocked.remove(10)
     assert "has caught up in 1 partition" in wait.rest().ok()
     assert group.check.skipped() == list(range(21, 26))
@@ -511,4 +512,78 @@ def test_a_wait_takes_no_deleted_marker_for_a_record(new_group):
     wait_for_note(wait, "for 3 records")
     group.ask(wire_admin.delete_records, 0, 11)
     group.ask(wire.commit, {(group.name, 1): (3, "")})
+    wait.rest().ok()
+
+
+@pytest.mark.parametrize("policy", ["earliest", "latest"])
+def test_a_wait_follows_a_group_from_a_deleted_marker(new_group, policy):
+    group = new_group()
+    transactions = Transactions(group)
+    transactions.write(10)
+    transactions.write(20)
+    group.blocked = {11}
+    group.consume()
+    group.reach(10)
+    group.stop()
+    group.ask(wire_admin.delete_records, 0, 11)
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 20 records")
+    group.blocked = {15}
+    group.consume(policy=policy)
+
+    if policy == "earliest":
+        wait_for_note(wait, "16 records of 20 left")
+        group.blocked = set()
+        wait.rest().ok()
+        group.judge()
+        return
+    # The consumer commits only when it gets a new record.
+    wait_until(lambda: group.write(1) or group.offsets() != [10])
+    ended = wait.rest()
+    assert ended.code == 1 and "may have skipped offsets 11 to 31" in ended.err, ended
+    assert set(range(11, 31)) <= set(group.check.skipped())
+
+
+@pytest.mark.parametrize(("position", "code"), [(4, 1), (5, 0)])
+def test_a_wait_knows_the_last_record_after_the_log_is_deleted(new_group, position, code):
+    group = new_group(partitions=2)
+    transactions = Transactions(group)
+    transactions.write(5)
+    transactions.write(37, is_aborted=True)
+    group.ask(wire.produce, 1, batches.batch([b"0", b"1", b"2"]))
+    group.ask(wire.commit, {(group.name, 0): (2, ""), (group.name, 1): (0, "")})
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 6 records")
+    group.ask(wire.commit, {(group.name, 0): (position, "")})
+    wait_for_note(wait, f"{8 - position} records of 6 left")
+    group.ask(wire_admin.delete_records, 0, group.ends[0])
+    group.ask(wire.commit, {(group.name, 0): (group.ends[0], ""), (group.name, 1): (3, "")})
+    ended = wait.rest()
+    assert ended.code == code and ("offsets 4 to 4 were deleted" in ended.err) == bool(code), ended
+
+
+def test_a_wait_goes_on_if_compaction_removes_its_last_records(new_group):
+    group = new_group()
+    settings = {"cleanup.policy": "compact", "segment.ms": "100", "min.cleanable.dirty.ratio": "0.01"}
+    assert group.ask(wire_admin.change_topic, *((name, wire_admin.SET, value) for name, value in settings.items())) == wire.NO_ERROR
+
+    def write(*keys):
+        assert group.ask(wire.produce, 0, batches.batch([b"0"] * len(keys), keys=keys))[0] == wire.NO_ERROR
+
+    def is_compacted():
+        # The cleaner leaves the newest segment alone.
+        write(b"filler")
+        return "old" not in group.cli.run("consume", group.name, "--until-end").ok()
+
+    write(b"first", b"second")
+    assert group.ask(wire.produce, 0, batches.batch([b"old"], keys=[b"third"]))[0] == wire.NO_ERROR
+    group.ask(wire.commit, {(group.name, 0): (0, "")})
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 3 records")
+    write(b"third")
+    wait_until(is_compacted)
+
+    group.ask(wire.commit, {(group.name, 0): (2, "")})
+    wait_for_note(wait, "1 record of 3 left")
+    group.ask(wire.commit, {(group.name, 0): (4, "")})
     wait.rest().ok()

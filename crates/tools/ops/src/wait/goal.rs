@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use milepost_client::{Cluster, TopicPartition};
+use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_kafka_admin::collect::{self, Needs};
 use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, TopicId};
@@ -25,13 +25,16 @@ pub(super) struct Goal {
     pub(super) end: Offset,
     /// From here to the end, the log is known to have no record.
     pub(super) records_end: Offset,
-    /// Whether the first awaited offset counts as a record, because it is not known to be a marker.
-    pub(super) begins_with_record: bool,
+    /// Whether a record was seen just before `records_end`. An open transaction hides its records.
+    is_last_record_known: bool,
     pub(super) topic_id: Option<TopicId>,
     /// The offsets that the group has passed between two polls without a consumer, with the evidence.
     pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
     /// Offsets that the group has passed between two polls, and that the log no longer had at the second.
     pub(super) deleted: Option<Range<Offset>>,
+    /// The whole log, if one commit took the group from before its start to its end, as
+    /// `auto.offset.reset=latest` does.
+    pub(super) jump: Option<Range<Offset>>,
 }
 
 impl Goal {
@@ -43,10 +46,11 @@ impl Goal {
             log_start: log.start.offset,
             end,
             records_end: end,
-            begins_with_record: false,
+            is_last_record_known: false,
             topic_id,
             doubts: Vec::new(),
             deleted: None,
+            jump: None,
         }
     }
 
@@ -56,7 +60,7 @@ impl Goal {
     }
 
     /// The offsets that the group has still to commit.
-    pub(super) fn ahead(&self) -> Range<Offset> {
+    fn ahead(&self) -> Range<Offset> {
         self.next_to_read(self.position)..self.records_end
     }
 
@@ -72,10 +76,7 @@ impl Goal {
     /// Returns the offsets ahead of the group that a log with this start has lost.
     pub(super) fn deleted_before(&self, log_start: Offset) -> Option<Range<Offset>> {
         let deleted = self.next_to_read(self.position)..log_start.min(self.records_end);
-        // A single deleted offset is often only the marker of a transaction.
-        let is_record = self.begins_with_record && deleted.start == self.awaited().start;
-        let may_be_marker = log_start == deleted.start.plus(1) && !is_record;
-        (!deleted.is_empty() && !may_be_marker).then_some(deleted)
+        (!deleted.is_empty()).then_some(deleted)
     }
 
     /// Takes the offset of the next poll. `doubt` says why no consumer may have committed since the last one.
@@ -84,10 +85,15 @@ impl Goal {
         let to = self.next_to_read(committed);
         let has_lost_offset = self.first.is_some() && self.position.is_none();
         let doubt = if has_lost_offset { Some("the loss of its offset") } else { doubt };
+        let was_outside_log = self.position.is_some_and(|position| position < self.log_start);
+        if was_outside_log && from < self.end && to >= self.end {
+            self.jump = Some(from..self.end);
+        }
         self.position = committed;
 
         // After an undo, the group passes these offsets anew.
         if to < from && committed.is_some() {
+            self.jump.take_if(|offsets| to <= offsets.start);
             self.doubts.retain_mut(|(offsets, _)| {
                 offsets.end = offsets.end.min(to);
                 !offsets.is_empty()
@@ -151,6 +157,56 @@ pub(super) fn find(
     }
     cluster.stop_reusing_metadata();
     Ok((group, goals))
+}
+
+/// Moves each `records_end` back over markers and aborted records, unless the last record is known. A known
+/// one stays the goal, even if compaction or retention removes it later.
+///
+/// All partitions search together. Each looks at a span of offsets before its `records_end`, which doubles
+/// if it has no record and halves otherwise. The search ends at a single offset that is not empty.
+pub(super) fn find_last_records(cluster: &mut Cluster, goals: &mut Goals) -> Result<(), ClientError> {
+    let mut searches = Vec::new();
+    for (partition, goal) in goals {
+        if !goal.is_last_record_known && goal.remaining() > 0 {
+            searches.push(Search { partition, goal, span: 1 });
+        }
+    }
+
+    while !searches.is_empty() {
+        let ranges: Vec<_> =
+            searches.iter().map(|search| (search.partition.clone(), search.offsets())).collect();
+        let counts = record_counts::in_ranges(cluster, &ranges, 0)?;
+        for (search, count) in searches.iter_mut().zip(counts) {
+            search.advance(count);
+        }
+        searches.retain(|search| search.span > 0);
+    }
+    Ok(())
+}
+
+/// The search for the last record of one partition.
+struct Search<'a> {
+    partition: &'a TopicPartition,
+    goal: &'a mut Goal,
+    /// How many offsets it looks at next; 0 when it has ended.
+    span: i64,
+}
+
+impl Search<'_> {
+    fn offsets(&self) -> Range<Offset> {
+        self.goal.records_end.plus(-self.span)..self.goal.records_end
+    }
+
+    /// Takes the number of records in [`Self::offsets`], which is `None` if they were not read to the end.
+    fn advance(&mut self, count: Option<usize>) {
+        if count == Some(0) {
+            self.goal.records_end = self.offsets().start;
+            self.span = self.span.saturating_mul(2).min(self.goal.remaining());
+            return;
+        }
+        self.goal.is_last_record_known = self.span == 1 && count.is_some();
+        self.span /= 2;
+    }
 }
 
 /// Returns the partitions that the group reads, also in topics where it has not committed yet.

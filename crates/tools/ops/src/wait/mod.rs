@@ -1,9 +1,8 @@
 //! Waits until a group has committed the records that its logs had when the wait began.
 //!
 //! The ends are fixed at the start, so the wait ends although producers go on writing. A partition is done
-//! when no committed record lies between the group's offset and its end, because most consumers never commit
-//! past the marker of the last transaction. `skips.rs` then finds out whether the group has read its way
-//! there.
+//! when the group has committed the last record before its end, because most consumers never commit past the
+//! marker of the last transaction. `skips.rs` then finds out whether the group has read its way there.
 
 mod goal;
 mod skips;
@@ -12,10 +11,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use milepost_client::groups;
-use milepost_client::{ClientError, Cluster, Options, TopicPartition, record_counts};
+use milepost_client::{ClientError, Cluster, Options, TopicPartition};
 use milepost_history::is_repartition_topic;
 use milepost_kafka_admin::{TopicFilter, collect, counted, shown_name};
-use milepost_model::Offset;
 use milepost_model::words::format_duration;
 
 use crate::documents::group_wait::{GroupWait, Partition, Progress};
@@ -28,9 +26,6 @@ use skips::Company;
 const DEFAULT_LIMIT: Duration = Duration::from_mins(10);
 /// The pause of a live move lasts longer, so some poll sees it.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// After this time, records that were found ahead of the group are looked for again. Their transaction may
-/// have been aborted meanwhile.
-const RECOUNT_AFTER: Duration = Duration::from_secs(5);
 /// The time until the second line of progress. It doubles with each line, up to the maximum.
 const FIRST_REPORT_AFTER: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -51,7 +46,7 @@ pub fn wait(
     let (facts, goals) = goal::find(session, &mut cluster, group, topics)?;
 
     let company = facts.known().map_or(Company::Unknown, Company::of);
-    let mut waiting = Waiting { session, cluster, group, goals, company, blocker: None, begun, limit };
+    let mut waiting = Waiting { session, cluster, group, goals, company, begun, limit };
     let is_caught_up = waiting.run()?;
 
     let Waiting { mut cluster, goals, company, .. } = waiting;
@@ -75,24 +70,14 @@ struct Waiting<'a> {
     goals: Goals,
     /// Who was in the group at the last poll.
     company: Company,
-    /// The partition in which records were last found ahead of the group.
-    blocker: Option<Blocker>,
     begun: Instant,
     limit: Duration,
-}
-
-struct Blocker {
-    partition: TopicPartition,
-    position: Option<Offset>,
-    found_at: Instant,
 }
 
 impl Waiting<'_> {
     /// Polls the group. Returns whether it has caught up within the limit.
     fn run(&mut self) -> Result<bool, Error> {
-        // Once retention has deleted an offset, nobody can tell whether it was a record.
-        self.settle(&self.behind())?;
-        self.look_at_first_offsets()?;
+        goal::find_last_records(&mut self.cluster, &mut self.goals)?;
         if self.remaining() == 0 {
             return Ok(true);
         }
@@ -124,7 +109,7 @@ impl Waiting<'_> {
                 fewest = remaining;
             }
             if remaining == 0 || is_time_over {
-                break;
+                return Ok(remaining == 0);
             }
             if clock.since(reported_at) >= report_after {
                 let left = counted(remaining, "record");
@@ -135,10 +120,6 @@ impl Waiting<'_> {
                 report_after = (report_after * 2).min(REPORT_INTERVAL_MAX);
             }
         }
-
-        // The result must not blame partitions in which only markers are left.
-        self.settle(&self.behind())?;
-        Ok(self.remaining() == 0)
     }
 
     fn remaining(&self) -> i64 {
@@ -166,7 +147,7 @@ impl Waiting<'_> {
         }
         let mut advanced = self.behind();
         advanced.retain(|partition| positions.get(partition).copied() > self.goals[partition].position);
-        self.note_deletions(advanced.clone())?;
+        self.note_deletions(advanced)?;
 
         let company = Company::of(&description);
         let doubt = self.company.doubt_until(company);
@@ -174,25 +155,7 @@ impl Waiting<'_> {
             goal.see(positions.get(partition).copied(), doubt);
         }
         self.company = company;
-        advanced.retain(|partition| self.goals[partition].remaining() == 1);
-        self.settle(&advanced)?;
-        self.look_for_records()
-    }
-
-    /// Notes in which partitions the first awaited offset is a record.
-    fn look_at_first_offsets(&mut self) -> Result<(), ClientError> {
-        let mut ranges = Vec::new();
-        for partition in self.behind() {
-            let first = self.goals[&partition].awaited().start;
-            ranges.push((partition, first..first.plus(1)));
-        }
-        let counts = record_counts::in_ranges(&mut self.cluster, &ranges, 0)?;
-        for ((partition, _), count) in ranges.iter().zip(counts) {
-            if let Some(goal) = self.goals.get_mut(partition) {
-                goal.begins_with_record = count != Some(0);
-            }
-        }
-        Ok(())
+        goal::find_last_records(&mut self.cluster, &mut self.goals)
     }
 
     /// Notes in which of the `advanced` partitions retention may have taken the group to its new position.
@@ -208,47 +171,6 @@ impl Waiting<'_> {
                 && goal.deleted.is_none()
             {
                 goal.deleted = goal.deleted_before(log.start.offset);
-            }
-        }
-        Ok(())
-    }
-
-    /// Finds out whether only offsets without records are left. One partition with records is enough to wait
-    /// on, so this fetches from the others only if the one with the most offsets has none.
-    fn look_for_records(&mut self) -> Result<(), ClientError> {
-        if let Some(blocker) = &self.blocker {
-            let goal = &self.goals[&blocker.partition];
-            let is_recent = self.session.clock.since(blocker.found_at) < RECOUNT_AFTER;
-            if is_recent && goal.position == blocker.position {
-                return Ok(());
-            }
-        }
-
-        let Some(furthest) = self.furthest_behind() else { return Ok(()) };
-        self.settle(std::slice::from_ref(&furthest))?;
-        if self.goals[&furthest].remaining() == 0 {
-            self.settle(&self.behind())?;
-        }
-        self.blocker = self.furthest_behind().map(|partition| Blocker {
-            position: self.goals[&partition].position,
-            partition,
-            found_at: self.session.clock.instant(),
-        });
-        Ok(())
-    }
-
-    fn furthest_behind(&self) -> Option<TopicPartition> {
-        self.behind().into_iter().max_by_key(|partition| self.goals[partition].remaining())
-    }
-
-    /// Notes in which of these partitions no record is left.
-    fn settle(&mut self, partitions: &[TopicPartition]) -> Result<(), ClientError> {
-        let ranges: Vec<_> =
-            partitions.iter().map(|partition| (partition.clone(), self.goals[partition].ahead())).collect();
-        let counts = record_counts::in_ranges(&mut self.cluster, &ranges, 0)?;
-        for ((partition, ahead), count) in ranges.into_iter().zip(counts) {
-            if let (Some(0), Some(goal)) = (count, self.goals.get_mut(&partition)) {
-                goal.records_end = ahead.start;
             }
         }
         Ok(())

@@ -126,6 +126,10 @@ pub(super) fn find(
         let is_to_end =
             |skip: &&Skip<'_>| skip.partition == partition && Some(skip.offsets.end) == goal.position;
         passed.extend(open_skips.iter().filter(is_to_end).filter_map(Passed::of));
+        if let Some(offsets) = goal.jump.clone() {
+            let cause = "a commit from before the log's start to its end".to_owned();
+            passed.push(Passed { offsets, cause, is_certain: false });
+        }
         if !found.is_current() {
             for (offsets, cause) in &goal.doubts {
                 passed.push(Passed {
