@@ -46,7 +46,7 @@ class Bug:
 
 
 OLD_FASTSTREAM = (
-    ("0.7.8'", "RELEASE' pydantic==2.8.2 anyio==4.4.0"),
+    ("0.7.9'", "RELEASE' pydantic==2.8.2 anyio==4.4.0"),
     ("AckPolicy, ", ""),
     ("ack_policy=AckPolicy.NACK_ON_ERROR", "auto_commit=False, retry=True"),
 )
