@@ -204,7 +204,9 @@ def test_a_database_that_is_set_read_only_gets_no_record_until_that_ends(start, 
     set_read_only("on")
     wait_until(lambda: query(store, "show default_transaction_read_only") == "on")
     produce("meanwhile")
-    assert "read-only" in wait_until(lambda: operator.status()["store_error"], "the store did not fail")
+    error = wait_until(lambda: operator.status()["store_error"], "the store did not fail")
+    # The first is the error of the write, and the second that of the next connection.
+    assert "read-only" in error or "does not allow writes" in error
     assert producer.flush(0) == 1
 
     set_read_only("off")
