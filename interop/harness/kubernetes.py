@@ -139,8 +139,11 @@ class Container:
         self.user = ARBITRARY_USER
         self.process: subprocess.Popen[str] | None = None
 
-        libraries = filter(os.path.isabs, run("ldd", program).split())
-        for place, source in {"/usr/bin/milepost": program, **{library: library for library in libraries}}.items():
+        loaded = run("ldd", program)
+        # Without a cache of libraries, the loader finds them only in the standard folders.
+        files = {f"/usr/lib/{name}": path for name, path in re.findall(r"(\S+) => (/\S+)", loaded)}
+        files |= {loader: loader for loader in re.findall(r"^\s*(/\S+)", loaded, re.MULTILINE)}
+        for place, source in {"/usr/bin/milepost": program, **files}.items():
             self.inside(place).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source, self.inside(place))
         self.inside("/etc").mkdir()

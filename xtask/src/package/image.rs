@@ -167,8 +167,8 @@ fn layer(release: &Release<'_>) -> Result<Vec<u8>, TaskError> {
         let copyright = format!("usr/share/doc/{package}/copyright");
         root.file(&copyright, 0o644, &debian.join(&copyright))?;
     }
-    for library in libraries(release)? {
-        root.file(library.trim_start_matches('/'), 0o755, library.as_ref())?;
+    for (place, library) in libraries(release)? {
+        root.file(&place, 0o755, &library)?;
     }
     root.finish()
 }
@@ -198,13 +198,24 @@ fn unpack_debian(release: &Release<'_>) -> Result<PathBuf, TaskError> {
     Ok(folder)
 }
 
-/// The libraries that the program loads. A program of a release is static and has none, but tests package
-/// others too.
-fn libraries(release: &Release<'_>) -> Result<Vec<String>, TaskError> {
+/// The libraries that the program loads, each with its place in the image. A program of a release is static
+/// and has none, but tests package others too.
+fn libraries(release: &Release<'_>) -> Result<Vec<(String, PathBuf)>, TaskError> {
     let headers = process::output(Command::new("readelf").arg("--program-headers").arg(&release.program))?;
     if !headers.contains("INTERP") {
         return Ok(Vec::new());
     }
     let list = process::output(Command::new("ldd").arg(&release.program))?;
-    Ok(list.split_whitespace().filter(|word| word.starts_with('/')).map(str::to_owned).collect())
+    let mut libraries = Vec::new();
+    for line in list.lines() {
+        match Vec::from_iter(line.split_whitespace())[..] {
+            // The image has no cache of libraries, so its loader finds them only in the standard folders.
+            [name, "=>", path, ..] => libraries.push((format!("usr/lib/{name}"), path.into())),
+            [loader, ..] if loader.starts_with('/') => {
+                libraries.push((loader[1..].to_owned(), loader.into()))
+            }
+            _ => {}
+        }
+    }
+    Ok(libraries)
 }
