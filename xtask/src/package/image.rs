@@ -212,7 +212,7 @@ fn libraries(release: &Release<'_>) -> Result<Vec<(String, PathBuf)>, TaskError>
             // The image has no cache of libraries, so its loader finds them only in the standard folders.
             [name, "=>", path, ..] => libraries.push((format!("usr/lib/{name}"), path.into())),
             [loader, ..] if loader.starts_with('/') => {
-                libraries.push((loader[1..].to_owned(), loader.into()))
+                libraries.push((loader[1..].to_owned(), loader.into()));
             }
             _ => {}
         }
