@@ -307,7 +307,7 @@ fn csv(headings: &[&str], shown: Headings, rows: &[Vec<Cell>]) -> Result<String,
     }
     for row in rows {
         let fields: Vec<_> =
-            row.iter().map(|cell| formula::marked(cell.csv_text.as_ref().unwrap_or(&cell.text))).collect();
+            row.iter().map(|cell| formula::marked(cell.csv_text().unwrap_or(&cell.text))).collect();
         writer.write_record(fields.iter().map(|field| field.as_bytes())).map_err(|error| failed(&error))?;
     }
     let bytes = writer.into_inner().map_err(|error| failed(&error))?;

@@ -79,10 +79,17 @@ pub(crate) struct Cell {
     pub(crate) tone: Tone,
     /// The text for people if the cell is empty.
     pub(crate) if_empty: &'static str,
+    /// Few cells have these, and a table may have a million cells.
+    pub(crate) alternatives: Option<Box<Alternatives>>,
+}
+
+/// The other texts of a cell.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Alternatives {
     /// The value in CSV, if people get other words.
-    pub(crate) csv_text: Option<String>,
+    csv_text: Option<String>,
     /// Shorter texts for the last cell of a wide row, the longest first.
-    pub(crate) shorter: Vec<String>,
+    shorter: Vec<String>,
 }
 
 impl Cell {
@@ -104,17 +111,28 @@ impl Cell {
 
     /// A cell with a colour, if colours are enabled.
     pub(crate) fn toned(text: impl Into<String>, tone: Tone) -> Self {
-        Self { text: text.into(), tone, if_empty: "", csv_text: None, shorter: Vec::new() }
+        Self { text: text.into(), tone, if_empty: "", alternatives: None }
     }
 
     /// Shows people another cell, and keeps this one's value in CSV.
-    pub(crate) fn for_people(self, shown: Self) -> Self {
-        Self { csv_text: Some(self.text), ..shown }
+    pub(crate) fn for_people(self, mut shown: Self) -> Self {
+        shown.alternatives.get_or_insert_default().csv_text = Some(self.text);
+        shown
+    }
+
+    /// The value in CSV, if people get other words.
+    pub(crate) fn csv_text(&self) -> Option<&str> {
+        self.alternatives.as_ref()?.csv_text.as_deref()
     }
 
     /// A text for the last column, with shorter ones for a row that would be too wide.
     pub(crate) fn shrinking(text: &str, shorter: &[String]) -> Self {
-        Self { shorter: shorter.to_vec(), ..Self::from(text) }
+        let alternatives = Alternatives { csv_text: None, shorter: shorter.to_vec() };
+        Self { alternatives: Some(Box::new(alternatives)), ..Self::from(text) }
+    }
+
+    fn shorter(&self) -> &[String] {
+        self.alternatives.as_ref().map_or(&[], |alternatives| &alternatives.shorter)
     }
 
     /// A value, or a dash if there is none. 0 is a value.
@@ -232,7 +250,7 @@ pub(crate) fn render_rows<Row, Item: Borrow<Row>>(
 /// Gives each cell of the last column the longest of its texts that fits, or else the shortest.
 fn shrink_last_column(indent: usize, headings: &[&str], rows: &mut [Vec<Cell>], surface: Surface) {
     let Some((_, others)) = headings.split_last() else { return };
-    if rows.iter().all(|row| row[others.len()].shorter.is_empty()) {
+    if rows.iter().all(|row| row[others.len()].shorter().is_empty()) {
         return;
     }
 
@@ -243,7 +261,8 @@ fn shrink_last_column(indent: usize, headings: &[&str], rows: &mut [Vec<Cell>], 
     }
 
     for cell in rows.iter_mut().map(|row| &mut row[others.len()]) {
-        for text in std::mem::take(&mut cell.shorter) {
+        let Some(alternatives) = &mut cell.alternatives else { continue };
+        for text in std::mem::take(&mut alternatives.shorter) {
             let width = cell.shown().width();
             if width > room && text.width() + SHORTENED.width() < width {
                 cell.text = text + SHORTENED;

@@ -161,7 +161,7 @@ fn worst(lane_statuses: impl IntoIterator<Item = Cell>, reader: &Reader) -> Cell
 
     // A bad status outranks a warning, a warning outranks a lag, and any text outranks a dash.
     let rank = |cell: &Cell| {
-        (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-", cell.csv_text.is_some())
+        (cell.tone == Tone::Bad, cell.tone == Tone::Warning, cell.text != "-", cell.csv_text().is_some())
     };
     lane_statuses.into_iter().chain(reader_status).max_by_key(rank).unwrap_or_else(|| "-".into())
 }
