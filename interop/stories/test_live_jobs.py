@@ -544,6 +544,25 @@ def test_a_wait_follows_a_group_from_a_deleted_marker(new_group, policy):
     assert set(range(11, 31)) <= set(group.check.skipped())
 
 
+def test_a_wait_sees_a_jump_to_an_open_transaction(new_group):
+    group = new_group()
+    transactions = Transactions(group)
+    transactions.write(10)
+    transactions.write(20)
+    transactions.producer.begin_transaction()
+    transactions.producer.produce(group.name, "32", partition=0)
+    transactions.producer.flush(PATIENCE_SECONDS)
+    group.ask(wire.commit, {(group.name, 0): (10, "")})
+    group.ask(wire_admin.delete_records, 0, 11)
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 22 records")
+    group.ask(wire.commit, {(group.name, 0): (32, "")})
+    wait_for_note(wait, "1 record of 22 left")
+    transactions.producer.abort_transaction(PATIENCE_SECONDS)
+    ended = wait.rest()
+    assert ended.code == 1 and "may have skipped offsets 11 to 31" in ended.err, ended
+
+
 @pytest.mark.parametrize(("position", "code"), [(4, 1), (5, 0)])
 def test_a_wait_knows_the_last_record_after_the_log_is_deleted(new_group, position, code):
     group = new_group(partitions=2)

@@ -23,6 +23,10 @@ pub(super) struct Goal {
     pub(super) log_start: Offset,
     /// The end of the log when the wait began.
     pub(super) end: Offset,
+    /// The lowest offset after the log's start to which `auto.offset.reset=latest` may take a consumer.
+    latest: Offset,
+    /// Whether a commit that did not show yet had reached the start of the log, so that no consumer resets.
+    is_covered_by_commit: bool,
     /// From here to the end, the log is known to have no record.
     pub(super) records_end: Offset,
     /// Whether a record was seen just before `records_end`. An open transaction hides its records.
@@ -40,11 +44,15 @@ pub(super) struct Goal {
 impl Goal {
     fn new(first: Option<Offset>, log: &LogFacts, topic_id: Option<TopicId>) -> Self {
         let end = log.end.offset;
+        // For a consumer with `read_committed`, the log ends at the first open transaction.
+        let stable_end = log.stable_end.filter(|stable_end| *stable_end > log.start.offset);
         Self {
             first,
             position: first,
             log_start: log.start.offset,
             end,
+            latest: stable_end.unwrap_or(end),
+            is_covered_by_commit: false,
             records_end: end,
             is_last_record_known: false,
             topic_id,
@@ -86,8 +94,8 @@ impl Goal {
         let has_lost_offset = self.first.is_some() && self.position.is_none();
         let doubt = if has_lost_offset { Some("the loss of its offset") } else { doubt };
         let was_outside_log = self.position.is_some_and(|position| position < self.log_start);
-        if was_outside_log && from < self.end && to >= self.end {
-            self.jump = Some(from..self.end);
+        if was_outside_log && !self.is_covered_by_commit && from < self.latest && to >= self.latest {
+            self.jump = Some(from..to.min(self.end));
         }
         self.position = committed;
 
@@ -148,12 +156,14 @@ pub(super) fn find(
         group.partitions.iter().map(|facts| (&facts.partition, facts)).collect();
     let mut goals = Goals::new();
     for (partition, log) in logs {
-        let first = match by_partition.get(&partition) {
+        let facts = by_partition.get(&partition);
+        let first = match facts {
             Some(facts) => usable_offset(name, facts, &log)?,
             None => None,
         };
         let topic_id = gathered.metadata.topic(&partition.topic).and_then(|topic| topic.id);
-        goals.insert(partition, Goal::new(first, &log, topic_id));
+        let is_covered_by_commit = facts.is_some_and(|facts| facts.is_covered_by_commit);
+        goals.insert(partition, Goal { is_covered_by_commit, ..Goal::new(first, &log, topic_id) });
     }
     cluster.stop_reusing_metadata();
     Ok((group, goals))
