@@ -36,8 +36,7 @@ pub(super) struct Goal {
     pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
     /// Offsets that the group has passed between two polls, and that the log no longer had at the second.
     pub(super) deleted: Option<Range<Offset>>,
-    /// The whole log, if one commit took the group from before its start to its end, as
-    /// `auto.offset.reset=latest` does.
+    /// The offsets that one commit has passed on its way from before the log's start to `latest`.
     pub(super) jump: Option<Range<Offset>>,
 }
 
