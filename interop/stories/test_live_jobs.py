@@ -11,7 +11,7 @@ import shlex
 import time
 
 import pytest
-from confluent_kafka import Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from harness import batches, wire, wire_admin
 from harness.application import guarded_kafka
@@ -561,6 +561,39 @@ def test_a_wait_sees_a_jump_to_an_open_transaction(new_group):
     transactions.producer.abort_transaction(PATIENCE_SECONDS)
     ended = wait.rest()
     assert ended.code == 1 and "may have skipped offsets 11 to 31" in ended.err, ended
+
+
+def wait_beside_a_pending_commit(group, topic):
+    """The log starts at 20 of 30. The group has committed 10, and an open transaction commits 30."""
+    topic.write(30)
+    group.ask(wire.commit, {(topic.name, 0): (10, "")})
+    producer = Transactions(group).producer
+    producer.begin_transaction()
+    with contextlib.closing(Consumer({"bootstrap.servers": group.server.bootstrap, "group.id": group.name})) as consumer:
+        producer.send_offsets_to_transaction([TopicPartition(topic.name, 0, 30)], consumer.consumer_group_metadata(), PATIENCE_SECONDS)
+    topic.ask(wire_admin.delete_records, 0, 20)
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 10 records")
+    return wait, producer
+
+
+def test_a_wait_follows_kafka_streams_through_a_purged_repartition_topic(new_group):
+    group = new_group()
+    repartition = LiveGroup(group.server, group.cli, f"{group.name}-words-repartition")
+    wait, producer = wait_beside_a_pending_commit(group, repartition)
+    producer.commit_transaction(PATIENCE_SECONDS)
+    wait.rest().ok()
+
+
+def test_a_wait_sees_a_jump_after_an_aborted_commit(new_group):
+    group = new_group()
+    wait, producer = wait_beside_a_pending_commit(group, group)
+    producer.abort_transaction(PATIENCE_SECONDS)
+    group.consume(policy="latest")
+    wait_until(lambda: group.write(1) or group.offsets() != [10])
+    ended = wait.rest()
+    assert set(range(20, 30)) <= set(group.check.skipped())
+    assert ended.code == 1 and "may have skipped offsets 20 to 29" in ended.err, ended
 
 
 @pytest.mark.parametrize(("position", "code"), [(4, 1), (5, 0)])

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
+use milepost_history::is_repartition_topic;
 use milepost_kafka_admin::collect::{self, Needs};
 use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, TopicId};
@@ -25,8 +26,8 @@ pub(super) struct Goal {
     pub(super) end: Offset,
     /// The lowest offset after the log's start to which `auto.offset.reset=latest` may take a consumer.
     latest: Offset,
-    /// Whether a commit that did not show yet had reached the start of the log, so that no consumer resets.
-    is_covered_by_commit: bool,
+    /// Kafka Streams deletes the records of a repartition topic before its commit shows, and nothing else does.
+    pub(super) is_repartition: bool,
     /// From here to the end, the log is known to have no record.
     pub(super) records_end: Offset,
     /// Whether a record was seen just before `records_end`. An open transaction hides its records.
@@ -51,7 +52,7 @@ impl Goal {
             log_start: log.start.offset,
             end,
             latest: stable_end.unwrap_or(end),
-            is_covered_by_commit: false,
+            is_repartition: false,
             records_end: end,
             is_last_record_known: false,
             topic_id,
@@ -93,7 +94,7 @@ impl Goal {
         let has_lost_offset = self.first.is_some() && self.position.is_none();
         let doubt = if has_lost_offset { Some("the loss of its offset") } else { doubt };
         let was_outside_log = self.position.is_some_and(|position| position < self.log_start);
-        if was_outside_log && !self.is_covered_by_commit && from < self.latest && to >= self.latest {
+        if was_outside_log && !self.is_repartition && from < self.latest && to >= self.latest {
             self.jump = Some(from..to.min(self.end));
         }
         self.position = committed;
@@ -161,8 +162,8 @@ pub(super) fn find(
             None => None,
         };
         let topic_id = gathered.metadata.topic(&partition.topic).and_then(|topic| topic.id);
-        let is_covered_by_commit = facts.is_some_and(|facts| facts.is_covered_by_commit);
-        goals.insert(partition, Goal { is_covered_by_commit, ..Goal::new(first, &log, topic_id) });
+        let is_repartition = is_repartition_topic(name, &partition.topic);
+        goals.insert(partition, Goal { is_repartition, ..Goal::new(first, &log, topic_id) });
     }
     cluster.stop_reusing_metadata();
     Ok((group, goals))

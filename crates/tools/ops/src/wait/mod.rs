@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 use milepost_client::groups;
 use milepost_client::{ClientError, Cluster, Options, TopicPartition};
-use milepost_history::is_repartition_topic;
 use milepost_kafka_admin::{TopicFilter, collect, counted, shown_name};
 use milepost_model::words::format_duration;
 
@@ -160,8 +159,7 @@ impl Waiting<'_> {
 
     /// Notes in which of the `advanced` partitions retention may have taken the group to its new position.
     fn note_deletions(&mut self, mut advanced: Vec<TopicPartition>) -> Result<(), ClientError> {
-        // Kafka Streams deletes the records of a repartition topic before its commit shows.
-        advanced.retain(|partition| !is_repartition_topic(self.group, &partition.topic));
+        advanced.retain(|partition| !self.goals[partition].is_repartition);
         if advanced.is_empty() {
             return Ok(());
         }
