@@ -8,6 +8,7 @@ import json
 import pathlib
 import re
 import shlex
+import signal
 import time
 
 import pytest
@@ -15,7 +16,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from harness import batches, wire, wire_admin
 from harness.application import guarded_kafka
-from harness.live import LiveGroup, wait_for_note
+from harness.live import PER_PARTITION, LiveGroup, wait_for_note
 from harness.member import Refused
 from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import UpTo, said
@@ -449,6 +450,70 @@ def test_a_wait_fails_if_a_skip_takes_the_group_there(new_group, kafka, user, mo
     ended = wait.rest()
     assert ended.code == 1 and json.loads(ended.out)["result"] == "skipped" and "skipped offsets 10 to" in ended.err, ended
     group.judge(skips=frozenset(range(10, 20)))
+
+
+@pytest.mark.parametrize("user", ["application", "logreader"])
+@pytest.mark.parametrize("mover", ["tool", "milepost", "live"])
+def test_a_wait_fails_if_a_reset_sets_a_first_offset(new_group, user, mover):
+    group = new_group(partitions=2, user=user)
+    group.write(30)
+    group.blocked = {5, PER_PARTITION}
+    group.consume()
+    wait_until(lambda: group.offsets()[0] == 5)
+    if mover != "live":
+        group.stop()
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 55 records")
+
+    if mover == "tool":
+        group.ask(wire.commit, {(group.name, 1): (10, "")})
+    else:
+        flags = ["--live", "--watch", "0"] if mover == "live" else []
+        group.run("reset", "10", "--topic", f"{group.name}:1", *flags, "--yes").ok()
+    # The wait must see the reset before the consumer is back.
+    wait_for_note(wait, "of 55 left")
+    group.blocked = set()
+    if mover != "live":
+        group.consume()
+    ended = wait.rest()
+    assert group.check.skipped() == list(range(PER_PARTITION, PER_PARTITION + 10))
+    assert ended.code == 1 and f"{group.name}:1: " in ended.err and "skipped offsets 0 to" in ended.err, ended
+
+
+@pytest.mark.parametrize("taken_back_by", ["reset", "deletion"])
+def test_a_wait_ends_well_if_a_first_offset_is_taken_back(new_group, taken_back_by):
+    group = new_group(partitions=2, user="logreader")
+    group.write(30)
+    group.blocked = {5, PER_PARTITION}
+    group.consume()
+    wait_until(lambda: group.offsets()[0] == 5)
+    group.stop()
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 55 records")
+
+    group.ask(wire.commit, {(group.name, 1): (10, "")})
+    if taken_back_by == "reset":
+        group.ask(wire.commit, {(group.name, 1): (0, "")})
+    else:
+        group.ask(wire_admin.delete_offset, group.name, 1)
+    group.blocked = set()
+    group.consume()
+    wait.rest().ok()
+    group.judge()
+
+
+def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafka):
+    group = new_group()
+    group.write(30)
+    stopped_at(group, 10)
+    wait = group.cli.start("group", "wait", group.name, "--timeout", "8s")
+    wait_for_note(wait, "waiting up to")
+    kafka.server.process.send_signal(signal.SIGSTOP)
+    try:
+        ended = wait.rest()
+    finally:
+        kafka.server.process.send_signal(signal.SIGCONT)
+    assert ended.code == 1 and "is at 10 of 30; the cluster does not answer" in ended.err, ended
 
 
 @pytest.mark.parametrize("is_ended", [False, True])

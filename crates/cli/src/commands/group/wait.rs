@@ -16,10 +16,10 @@ use crate::visible::visible;
 const EXAMPLE: &str = "Example: milepost group wait billing --timeout 30m";
 const HELP: &str = "\
 `group wait` exits with 0 when the group has committed all records that its logs had when the command \
-began. Later records and transaction markers do not count.
+began. Later records, aborted records and transaction markers do not count.
 
-It exits with 1 if that takes longer than --timeout, which is 10 minutes by default here, or if the group \
-has skipped some of those records.";
+It exits with 1 if that takes longer than --timeout, which is 10 minutes by default here, or if it sees that \
+the group has skipped some of those records.";
 
 /// The flags of `group wait`.
 #[derive(Debug, Args)]

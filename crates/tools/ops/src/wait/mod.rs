@@ -25,6 +25,8 @@ use skips::Company;
 const DEFAULT_LIMIT: Duration = Duration::from_mins(10);
 /// The pause of a live move lasts longer, so some poll sees it.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The least time that a poll gets for an answer, and so about the most by which a wait exceeds its limit.
+const POLL_TIMEOUT_MIN: Duration = Duration::from_secs(3);
 /// The time until the second line of progress. It doubles with each line, up to the maximum.
 const FIRST_REPORT_AFTER: Duration = Duration::from_secs(5);
 const REPORT_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -45,10 +47,10 @@ pub fn wait(
     let (facts, goals) = goal::find(session, &mut cluster, group, topics)?;
 
     let company = facts.known().map_or(Company::Unknown, Company::of);
-    let mut waiting = Waiting { session, cluster, group, goals, company, begun, limit };
-    let is_caught_up = waiting.run()?;
+    let mut waiting = Waiting { session, group, goals, company, begun, limit };
+    let is_caught_up = waiting.run(&mut cluster)?;
 
-    let Waiting { mut cluster, goals, company, .. } = waiting;
+    let Waiting { goals, company, .. } = waiting;
     let mut skipped = BTreeMap::new();
     if is_caught_up {
         skipped = skips::find(session, &mut cluster, group, &goals)?;
@@ -64,7 +66,6 @@ pub fn wait(
 
 struct Waiting<'a> {
     session: &'a Session,
-    cluster: Cluster,
     group: &'a str,
     goals: Goals,
     /// Who was in the group at the last poll.
@@ -75,8 +76,8 @@ struct Waiting<'a> {
 
 impl Waiting<'_> {
     /// Polls the group. Returns whether it has caught up within the limit.
-    fn run(&mut self) -> Result<bool, Error> {
-        goal::find_last_records(&mut self.cluster, &mut self.goals)?;
+    fn run(&mut self, cluster: &mut Cluster) -> Result<bool, Error> {
+        goal::find_last_records(cluster, &mut self.goals)?;
         if self.remaining() == 0 {
             return Ok(true);
         }
@@ -92,13 +93,18 @@ impl Waiting<'_> {
         let mut reported_at = clock.instant();
         let mut report_after = FIRST_REPORT_AFTER;
         loop {
-            self.cluster.pause(POLL_INTERVAL)?;
+            cluster.pause(POLL_INTERVAL)?;
             // The time is taken before the poll, so that the last poll covers the whole limit.
-            let is_time_over = clock.since(self.begun) >= self.limit;
-            match self.poll() {
+            let time_left = self.limit.saturating_sub(clock.since(self.begun));
+            match cluster.within(time_left.max(POLL_TIMEOUT_MIN), |cluster| self.poll(cluster)) {
                 Ok(()) => {}
                 // Brokers restart during a long wait.
-                Err(error) if error.is_transient() && !is_time_over => self.company = Company::Unknown,
+                Err(error) if error.is_transient() => {
+                    self.company = Company::Unknown;
+                    if clock.since(self.begun) >= self.limit {
+                        return Ok(self.remaining() == 0);
+                    }
+                }
                 Err(error) => return Err(error.into()),
             }
 
@@ -107,7 +113,7 @@ impl Waiting<'_> {
                 advance(usize::try_from(fewest - remaining).unwrap_or(usize::MAX));
                 fewest = remaining;
             }
-            if remaining == 0 || is_time_over {
+            if remaining == 0 || time_left.is_zero() {
                 return Ok(remaining == 0);
             }
             if clock.since(reported_at) >= report_after {
@@ -130,8 +136,8 @@ impl Waiting<'_> {
         behind.map(|(partition, _)| partition.clone()).collect()
     }
 
-    fn poll(&mut self) -> Result<(), ClientError> {
-        let Some(state) = groups::states(&mut self.cluster, &[self.group])?.remove(self.group) else {
+    fn poll(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
+        let Some(state) = groups::states(cluster, &[self.group])?.remove(self.group) else {
             return Err(ClientError::Incomplete {
                 what: "OffsetFetch".to_owned(),
                 lacks: self.group.to_owned(),
@@ -146,7 +152,7 @@ impl Waiting<'_> {
         }
         let mut advanced = self.behind();
         advanced.retain(|partition| positions.get(partition).copied() > self.goals[partition].position);
-        self.note_deletions(advanced)?;
+        self.note_deletions(cluster, advanced)?;
 
         let company = Company::of(&description);
         let doubt = self.company.doubt_until(company);
@@ -154,16 +160,20 @@ impl Waiting<'_> {
             goal.see(positions.get(partition).copied(), doubt);
         }
         self.company = company;
-        goal::find_last_records(&mut self.cluster, &mut self.goals)
+        goal::find_last_records(cluster, &mut self.goals)
     }
 
     /// Notes in which of the `advanced` partitions retention may have taken the group to its new position.
-    fn note_deletions(&mut self, mut advanced: Vec<TopicPartition>) -> Result<(), ClientError> {
+    fn note_deletions(
+        &mut self,
+        cluster: &mut Cluster,
+        mut advanced: Vec<TopicPartition>,
+    ) -> Result<(), ClientError> {
         advanced.retain(|partition| !self.goals[partition].is_repartition);
         if advanced.is_empty() {
             return Ok(());
         }
-        for (partition, log) in collect::logs(&mut self.cluster, advanced)? {
+        for (partition, log) in collect::logs(cluster, advanced)? {
             // The result reports a log that is gone.
             if let (Ok(log), Some(goal)) = (log, self.goals.get_mut(&partition))
                 && goal.deleted.is_none()

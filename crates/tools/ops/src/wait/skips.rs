@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::{Cluster, TopicPartition, record_counts};
-use milepost_history::{Certainty, Fate, Skip, Timeline, Timelines};
+use milepost_history::{Certainty, EventKind, Fate, Skip, Timeline, Timelines};
 use milepost_kafka_admin::collect::{self, Gathered, Needs};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{counted, shown_name};
@@ -242,8 +242,15 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
     // The history has no skip of records that were read before a rewind, but the wait is for their replay. A
     // move forward counts up to the lowest offset to which the group has gone back since.
     let mut lowest_since = awaited.end;
+    let mut is_removed_since = false;
     for step in timeline.steps.iter().rev() {
+        is_removed_since |= step.event.kind.is_removal();
         let Some(to) = step.to else { continue };
+        // For the history, a first offset is the group's own choice, even if a tool has set it.
+        if step.from.is_none() && step.event.kind == EventKind::Reset && !is_removed_since {
+            let offsets = awaited.start..to.min(lowest_since);
+            passed.push(Passed { offsets, cause: words::headline(step.event), is_certain: false });
+        }
         if let (Some(from), Some(claim)) = (step.from, step.claim)
             && step.is_forward()
         {
