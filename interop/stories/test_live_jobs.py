@@ -502,6 +502,28 @@ def test_a_wait_ends_well_if_a_first_offset_is_taken_back(new_group, taken_back_
     group.judge()
 
 
+@pytest.mark.parametrize("earlier_runs", [1, 6])
+def test_a_wait_follows_a_job_into_a_partition_without_an_offset(new_group, earlier_runs):
+    group = new_group(partitions=2, user="logreader")
+    settings = {"bootstrap.servers": group.server.bootstrap, "group.id": group.name, "auto.offset.reset": "earliest"}
+
+    def run_job(count):
+        with contextlib.closing(Consumer(settings)) as consumer:
+            consumer.assign([TopicPartition(group.name, index) for index in range(2)])
+            return [message.value() for message in consumer.consume(count, PATIENCE_SECONDS)]
+
+    for _ in range(earlier_runs):
+        group.ask(wire.produce, 0, batches.batch([b"early"] * 3))
+        assert run_job(3) == [b"early"] * 3
+    for index in range(2):
+        group.ask(wire.produce, index, batches.batch([b"late"] * 3))
+    wait = group.cli.start("group", "wait", group.name)
+    assert "for 6 records" in wait.process.stderr.readline()
+    assert "3 records left in 1 partition" in group.run("wait", "--topic", f"{group.name}:0", "--timeout", "1s").err
+    assert run_job(6) == [b"late"] * 6
+    wait.rest().ok()
+
+
 def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafka):
     group = new_group()
     group.write(30)

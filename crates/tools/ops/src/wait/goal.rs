@@ -219,7 +219,8 @@ impl Search<'_> {
     }
 }
 
-/// Returns the partitions that the group reads, also in topics where it has not committed yet.
+/// Returns all partitions of the group's topics, also of those where it has not committed yet. A job with
+/// `assign()` has no offset in a partition until it reads there, so leaving that one out could end the wait early.
 fn read_partitions(
     session: &Session,
     cluster: &mut Cluster,
@@ -228,7 +229,6 @@ fn read_partitions(
     let takes_all_topics = true;
     let reading = reading::find(session, cluster, std::slice::from_ref(group), takes_all_topics)?.remove(0);
     let mut partitions = group.partitions.clone();
-    partitions.retain(|facts| reading.reads(facts.position != Position::Never));
     let quiet_topics = reading.quiet_topics(group.topics().into_iter());
     partitions.extend(collect::without_offsets(cluster, &quiet_topics)?);
     Ok(partitions)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use milepost_client::groups::GroupDescription;
 use milepost_client::{Cluster, TopicPartition, record_counts};
-use milepost_history::{Certainty, EventKind, Fate, Skip, Timeline, Timelines};
+use milepost_history::{Certainty, EventKind, Fate, Members, Skip, Step, Timeline, Timelines};
 use milepost_kafka_admin::collect::{self, Gathered, Needs};
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{counted, shown_name};
@@ -167,7 +167,7 @@ fn note_unread(session: &Session, group: &str, goals: &Goals, timelines: &Timeli
     if unbegun_count > 0 {
         let partitions = counted(unbegun_count, "partition");
         session.note(&format!(
-            "{group}: the group had no offset in {partitions}, so auto.offset.reset has decided where it began"
+            "{group}: the group had no offset in {partitions}, and its first commit does not show where it began"
         ));
     }
 
@@ -247,7 +247,7 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
         is_removed_since |= step.event.kind.is_removal();
         let Some(to) = step.to else { continue };
         // For the history, a first offset is the group's own choice, even if a tool has set it.
-        if step.from.is_none() && step.event.kind == EventKind::Reset && !is_removed_since {
+        if step.from.is_none() && is_by_tool(step) && !is_removed_since {
             let offsets = awaited.start..to.min(lowest_since);
             passed.push(Passed { offsets, cause: words::headline(step.event), is_certain: false });
         }
@@ -265,4 +265,10 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
         !offsets.is_empty()
     });
     passed
+}
+
+/// In a group that never had members, the commits of a job with `assign()` look like resets too.
+fn is_by_tool(step: &Step<'_>) -> bool {
+    let may_be_job = step.event.members == Members::Never && !step.is_ours();
+    step.event.kind == EventKind::Reset && !may_be_job
 }
