@@ -524,6 +524,18 @@ def test_a_wait_follows_a_job_into_a_partition_without_an_offset(new_group, earl
     wait.rest().ok()
 
 
+@pytest.mark.parametrize("user", ["application", "logreader"])
+def test_a_wait_sees_its_own_machines_reset_of_a_group_without_members(new_group, user):
+    group = new_group(partitions=2, user=user)
+    group.write(20)
+    group.ask(wire.commit, {(group.name, 0): (20, "")})
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 20 records")
+    group.run("reset", "latest", "--topic", f"{group.name}:1", "--yes").ok()
+    ended = wait.rest()
+    assert ended.code == 1 and f"{group.name}:1: " in ended.err and "skipped offsets 0 to 19" in ended.err, ended
+
+
 def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafka):
     group = new_group()
     group.write(30)

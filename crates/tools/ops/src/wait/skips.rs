@@ -269,6 +269,9 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
 
 /// In a group that never had members, the commits of a job with `assign()` look like resets too.
 fn is_by_tool(step: &Step<'_>) -> bool {
-    let may_be_job = step.event.members == Members::Never && !step.is_ours();
-    step.event.kind == EventKind::Reset && !may_be_job
+    match step.event.kind {
+        EventKind::Reset => step.is_ours() || step.event.members != Members::Never,
+        EventKind::Start => step.is_ours(),
+        _ => false,
+    }
 }
