@@ -536,6 +536,19 @@ def test_a_wait_sees_its_own_machines_reset_of_a_group_without_members(new_group
     assert ended.code == 1 and f"{group.name}:1: " in ended.err and "skipped offsets 0 to 19" in ended.err, ended
 
 
+@pytest.mark.parametrize("user", ["application", "logreader"])
+def test_a_wait_is_for_the_replay_of_a_group_that_began_at_the_end(new_group, user):
+    group = new_group(user=user)
+    group.write(20)
+    group.run("create", "latest", "--topic", group.name, "--yes").ok()
+    group.ask(wire.commit, {(group.name, 0): (0, "")})
+    wait = group.cli.start("group", "wait", group.name)
+    wait_for_note(wait, "for 20 records")
+    group.consume()
+    wait.rest().ok()
+    group.judge()
+
+
 def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafka):
     group = new_group()
     group.write(30)

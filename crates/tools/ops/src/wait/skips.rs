@@ -235,8 +235,15 @@ fn deleted(offsets: &Range<Offset>, consequence: &str) -> String {
 fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
     let awaited = goal.awaited();
     let mut passed: Vec<Passed> = timeline.skips().iter().filter_map(Passed::of).collect();
-    for offsets in timeline.ranges().select(&awaited, |fate| fate == Fate::BeforeBeginning) {
-        passed.push(Passed { offsets, cause: "its first commit".to_owned(), is_certain: true });
+
+    // An offset that the group has kept since the wait began makes its beginning irrelevant.
+    let has_removal = timeline.steps.iter().any(|step| step.event.kind.is_removal());
+    let may_have_begun = goal.first.is_none() || has_removal;
+    if may_have_begun {
+        for offsets in timeline.ranges().select(&awaited, |fate| fate == Fate::BeforeBeginning) {
+            // After a removal, a consumer may have begun anew at the start of the log.
+            passed.push(Passed { offsets, cause: "its first commit".to_owned(), is_certain: !has_removal });
+        }
     }
 
     // The history has no skip of records that were read before a rewind, but the wait is for their replay. A
@@ -247,7 +254,7 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
         is_removed_since |= step.event.kind.is_removal();
         let Some(to) = step.to else { continue };
         // For the history, a first offset is the group's own choice, even if a tool has set it.
-        if step.from.is_none() && is_by_tool(step) && !is_removed_since {
+        if may_have_begun && step.from.is_none() && is_by_tool(step) && !is_removed_since {
             let offsets = awaited.start..to.min(lowest_since);
             passed.push(Passed { offsets, cause: words::headline(step.event), is_certain: false });
         }
