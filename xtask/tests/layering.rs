@@ -145,7 +145,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     // A group member encodes its subscription and decodes its assignment, so the client knows their format.
     // Both sides of a login share their calculations.
     // It lists and changes ACLs as the values of `access`.
-    ("client", &["model", "wire", "batch", "records", "login", "keys", "access"]),
+    ("client", &["model", "wire", "batch", "records", "login", "keys", "access", "unix-only"]),
     // It reads the history of a group from `__consumer_offsets`, so it knows batches and records.
     (
         "kafka-admin",

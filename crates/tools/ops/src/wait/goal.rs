@@ -26,7 +26,7 @@ pub(super) struct Goal {
     pub(super) end: Offset,
     /// The lowest offset after the log's start to which `auto.offset.reset=latest` may take a consumer.
     latest: Offset,
-    /// Kafka Streams deletes the records of a repartition topic before its commit shows, and nothing else does.
+    /// Kafka Streams deletes the records of a repartition topic before its commit shows.
     pub(super) is_repartition: bool,
     /// From here to the end, the log is known to have no record.
     pub(super) records_end: Offset,
@@ -220,7 +220,7 @@ impl Search<'_> {
 }
 
 /// Returns all partitions of the group's topics, also of those where it has not committed yet. A job with
-/// `assign()` has no offset in a partition until it reads there, so leaving that one out could end the wait early.
+/// `assign()` has no offset in a partition until it reads there, and the wait must not end before that.
 fn read_partitions(
     session: &Session,
     cluster: &mut Cluster,
