@@ -236,10 +236,10 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
     let awaited = goal.awaited();
     let mut passed: Vec<Passed> = timeline.skips().iter().filter_map(Passed::of).collect();
 
-    // An offset that the group has kept since the wait began makes its beginning irrelevant.
+    // A first commit matters only if it can have come during the wait, which needs a time without an offset.
     let has_removal = timeline.steps.iter().any(|step| step.event.kind.is_removal());
-    let may_have_begun = goal.first.is_none() || has_removal;
-    if may_have_begun {
+    let may_begin_during_wait = goal.first.is_none() || has_removal;
+    if may_begin_during_wait {
         for offsets in timeline.ranges().select(&awaited, |fate| fate == Fate::BeforeBeginning) {
             // After a removal, a consumer may have begun anew at the start of the log.
             passed.push(Passed { offsets, cause: "its first commit".to_owned(), is_certain: !has_removal });
@@ -254,7 +254,7 @@ fn in_history(timeline: &Timeline<'_>, goal: &Goal) -> Vec<Passed> {
         is_removed_since |= step.event.kind.is_removal();
         let Some(to) = step.to else { continue };
         // For the history, a first offset is the group's own choice, even if a tool has set it.
-        if may_have_begun && step.from.is_none() && is_by_tool(step) && !is_removed_since {
+        if may_begin_during_wait && step.from.is_none() && is_by_tool(step) && !is_removed_since {
             let offsets = awaited.start..to.min(lowest_since);
             passed.push(Passed { offsets, cause: words::headline(step.event), is_certain: false });
         }
