@@ -406,6 +406,24 @@ def test_the_plan_of_a_skip_takes_few_round_trips(new_group, kafka):
     assert many.trips <= one.trips
 
 
+def test_a_wait_takes_no_more_round_trips_for_more_partitions(kafka, name):
+    def count_trips(partitions):
+        admin = kafka.machine()
+        admin.environment.pop("MILEPOST_PROFILE")
+        admin.environment["MILEPOST_BOOTSTRAP"] = kafka.server.bootstrap
+        group = LiveGroup(kafka.server, admin, f"app-{name}-{partitions}", partitions)
+        group.write(3)
+        group.ask(wire.commit, {(group.name, index): (3, "") for index in range(partitions)})
+        with contextlib.closing(Distance([kafka.server.port])) as distance:
+            return distance.run(admin, "group", "wait", group.name)
+
+    one, many = count_trips(1), count_trips(200)
+    kafka.end_machines()
+    print(one, many, sep="\n")
+    assert "has caught up in 1 partition" in one.ran.ok() and "has caught up in 200 partitions" in many.ran.ok()
+    assert many.trips <= one.trips
+
+
 @pytest.mark.parametrize("program", CLIENTS)
 def test_a_wait_ends_at_the_ends_of_its_start_apart_from_markers(new_group, run_client, program):
     group = new_group()
