@@ -389,13 +389,19 @@ def test_a_live_change_returns_at_the_commit_that_shows_its_result(new_group, wo
     group.judge(skips=frozenset([10]))
 
 
+def admin_machine(kafka):
+    """Uses the plain listener, whose requests the relay of `Distance` can read."""
+    admin = kafka.machine()
+    admin.environment.pop("MILEPOST_PROFILE")
+    admin.environment["MILEPOST_BOOTSTRAP"] = kafka.server.bootstrap
+    return admin
+
+
 def test_the_plan_of_a_skip_takes_few_round_trips(new_group, kafka):
     group = new_group()
     group.write(30)
     stopped_at(group, 10)
-    admin = kafka.machine()
-    admin.environment.pop("MILEPOST_PROFILE")
-    admin.environment["MILEPOST_BOOTSTRAP"] = kafka.server.bootstrap
+    admin = admin_machine(kafka)
     with contextlib.closing(Distance([kafka.server.port])) as distance:
         one, many = (
             distance.run(admin, "group", "skip", group.name, "--topic", f"{group.name}:0", "--offset", offsets, "--dry-run")
@@ -408,9 +414,7 @@ def test_the_plan_of_a_skip_takes_few_round_trips(new_group, kafka):
 
 def test_a_wait_takes_no_more_round_trips_for_more_partitions(kafka, name):
     def count_trips(partitions):
-        admin = kafka.machine()
-        admin.environment.pop("MILEPOST_PROFILE")
-        admin.environment["MILEPOST_BOOTSTRAP"] = kafka.server.bootstrap
+        admin = admin_machine(kafka)
         group = LiveGroup(kafka.server, admin, f"app-{name}-{partitions}", partitions)
         group.write(3)
         group.ask(wire.commit, {(group.name, index): (3, "") for index in range(partitions)})
