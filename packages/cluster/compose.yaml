@@ -2,7 +2,7 @@
 # Clients on this machine use localhost:9092,localhost:9093,localhost:9094; other containers use a:29092,b:29092,c:29092.
 
 x-server: &server
-  image: milepost:0.2.0
+  image: milepost:0.3.0
   entrypoint: milepost serve --store s3://milepost/cluster --data-dir /var/lib/kafka/data --metrics 127.0.0.1:9644
   environment:
     AWS_ENDPOINT_URL: http://store:7070

@@ -2,7 +2,7 @@
 
 services:
   milepost:
-    image: milepost:0.2.0
+    image: milepost:0.3.0
     entrypoint: [milepost, ui]
     command:
       - --profile=team

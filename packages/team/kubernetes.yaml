@@ -54,7 +54,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: milepost
-          image: milepost:0.2.0
+          image: milepost:0.3.0
           command: [milepost, ui]
           args:
             - --profile=team

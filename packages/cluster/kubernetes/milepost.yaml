@@ -90,7 +90,7 @@ spec:
                     app.kubernetes.io/name: milepost
       containers:
         - name: milepost
-          image: milepost:0.2.0
+          image: milepost:0.3.0
           command: [milepost, serve]
           args:
             - --store=$(STORE)
