@@ -22,6 +22,7 @@ jobs:
           - clusters
           - failing-stores
           - commands
+          - changes
           - history
           - pinned
           - busy

@@ -54,14 +54,14 @@ jobs:
     with:
       only-gate: true
 
-  # The draft does not wait for these long, randomised runs. The person who publishes it reads their results.
+  # A change runs only the suites that it calls for, so the draft waits for all of them.
   suites-and-advisories:
     if: github.ref_type == 'tag'
     uses: ./.github/workflows/nightly.yml
 
   draft:
     if: github.ref_type == 'tag'
-    needs: [packages, gate]
+    needs: [packages, gate, suites-and-advisories]
     runs-on: ubuntu-24.04
     permissions:
       attestations: write

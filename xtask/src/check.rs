@@ -52,13 +52,14 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     if !packages.is_empty() {
         println!("\nthe change touches: {}", Vec::from_iter(packages).join(" "));
     }
-    let needed = suites.beyond_gate().filter(|suite| files.iter().any(|file| suite.covers(file)));
-    let names: Vec<&str> = needed.map(|suite| suite.name.as_str()).collect();
+    let needed = suites.called_for(&files);
+    let names: Vec<&str> = needed.iter().map(|suite| suite.name.as_str()).collect();
     if names.is_empty() {
         println!("beside the gate, the change needs no suite");
     } else {
         println!("beside the gate, the change needs: cargo xtask test {}", names.join(" "));
     }
+    println!("with the gate, the budget is {} minutes", suites.minutes_with_gate(&needed)?);
     steps.verdict()
 }
 

@@ -41,7 +41,7 @@ pub(crate) fn run(options: &Options) -> Result<(), TaskError> {
     let suites = Suites::read(&workspace.root)?;
     if options.list {
         for suite in suites.beyond_gate() {
-            println!("{:18}{}", suite.name, suite.about);
+            println!("{:16}{:3} min  {}", suite.name, suite.minutes, suite.about);
         }
         return Ok(());
     }
@@ -96,7 +96,7 @@ impl Run<'_> {
         let run_stories = || stories::run(workspace, &kit, &request);
         if name == GATE {
             self.beside_rust_tests(run_stories);
-        } else if !suite.stories.is_empty() {
+        } else if suite.has_stories() {
             self.count(&format!("{name}: stories"), run_stories);
         }
 
