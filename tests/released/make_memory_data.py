@@ -1,8 +1,8 @@
-"""Lets a released program write the subscriptions, looks and kept events that crates/cli/tests/commands/released_memory.rs opens.
+"""Lets a released program write the subscriptions and the memory that crates/cli/tests/commands/released_memory.rs opens.
 
     PYTHONPATH=interop python tests/released/make_memory_data.py PROGRAM FOLDER
 
-It needs confluent-kafka, and a program of 0.1.7 or later.
+It needs confluent-kafka, and a program of 0.2.0 or later.
 """
 
 import contextlib
@@ -10,16 +10,19 @@ import os
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
-from confluent_kafka import Consumer, TopicPartition
-from make_data import SETTINGS, Server, done, pack
-from make_team_data import WITHOUT_RETENTION, fill
+from confluent_kafka import Consumer, TopicPartition, admin
+from make_data import SETTINGS, Server, done, pack, set_config
+from make_team_data import WITHOUT_RETENTION, consume_one, fill
 
 from harness.patience import PATIENCE_SECONDS
 
 #: The exit code of `doctor` for a critical finding, and for a warning.
 FOUND = (12, 11)
+#: A stop of less than a minute counts as a restart.
+LONG_STOP_SECONDS = 61
 
 
 def read_three_orders(server: Server) -> None:
@@ -38,6 +41,16 @@ def read_three_orders(server: Server) -> None:
 def delete_and_fill_quiet_topic(server: Server) -> None:
     done(server.admin.delete_consumer_groups(["billing"]))
     fill(server.address, "quiet", 0, range(2))
+
+
+def outlast_retention(server: Server) -> None:
+    """The group `lake` stops at offset 2 of `readings` for longer than the retention, and returns to a log that starts at 5."""
+    server.run("topic", "create", "readings", "--partitions", "1", "--config", "retention.ms=1000")
+    fill(server.address, "readings", 0, range(8))
+    consume_one(server.address, "lake", "readings", 0, 1)
+    time.sleep(LONG_STOP_SECONDS)
+    done(server.admin.delete_records([TopicPartition("readings", 0, 5)]))
+    consume_one(server.address, "lake", "readings", 0, 7)
 
 
 def subscriptions(program: str, target: Path, work: Path) -> None:
@@ -63,14 +76,17 @@ def subscriptions(program: str, target: Path, work: Path) -> None:
 
 
 def memory(program: str, target: Path, work: Path) -> None:
-    """The server keeps no history. `group describe` keeps a look before the deletion, and `doctor` keeps the events after it."""
+    """The server keeps no history. `group describe` keeps a poll before the deletion, and `doctor` the events and the long stop."""
     folder = work / "folder-remembered"
     os.environ["XDG_DATA_HOME"] = str(work / "home")
     server = Server(program, folder, [*SETTINGS, *WITHOUT_RETENTION, "milepost.history.enable=false"])
     try:
         read_three_orders(server)
         delete_and_fill_quiet_topic(server)
+        outlast_retention(server)
         assert subprocess.run([program, "doctor", "--bootstrap", server.address], check=False).returncode in FOUND
+        # From now on, only the memory shows the loss.
+        set_config(server, admin.ResourceType.TOPIC, "readings", "retention.ms", "-1")
     finally:
         server.stop()
     pack(folder, target)

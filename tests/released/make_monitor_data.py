@@ -2,7 +2,7 @@
 
     PYTHONPATH=interop python tests/released/make_monitor_data.py PROGRAM FOLDER
 
-It needs confluent-kafka, and a program of 0.1.7 or later.
+It needs confluent-kafka, and a program of 0.2.0 or later.
 """
 
 import contextlib
@@ -26,15 +26,15 @@ COMMITS = 10
 COMMITS_MAX = 200
 
 
-def has_saved_baseline(state: Path) -> bool:
-    for file in state.glob("*.behaviour"):
+def has_saved_baseline(clusters: Path) -> bool:
+    for file in clusters.glob("*/*.behaviour"):
         topics = json.loads(file.read_text())["content"].get("billing", {}).get("clocks", {}).get("topics", {})
         if "bills" in topics and topics["bills"]["commits"] == COMMITS:
             return True
     return False
 
 
-def teach_baseline(server: Server, state: Path) -> None:
+def teach_baseline(server: Server, clusters: Path) -> None:
     """A member of `billing` commits three records of `bills` every second, until the page has saved that baseline."""
     producer = Producer(server.client)
     settings = {**server.client, "group.id": "billing", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
@@ -45,7 +45,7 @@ def teach_baseline(server: Server, state: Path) -> None:
             assert len(consumer.consume(3, PATIENCE_SECONDS)) == 3
             time.sleep(1)
             consumer.commit(asynchronous=False)
-            if has_saved_baseline(state):
+            if has_saved_baseline(clusters):
                 return
     raise AssertionError("the page has saved no baseline")
 
@@ -66,6 +66,7 @@ def main(program: str, target: Path, work: Path) -> None:
     os.environ.update(XDG_DATA_HOME=str(work), MILEPOST_SNAPSHOTS=str(work / "snapshots"))
     folder = work / "folder-monitored"
     state = work / "snapshots" / "page"
+    clusters = work / "milepost" / "clusters"
     server = Server(program, folder, SETTINGS + WITHOUT_RETENTION)
     try:
         create_topic_near_loss(server)
@@ -82,10 +83,10 @@ def main(program: str, target: Path, work: Path) -> None:
             assert page.stdout
             try:
                 url = page.stdout.readline().split("ui=")[1].split()[0]
-                for readers, rule in [("payments.*", ""), ("search", "beyond-log-end"), ("ahead", "stuck")]:
+                for readers, rule in [("refunds, payments.*", ""), ("search", "beyond-log-end"), ("ahead", "stuck")]:
                     form = {"readers": readers, "rule": rule, "duration": "7d", "reason": "planned work"}
                     ask_page(url, "/silence", urllib.parse.urlencode(form).encode())
-                teach_baseline(server, state)
+                teach_baseline(server, clusters)
             finally:
                 page.terminate()
     finally:
@@ -94,6 +95,7 @@ def main(program: str, target: Path, work: Path) -> None:
     assert list(state.glob("*.kept")), "the page has saved no topics of kept groups"
     pack(folder, target)
     pack(state.rename(work / "monitor"), target)
+    pack(clusters.rename(work / "clusters-monitored"), target)
 
     expired = folder.rename(work / "folder-expired")
     let_offsets_expire(program, expired)

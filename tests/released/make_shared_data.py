@@ -96,6 +96,11 @@ def add_level_7(program: str, address: str) -> None:
         run(program, "topic", "create", topic, "--partitions", "1", "--replicas", factor, "--bootstrap", address)
 
 
+def add_level_8(program: str, address: str) -> None:
+    """Adds a user, and the name of a deleted one."""
+    make_team_data.delete_user(lambda *words: run(program, *words, "--bootstrap", address))
+
+
 def store(program: str, target: Path, level: str) -> None:
     """Two owners each write ten records and an offset, and the second is killed. At level 6, a chain of manifests comes first."""
     with postgres() as database:
@@ -117,6 +122,8 @@ def store(program: str, target: Path, level: str) -> None:
                     jump_without_commit(program, address)
                 if turn == 1 and int(level) >= 7:
                     add_level_7(program, address)
+                if turn == 1 and int(level) >= 8:
+                    add_level_8(program, address)
         dump = subprocess.run([*database.command("pg_dump", "postgres"), "--no-owner"], stdout=subprocess.PIPE, check=True).stdout
     # Older versions of psql do not know these commands.
     lines = [line for line in dump.splitlines(keepends=True) if not line.startswith((b"\\restrict", b"\\unrestrict"))]

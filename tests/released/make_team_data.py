@@ -2,7 +2,7 @@
 
     PYTHONPATH=interop python tests/released/make_team_data.py PROGRAM FOLDER
 
-It needs confluent-kafka, and a program of 0.1.3 or later.
+It needs confluent-kafka, and a program of 0.2.0 or later.
 """
 
 import contextlib
@@ -132,6 +132,27 @@ def decisions(program: str, target: Path, work: Path) -> None:
         pack(written, target)
 
 
+def delete_user(run: Run) -> None:
+    """The user `alice` stays, and `bob` is deleted."""
+    with tempfile.NamedTemporaryFile("w") as password:
+        password.write("secret")
+        password.flush()
+        for user in ("alice", "bob"):
+            run("user", "create", user, "--password-file", password.name, "--yes")
+    run("user", "delete", "bob", "--yes")
+
+
+def level_8(program: str, target: Path, work: Path) -> None:
+    """The server is started with a retention of 90 days, and a user is deleted."""
+    folder = work / "folder-level-8"
+    server = Server(program, folder, [*SETTINGS, "log.retention.ms=7776000000"])
+    try:
+        delete_user(server.run)
+    finally:
+        server.stop()
+    pack(folder, target)
+
+
 class Webhook(http.server.HTTPServer):
     """A receiver on loopback that keeps the bodies of its messages."""
 
@@ -206,11 +227,50 @@ def page(program: str, target: Path, work: Path) -> None:
     pack(work / "snapshots" / "page", target)
 
 
+def apply_on_page(url: str, query: str, reason: str) -> None:
+    plan = ask_page(url, f"/plan?{query}")
+    [plan_id] = re.findall(r'name="plan" value="(\w+)"', plan)
+    boxes = [("accept", code) for code in re.findall(r'name="accept" value="([\w-]+)"', plan)]
+    ask_page(url, f"/apply?{query}", urllib.parse.urlencode([("plan", plan_id), ("reason", reason), *boxes]).encode())
+    wait_until(lambda: "The plan was applied" in ask_page(url, f"/operation?id={plan_id}"), f"the page has not applied {query}")
+
+
+def results(program: str, target: Path, work: Path) -> None:
+    """Three groups are at offset 4 of `orders`. The page moves `billing` back to 1 and `search` to the end, and deletes `retired`."""
+    folder = work / "folder-changed"
+    snapshots = work / "results"
+    os.environ["MILEPOST_SNAPSHOTS"] = str(snapshots)
+    server = Server(program, folder, SETTINGS)
+    try:
+        server.run("topic", "create", "orders", "--partitions", "1")
+        fill(server.address, "orders", 0, range(6))
+        for group in ("billing", "search", "retired"):
+            consume_one(server.address, group, "orders", 0, 3)
+
+        command = [program, "ui", f"shop=kafka://{server.address}", "--listen", "0", "--allow-changes"]
+        command += ["--behind-proxy", PAGE_URL, "--trusted-proxy", "127.0.0.1", "--user-header", "X-User"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+            assert process.stdout
+            try:
+                url = process.stdout.readline().split("ui=")[1].split()[0]
+                apply_on_page(url, "name=billing&to=1", "bill again")
+                apply_on_page(url, "name=search&to=latest", "test records")
+                apply_on_page(url, "name=retired&delete=group", "not needed")
+            finally:
+                process.terminate()
+    finally:
+        server.stop()
+    pack(folder, target)
+    pack(snapshots, target)
+
+
 def main(program: str, target: Path) -> None:
     with tempfile.TemporaryDirectory() as work:
         os.environ.update(XDG_DATA_HOME=work, SUDO_USER=USER)
         decisions(program, target, Path(work))
+        level_8(program, target, Path(work))
         page(program, target, Path(work))
+        results(program, target, Path(work))
 
 
 if __name__ == "__main__":
