@@ -24,7 +24,8 @@ impl Client {
     pub(crate) fn connect(address: &str) -> Result<Self, BenchError> {
         let address: Address = address.parse()?;
         let options = Options { client_id: CLIENT_ID.to_owned(), ..Options::default() };
-        let connection = Connection::open(&address, &options, Deadline::after(ANSWER_TIMEOUT))?;
+        let connection =
+            Connection::open(&address, &options, Deadline::after(&options.clock, ANSWER_TIMEOUT))?;
         Ok(Self { connection })
     }
 
@@ -39,7 +40,8 @@ impl Client {
         request: &impl Request<'request>,
         version: i16,
     ) -> Result<R, BenchError> {
-        let answer = self.connection.call(request, version, Deadline::after(ANSWER_TIMEOUT))?;
+        let deadline = Deadline::after(self.connection.clock(), ANSWER_TIMEOUT);
+        let answer = self.connection.call(request, version, deadline)?;
         Ok(answer.decode()?)
     }
 }

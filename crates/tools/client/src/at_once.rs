@@ -86,7 +86,7 @@ impl Cluster {
             let connection = connection.or_else(|| self.pool.existing(address, &self.options));
             let until = match &connection {
                 Some(_) => Ok(deadline),
-                None => self.known().silent_brokers.ask(address, deadline, self.options.clock.instant()),
+                None => self.known().silent_brokers.ask(address, deadline, self.clock()),
             };
             let (until, outcome) = match until {
                 Ok(until) => (Some(until), Ok(())),

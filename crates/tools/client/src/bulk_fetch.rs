@@ -189,7 +189,7 @@ impl Round<'_> {
 
         let version = connection.version(ApiKey::Fetch)?;
         connection.send(&self.request(ranges), version, deadline)?;
-        let time_left = |deadline: Deadline| deadline.left().unwrap_or_default();
+        let time_left = |deadline: Deadline| deadline.left(&self.clock).unwrap_or_default();
         let answer = match self.give_up {
             Some(give_up) if time_left(give_up) < time_left(deadline) => {
                 connection.receive_if_there(give_up)?

@@ -1,7 +1,7 @@
-//! The time by which the tools judge and wait. The deadlines of requests always keep real time.
+//! The time by which the tools judge, wait and give up.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -53,6 +53,33 @@ impl TimeSource for RealTime {
     }
 }
 
+/// A time that stands still, except during pauses, which end at once.
+struct PausedTime {
+    start: Timestamp,
+    origin: Instant,
+    paused: Mutex<Duration>,
+}
+
+impl PausedTime {
+    fn paused(&self) -> Duration {
+        *self.paused.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TimeSource for PausedTime {
+    fn now(&self) -> Timestamp {
+        self.start.plus_ms(i64::try_from(self.paused().as_millis()).unwrap_or(i64::MAX))
+    }
+
+    fn instant(&self) -> Instant {
+        self.origin + self.paused()
+    }
+
+    fn sleep(&self, pause: Duration) {
+        *self.paused.lock().unwrap_or_else(PoisonError::into_inner) += pause;
+    }
+}
+
 /// Tells the time, and waits. The default is the clock of the system.
 #[derive(Clone)]
 pub struct Clock(Arc<dyn TimeSource>);
@@ -74,6 +101,12 @@ impl Clock {
     #[must_use]
     pub fn new(source: Arc<dyn TimeSource>) -> Self {
         Self(source)
+    }
+
+    /// Makes a clock for tests, which only its pauses advance. They take no real time.
+    #[must_use]
+    pub fn advanced_by_pauses(start: Timestamp) -> Self {
+        Self::new(Arc::new(PausedTime { start, origin: Instant::now(), paused: Mutex::default() }))
     }
 
     /// Returns the time of day.
@@ -104,6 +137,23 @@ impl Clock {
     /// Starts a thread that pauses on this clock.
     pub(crate) fn spawn(&self, work: impl FnOnce() + Send + 'static) -> JoinHandle<()> {
         self.0.spawn(Box::new(work))
+    }
+
+    /// Does work that nothing can interrupt on another thread. Returns `None` if it takes longer than
+    /// `timeout`, and then leaves it running.
+    pub fn run_within<T: Send + 'static>(
+        &self,
+        timeout: Duration,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        // Work takes no simulated time.
+        if self.is_simulated() {
+            return Some(work());
+        }
+        let (sender, receiver) = mpsc::channel();
+        // Sending fails only if the caller has stopped waiting.
+        std::thread::spawn(move || drop(sender.send(work())));
+        receiver.recv_timeout(timeout).ok()
     }
 
     pub(crate) fn is_simulated(&self) -> bool {

@@ -206,7 +206,7 @@ impl Cluster {
     /// Does some work whose operations together may take no longer than `total`.
     pub fn within_total<T>(&mut self, total: Duration, work: impl FnOnce(&mut Self) -> T) -> T {
         let outer = self.end_of_work;
-        self.end_of_work = Some(Deadline::no_later_than(outer, total));
+        self.end_of_work = Some(Deadline::no_later_than(self.clock(), outer, total));
         let result = work(self);
         self.end_of_work = outer;
         result
@@ -221,7 +221,7 @@ impl Cluster {
     /// The deadline of an operation that begins now.
     #[must_use]
     pub fn deadline(&self) -> Deadline {
-        Deadline::no_later_than(self.end_of_work, self.options.timeout)
+        Deadline::no_later_than(self.clock(), self.end_of_work, self.options.timeout)
     }
 
     /// Performs an operation with the selected broker, and repeats it after temporary errors until the
@@ -461,8 +461,8 @@ impl Cluster {
             // A broker that accepts the connection and does not answer must leave time for the following
             // ones.
             let addresses_left = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
-            let share = deadline.left().unwrap_or_default() / addresses_left;
-            match self.connection_to(address, deadline.or_after(share)) {
+            let share = deadline.left(self.clock()).unwrap_or_default() / addresses_left;
+            match self.connection_to(address, deadline.or_after(self.clock(), share)) {
                 Ok(_) => return Ok(address.clone()),
                 Err(ClientError::Stopped) => return Err(ClientError::Stopped),
                 // A server that explains an outage says more than the dead owner's address.

@@ -57,8 +57,8 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
     + Sync,
 ) -> Result<PerPartition<T>, ClientError> {
     let deadline = cluster.deadline();
-    let retry_deadline = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
-    let brief_deadline = retry_deadline.or_after(BRIEF_WAIT);
+    let retry_deadline = cluster.known().silent_brokers.until(deadline, cluster.clock());
+    let brief_deadline = retry_deadline.or_after(cluster.clock(), BRIEF_WAIT);
     let mut backoff = Backoff::default();
     let mut settled: PerPartition<T> = BTreeMap::new();
 
@@ -104,7 +104,7 @@ pub(crate) fn each_partition_with<A: Sync, T: Send>(
             // There is no time for another round, so each failed partition keeps its last error.
             Err(_) => {
                 // A broker that hangs uses up the whole deadline, even without retries.
-                if !is_brief || deadline.left().is_none() {
+                if !is_brief || deadline.left(cluster.clock()).is_none() {
                     cluster.known().silent_brokers.give_up(cluster.clock().instant());
                 }
                 settled.extend(failed.into_iter().map(|(partition, error)| (partition, Err(error))));

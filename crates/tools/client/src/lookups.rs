@@ -11,7 +11,7 @@ use milepost_model::{Offset, PartitionIndex};
 use milepost_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use milepost_wire::{ApiKey, ErrorCode};
 
-use crate::backoff;
+use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::connection::{Answer, Connection};
 use crate::deadline::Deadline;
@@ -93,7 +93,9 @@ pub(crate) fn search<T: Send>(
         }
         // A Fetch may name a partition only once.
         lookups.sort_by_key(|lookup| lookup.rank);
-        let outcome = Search { isolation, effort, read, deadline, end_of_work }.run(connection, &mut lookups);
+        let clock = connection.clock().clone();
+        let mut search = Search { isolation, effort, read, clock, deadline, end_of_work };
+        let outcome = search.run(connection, &mut lookups);
 
         let mut by_partition: BTreeMap<&TopicPartition, PerOffset<T>> = BTreeMap::new();
         for Lookup { partition, offset, result, .. } in lookups {
@@ -172,6 +174,7 @@ struct Search<'a, T> {
     isolation: Isolation,
     effort: Effort,
     read: Read<'a, T>,
+    clock: Clock,
     deadline: Deadline,
     end_of_work: Option<Deadline>,
 }
@@ -214,12 +217,12 @@ impl<T> Search<'_, T> {
                 attempt = 0;
             } else if !round.throttle.is_zero() {
                 // A quota explains the empty answer, so this attempt does not count.
-                backoff::sleep(round.throttle, connection.stop())?;
+                connection.pause(round.throttle)?;
             } else if attempt == WAITS_MS.len() - 1
                 && self.effort == Effort::Thorough
                 && !self.is_too_long(2 * REPEAT_PAUSE)
             {
-                backoff::sleep(REPEAT_PAUSE, connection.stop())?;
+                connection.pause(REPEAT_PAUSE)?;
             } else if !(is_first_round && is_shared) {
                 attempt += 1;
             }
@@ -244,7 +247,7 @@ impl<T> Search<'_, T> {
     ) -> Result<Round, ClientError> {
         let version = connection.version(ApiKey::Fetch)?;
         let part_count = i32::try_from(parts.len()).unwrap_or(i32::MAX);
-        let wait_ms = wait_ms.min(self.deadline.left_ms() / 2 / part_count);
+        let wait_ms = wait_ms.min(self.deadline.left_ms(&self.clock) / 2 / part_count);
 
         let mut round = Round::default();
         let mut sent = 0;
@@ -257,7 +260,7 @@ impl<T> Search<'_, T> {
             let has_progressed = self.take_answer(answer, parts[answered], &mut round.throttle)?;
             round.has_progressed |= has_progressed;
             if has_progressed && self.effort == Effort::Thorough {
-                self.deadline = Deadline::no_later_than(self.end_of_work, self.deadline.whole());
+                self.deadline = Deadline::no_later_than(&self.clock, self.end_of_work, self.deadline.whole());
             }
             // The broker ignores the connection during the pause, and with it the remaining Fetches.
             if self.is_too_long(round.throttle) {
@@ -268,7 +271,7 @@ impl<T> Search<'_, T> {
     }
 
     fn is_too_long(&self, pause: Duration) -> bool {
-        !pause.is_zero() && self.deadline.left().is_none_or(|left| left <= pause)
+        !pause.is_zero() && self.deadline.left(&self.clock).is_none_or(|left| left <= pause)
     }
 
     fn request<'p>(&self, part: &[&mut Lookup<'p, T>], max_wait_ms: i32) -> FetchRequest<'p> {

@@ -197,8 +197,9 @@ fn search_times(
 
         let version = connection.version(ApiKey::ListOffsets)?;
         let mut results: BTreeMap<TopicPartition, Vec<_>> = BTreeMap::new();
+        let clock = connection.clock().clone();
         // A broker may have to download old records for each search, so each answer gets its own time.
-        let next_deadline = || Deadline::no_later_than(end_of_work, deadline.whole());
+        let next_deadline = || Deadline::no_later_than(&clock, end_of_work, deadline.whole());
         connection.pipeline_with_deadlines(requests, version, next_deadline, |answer| {
             let mut answers = PerPartition::new();
             read(answer, &mut answers)?;

@@ -22,7 +22,7 @@ pub struct Options {
     pub security: Security,
     /// Ends all waiting when it is set.
     pub stop: Stop,
-    /// The clock of the pauses between operations.
+    /// The clock of all deadlines and pauses.
     pub clock: Clock,
     /// What opens connections in a test; `None` for TCP.
     pub network: Option<Arc<dyn Network>>,

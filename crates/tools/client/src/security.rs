@@ -4,13 +4,13 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use milepost_keys::{KeyError, Verification, certified_key, client_config, system_authorities};
 use milepost_login::pem;
 pub use milepost_login::scram::Hash;
 use rustls::{ClientConfig, Error as TlsError, RootCertStore};
 
-use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::renewed::Renewed;
 
@@ -91,8 +91,8 @@ pub trait Gssapi: Send + Sync {
     /// Begins a login to the broker with this host name.
     ///
     /// # Errors
-    /// Why there is no ticket for that broker by the deadline.
-    fn begin(&self, host: &str, deadline: Deadline) -> Result<Box<dyn Conversation>, String>;
+    /// Why there is no ticket for that broker within the timeout.
+    fn begin(&self, host: &str, timeout: Duration) -> Result<Box<dyn Conversation>, String>;
 }
 
 impl fmt::Debug for dyn Gssapi {

@@ -177,7 +177,7 @@ pub fn check_store(cluster: &mut Cluster) -> Result<Option<String>, ClientError>
     }
 
     // The owner answers this request, which asks for nothing, only after the store has answered the owner.
-    let deadline = cluster.deadline().or_after(DETECTION_TIME);
+    let deadline = cluster.deadline().or_after(cluster.clock(), DETECTION_TIME);
     let confirmed = cluster.with(Target::Any, deadline, |connection| {
         let version = connection.version(ApiKey::DescribeConfigs)?;
         connection.call(&DescribeConfigsRequest::default(), version, deadline).map(drop)
@@ -210,7 +210,7 @@ pub fn hand_over(cluster: &mut Cluster, successor: &str) -> Result<Status, Clien
             let why = format!("{why}; {} owns the journal", status.owner);
             return Err(ClientError::refused(what, ErrorCode::BrokerNotAvailable, Some(&why)));
         }
-        if deadline.left_ms() <= 0 {
+        if deadline.left_ms(cluster.clock()) <= 0 {
             return Err(ClientError::refused(what, ErrorCode::RequestTimedOut, Some("it may still happen")));
         }
         cluster.pause(PAUSE)?;

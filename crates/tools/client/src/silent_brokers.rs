@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::address::Address;
+use crate::clock::Clock;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 
@@ -33,8 +34,8 @@ pub(crate) struct SilentBrokers {
 impl SilentBrokers {
     /// The deadline until which an operation retries after temporary errors. It is short if another operation
     /// has just waited in vain.
-    pub(crate) fn until(&self, deadline: Deadline, now: Instant) -> Deadline {
-        if self.has_given_up(now) { deadline.or_after(SHORT) } else { deadline }
+    pub(crate) fn until(&self, deadline: Deadline, clock: &Clock) -> Deadline {
+        if self.has_given_up(clock.instant()) { deadline.or_after(clock, SHORT) } else { deadline }
     }
 
     /// The deadline for a request to this broker.
@@ -45,8 +46,9 @@ impl SilentBrokers {
         &self,
         address: &Address,
         deadline: Deadline,
-        now: Instant,
+        clock: &Clock,
     ) -> Result<Deadline, ClientError> {
+        let now = clock.instant();
         if !self.has_given_up(now) {
             return Ok(deadline);
         }
@@ -54,7 +56,7 @@ impl SilentBrokers {
         if now.duration_since(*last_asked) < TRIED_AGAIN {
             return Err(error.clone());
         }
-        Ok(deadline.or_after(SHORT))
+        Ok(deadline.or_after(clock, SHORT))
     }
 
     /// Notes the result of a request to a broker.
@@ -85,27 +87,34 @@ impl SilentBrokers {
 
 #[cfg(test)]
 mod tests {
+    use milepost_model::Timestamp;
+
     use super::*;
+    use crate::stop::Stop;
 
     #[test]
     fn a_silent_broker_is_tried_again_only_after_a_while() {
         let address: Address = "127.0.0.1:9092".parse().unwrap();
-        let deadline = Deadline::after(Duration::from_secs(30));
+        let clock = Clock::advanced_by_pauses(Timestamp(0));
+        let deadline = Deadline::after(&clock, Duration::from_secs(30));
         let silence = || Err(ClientError::TimedOut { address: address.clone(), after: SHORT });
-        let begin = Instant::now();
         let mut brokers = SilentBrokers::default();
-        brokers.note(&address, &silence(), begin);
+        brokers.note(&address, &silence(), clock.instant());
         assert!(
-            brokers.ask(&address, deadline, begin).is_ok(),
+            brokers.ask(&address, deadline, &clock).is_ok(),
             "no operation has waited until its deadline yet"
         );
-        brokers.give_up(begin);
-        assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN / 2).is_err());
-        let until = brokers.ask(&address, deadline, begin + TRIED_AGAIN).unwrap();
-        assert!(until.left().is_none_or(|left| left <= SHORT), "the broker is tried only for a moment");
-        brokers.note(&address, &silence(), begin + TRIED_AGAIN);
-        assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN).is_err());
-        brokers.note(&address, &Ok(()), begin + TRIED_AGAIN);
-        assert!(brokers.ask(&address, deadline, begin + TRIED_AGAIN).is_ok());
+
+        brokers.give_up(clock.instant());
+        clock.pause(TRIED_AGAIN / 2, &Stop::default());
+        assert!(brokers.ask(&address, deadline, &clock).is_err());
+        clock.pause(TRIED_AGAIN / 2, &Stop::default());
+        let until = brokers.ask(&address, deadline, &clock).unwrap();
+        assert_eq!(until.left(&clock), Some(SHORT), "the broker is tried only for a moment");
+
+        brokers.note(&address, &silence(), clock.instant());
+        assert!(brokers.ask(&address, deadline, &clock).is_err());
+        brokers.note(&address, &Ok(()), clock.instant());
+        assert!(brokers.ask(&address, deadline, &clock).is_ok());
     }
 }

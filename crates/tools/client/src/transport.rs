@@ -15,7 +15,6 @@ use crate::error::ClientError;
 use crate::network::Stream;
 use crate::options::Options;
 use crate::security::Tls;
-use crate::stop::Stop;
 use crate::verifier::in_words;
 
 /// How long one wait may block. In between, the stop and the deadline are checked.
@@ -75,7 +74,7 @@ impl Transport {
         let socket_addresses = (address.host.as_str(), address.port).to_socket_addrs().map_err(failed)?;
         let mut last_error = io::Error::new(ErrorKind::NotFound, "the host name has no address");
         for socket_address in socket_addresses {
-            let Some(left) = deadline.left() else {
+            let Some(left) = deadline.left(&options.clock) else {
                 last_error = ErrorKind::TimedOut.into();
                 break;
             };
@@ -83,7 +82,7 @@ impl Transport {
                 Ok(stream) => {
                     let mut stream = with_slice_timeouts(stream).map_err(failed)?;
                     let session = match &options.security.tls {
-                        Some(tls) => Some(tls_handshake(&mut stream, tls, address, deadline, &options.stop)?),
+                        Some(tls) => Some(tls_handshake(&mut stream, tls, address, deadline, options)?),
                         None => None,
                     };
                     stream.set_nonblocking(true).map_err(failed)?;
@@ -164,7 +163,7 @@ fn tls_handshake(
     tls: &Tls,
     address: &Address,
     deadline: Deadline,
-    stop: &Stop,
+    options: &Options,
 ) -> Result<ClientConnection, ClientError> {
     let failed = |source: io::Error| ClientError::Connect { address: address.clone(), source: source.into() };
     let name = ServerName::try_from(address.host.clone())
@@ -175,10 +174,10 @@ fn tls_handshake(
         match connection.complete_io(stream) {
             Ok(_) => {}
             Err(error) if is_slice_over(&error) => {
-                if stop.is_set() {
+                if options.stop.is_set() {
                     return Err(ClientError::Stopped);
                 }
-                if deadline.left().is_none() {
+                if deadline.left(&options.clock).is_none() {
                     return Err(ClientError::TimedOut { address: address.clone(), after: deadline.whole() });
                 }
             }

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use crate::played::{broker, read_frame};
-use milepost_client::{Address, ClientError, Cluster, Connection, Deadline, Options};
+use milepost_client::{Address, ClientError, Clock, Cluster, Connection, Deadline, Options};
 use milepost_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
@@ -19,7 +19,7 @@ fn old_metadata() -> Vec<(ApiKey, i16, i16)> {
 }
 
 fn open(address: &Address) -> Connection {
-    Connection::open(address, &Options::default(), Deadline::after(PATIENCE)).unwrap()
+    Connection::open(address, &Options::default(), Deadline::after(&Clock::default(), PATIENCE)).unwrap()
 }
 
 fn request(name: &str) -> MetadataRequest<'_> {
@@ -62,11 +62,16 @@ fn many_requests_are_unanswered_at_once_and_each_gets_its_answer() {
     let names: Vec<String> = (0..REQUESTS).map(|number| format!("topic-{number}")).collect();
     let mut answered = Vec::new();
     connection
-        .pipeline(names.iter().map(|name| request(name)), version, Deadline::after(PATIENCE), |answer| {
-            let answer: MetadataResponse<'_> = answer.decode()?;
-            answered.extend(answer.topics.iter().filter_map(|topic| topic.name.map(str::to_owned)));
-            Ok(())
-        })
+        .pipeline(
+            names.iter().map(|name| request(name)),
+            version,
+            Deadline::after(&Clock::default(), PATIENCE),
+            |answer| {
+                let answer: MetadataResponse<'_> = answer.decode()?;
+                answered.extend(answer.topics.iter().filter_map(|topic| topic.name.map(str::to_owned)));
+                Ok(())
+            },
+        )
         .unwrap();
     assert_eq!(answered, names);
     assert!(connection.is_usable());
@@ -82,7 +87,7 @@ fn outcome_of(bytes: &'static [u8]) -> (ClientError, bool) {
     });
     let mut connection = open(&address);
     let outcome = connection
-        .call(&request("a"), 6, Deadline::after(PATIENCE))
+        .call(&request("a"), 6, Deadline::after(&Clock::default(), PATIENCE))
         .and_then(|answer| answer.decode::<MetadataResponse<'_>>().map(drop));
     broker.join().unwrap();
     (outcome.unwrap_err(), connection.is_usable())
@@ -112,7 +117,9 @@ fn a_broker_that_does_not_answer_causes_a_timeout() {
         assert_eq!(read_frame(stream), None, "the client closes");
     });
     let mut connection = open(&address);
-    let error = connection.call(&request("a"), 6, Deadline::after(Duration::from_millis(50))).unwrap_err();
+    let error = connection
+        .call(&request("a"), 6, Deadline::after(&Clock::default(), Duration::from_millis(50)))
+        .unwrap_err();
     assert!(matches!(error, ClientError::TimedOut { .. }), "{error}");
     assert!(!connection.is_usable());
     drop(connection);

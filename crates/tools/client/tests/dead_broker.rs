@@ -6,13 +6,12 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
-use crate::empty_fetch::virtual_clock;
 use crate::played::{broker, read_frame};
 use crate::producing::metadata;
 use milepost_client::bulk_fetch::{BulkFetcher, Range};
 use milepost_client::groups::{self, Pending};
-use milepost_client::{ClientError, Cluster, Options, TopicPartition};
-use milepost_model::{Offset, PartitionIndex};
+use milepost_client::{ClientError, Clock, Cluster, Options, TopicPartition};
+use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_wire::messages::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use milepost_wire::messages::offset_fetch::{OffsetFetchResponse, OffsetFetchResponseGroup};
 use milepost_wire::{ApiKey, ErrorCode, RequestBody, Response, decode_request, encode_response};
@@ -110,7 +109,7 @@ fn a_round_of_a_bulk_fetcher_does_not_wait_for_a_broker_that_is_gone() {
             answer(stream, &metadata(leader_port), (header.api_version, header.correlation_id));
         }
     });
-    let clock = virtual_clock();
+    let clock = Clock::advanced_by_pauses(Timestamp(0));
     let options = Options { clock: clock.clone(), ..Options::default() };
     let mut cluster = Cluster::connect(vec![address], options).unwrap();
 

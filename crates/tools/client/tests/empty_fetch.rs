@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::played::{broker, read_frame};
 use crate::producing::{answer, metadata};
 use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_client::bulk_fetch::{BulkFetcher, Portion, Range};
 use milepost_client::stamps::{self, Stamp};
-use milepost_client::{ClientError, Clock, Cluster, Options, TimeSource, TopicPartition};
+use milepost_client::{ClientError, Clock, Cluster, Options, TopicPartition};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 use milepost_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
 use milepost_wire::{ApiKey, RequestBody, decode_request};
@@ -86,32 +85,11 @@ fn only_the_end_of_the_log_means_that_there_is_no_record() {
     assert!(error.contains("lacks the records of t:0 at offset 5"), "{error}");
 }
 
-struct VirtualTime(Mutex<Instant>);
-
-/// Returns a clock that only pauses advance.
-pub(crate) fn virtual_clock() -> Clock {
-    Clock::new(Arc::new(VirtualTime(Mutex::new(Instant::now()))))
-}
-
-impl TimeSource for VirtualTime {
-    fn now(&self) -> Timestamp {
-        TIME
-    }
-
-    fn instant(&self) -> Instant {
-        *self.0.lock().unwrap()
-    }
-
-    fn sleep(&self, pause: Duration) {
-        *self.0.lock().unwrap() += pause;
-    }
-}
-
 #[test]
 fn a_bulk_fetcher_sends_nothing_while_it_is_throttled() {
     let versions = vec![(ApiKey::Metadata, 0, 9), (ApiKey::Fetch, 4, 11)];
     let (address, thread) = broker(versions, |stream| play(stream, &[Reply::Throttled, Reply::Record]));
-    let clock = virtual_clock();
+    let clock = Clock::advanced_by_pauses(TIME);
     let mut cluster = Cluster::connect(vec![address], Options { clock, ..Options::default() }).unwrap();
     let ranges = BTreeMap::from([(
         TopicPartition::new("t", PartitionIndex(0)),

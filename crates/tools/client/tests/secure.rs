@@ -111,7 +111,7 @@ fn open_with(host: &str, port: u16, tls: &TlsOptions, login: Login) -> Result<Co
     let security = Security { tls: Some(Tls::new(tls).unwrap()), login: Some(login) };
     let options = Options { security, ..Options::default() };
     let address = Address { host: host.to_owned(), port };
-    Connection::open(&address, &options, Deadline::after(PATIENCE))
+    Connection::open(&address, &options, Deadline::after(&options.clock, PATIENCE))
 }
 
 fn trusting() -> TlsOptions {
@@ -278,7 +278,7 @@ fn a_login_that_msk_puts_off_is_repeated_and_a_refused_one_is_not() {
 
     let login = Login::Plain(User { name: "ops".into(), password: "secret".into() });
     let options = Options { security: Security { tls: None, login: Some(login) }, ..Options::default() };
-    let open = || Connection::open(&address, &options, Deadline::after(PATIENCE)).map(drop);
+    let open = || Connection::open(&address, &options, Deadline::after(&options.clock, PATIENCE)).map(drop);
     open().unwrap();
     assert!(matches!(open(), Err(ClientError::Authentication { .. })));
     thread.join().unwrap();

@@ -4,12 +4,11 @@
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex};
 
-use crate::empty_fetch::virtual_clock;
 use crate::played::{broker, read_frame};
 use crate::producing::{answer, metadata};
 use milepost_client::groups::{self, ListFilter};
-use milepost_client::{Cluster, Options};
-use milepost_model::partition_for;
+use milepost_client::{Clock, Cluster, Options};
+use milepost_model::{Timestamp, partition_for};
 use milepost_wire::messages::find_coordinator::FindCoordinatorResponse;
 use milepost_wire::messages::list_groups::{ListGroupsResponse, ListedGroup};
 use milepost_wire::messages::offset_fetch::OffsetFetchResponse;
@@ -131,7 +130,7 @@ impl Client {
                 played.lock().unwrap().reply(stream, &frame);
             }
         });
-        let options = Options { clock: virtual_clock(), ..Options::default() };
+        let options = Options { clock: Clock::advanced_by_pauses(Timestamp(0)), ..Options::default() };
         Self { kafka, cluster: Cluster::connect(vec![address], options).unwrap() }
     }
 

@@ -78,8 +78,8 @@ fn read_during_undo(
             scope.spawn(|| program.run(&["group", "undo", GROUP, "--live", "--watch", "0s", "--yes"], None)),
         );
         let mut read = BTreeSet::new();
-        let deadline = Deadline::after(UNDO_TIMEOUT);
-        while undo.is_some() || (read.len() < MISSED && deadline.left().is_some()) {
+        let deadline = Deadline::after(cluster.clock(), UNDO_TIMEOUT);
+        while undo.is_some() || (read.len() < MISSED && deadline.left(cluster.clock()).is_some()) {
             if let Some(undo) = undo.take_if(|undo| undo.is_finished()) {
                 undo.join().map_err(|_| bug("the undo panicked"))??;
             }

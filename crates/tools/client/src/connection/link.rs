@@ -11,8 +11,10 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::address::Address;
+use crate::clock::Clock;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
+use crate::options::Options;
 use crate::stop::Stop;
 use crate::transport::{Interest, Readiness, SLICE, Transport, client_certificate_refusal, is_slice_over};
 use crate::verifier::in_words;
@@ -34,16 +36,21 @@ const LENGTH_BYTES: usize = 4;
 #[derive(Clone, Copy)]
 pub(crate) struct Patience<'a> {
     pub(crate) deadline: Deadline,
+    pub(crate) clock: &'a Clock,
     pub(crate) stop: &'a Stop,
 }
 
-impl Patience<'_> {
+impl<'a> Patience<'a> {
+    pub(crate) fn new(deadline: Deadline, options: &'a Options) -> Self {
+        Self { deadline, clock: &options.clock, stop: &options.stop }
+    }
+
     /// Returns how long the wait for this broker may block before the next check.
     pub(crate) fn next_slice(self, address: &Address) -> Result<Duration, ClientError> {
         if self.stop.is_set() {
             return Err(ClientError::Stopped);
         }
-        match self.deadline.left() {
+        match self.deadline.left(self.clock) {
             Some(left) => Ok(left.min(SLICE)),
             None => Err(ClientError::TimedOut { address: address.clone(), after: self.deadline.whole() }),
         }

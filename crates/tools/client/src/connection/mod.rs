@@ -20,6 +20,7 @@ pub(crate) use pool::Pool;
 use self::link::{Link, Patience};
 use crate::address::Address;
 use crate::backoff::Backoff;
+use crate::clock::Clock;
 use crate::deadline::Deadline;
 use crate::error::ClientError;
 use crate::options::Options;
@@ -71,6 +72,7 @@ pub struct Connection {
     link: Arc<Link>,
     versions: Arc<Versions>,
     client_id: String,
+    clock: Clock,
     stop: Stop,
     /// The unanswered requests, oldest first.
     unanswered: VecDeque<Unanswered>,
@@ -89,9 +91,9 @@ impl Connection {
     /// If one of these steps fails, or takes longer than `options.connect_timeout` or the deadline.
     pub fn open(address: &Address, options: &Options, deadline: Deadline) -> Result<Self, ClientError> {
         if let Some(login) = &options.security.login {
-            sasl::prepare(address, login, deadline)?;
+            sasl::prepare(address, login, deadline.left(&options.clock).unwrap_or_default())?;
         }
-        let deadline = deadline.or_after(options.connect_timeout);
+        let deadline = deadline.or_after(&options.clock, options.connect_timeout);
         let mut backoff = Backoff::default();
         loop {
             match Self::open_once(address, options, deadline) {
@@ -108,6 +110,7 @@ impl Connection {
             link: Arc::new(Link::new(address, transport)),
             versions: Arc::default(),
             client_id: options.client_id.clone(),
+            clock: options.clock.clone(),
             stop: options.stop.clone(),
             unanswered: VecDeque::new(),
             frame: Vec::new(),
@@ -132,7 +135,7 @@ impl Connection {
             let lifetime = sasl::authenticate(&mut connection, login, deadline)?;
             // The connection is given up after nine tenths of the session, before the broker ends it.
             connection.login_ends =
-                lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime / 10 * 9));
+                lifetime.and_then(|lifetime| options.clock.instant().checked_add(lifetime / 10 * 9));
         }
         Ok(connection)
     }
@@ -143,6 +146,7 @@ impl Connection {
             link: Arc::clone(&self.link),
             versions: Arc::clone(&self.versions),
             client_id: self.client_id.clone(),
+            clock: self.clock.clone(),
             stop: stop.clone(),
             unanswered: VecDeque::new(),
             frame: Vec::new(),
@@ -156,9 +160,15 @@ impl Connection {
         self.link.retire();
     }
 
-    /// The flag that ends its waits.
-    pub(crate) fn stop(&self) -> &Stop {
-        &self.stop
+    /// The clock of its deadlines.
+    #[must_use]
+    pub fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    /// Waits until the pause is over. A stop ends it early.
+    pub(crate) fn pause(&self, pause: Duration) -> Result<(), ClientError> {
+        if self.clock.pause(pause, &self.stop) { Ok(()) } else { Err(ClientError::Stopped) }
     }
 
     /// Lets another flag end its waits.
@@ -195,7 +205,7 @@ impl Connection {
     /// login does not end soon.
     #[must_use]
     pub fn is_usable(&self) -> bool {
-        !self.link.is_retired() && self.login_ends.is_none_or(|ends| Instant::now() < ends)
+        !self.link.is_retired() && self.login_ends.is_none_or(|ends| self.clock.instant() < ends)
     }
 
     /// The number of unanswered requests.
@@ -309,7 +319,7 @@ impl Connection {
         encode_request(&mut encoded, request, version, correlation_id, Some(&self.client_id))
             .map_err(|source| ClientError::Encode { api: Q::API, source })?;
         self.unanswered.push_back(Unanswered { correlation_id, api: Q::API, version });
-        let patience = Patience { deadline, stop: &self.stop };
+        let patience = Patience { deadline, clock: &self.clock, stop: &self.stop };
         self.link.send(correlation_id, encoded, patience).inspect_err(|_| self.retire())
     }
 
@@ -348,7 +358,7 @@ impl Connection {
             spare = Vec::new();
         }
 
-        let patience = Patience { deadline, stop: &self.stop };
+        let patience = Patience { deadline, clock: &self.clock, stop: &self.stop };
         self.frame = match self.link.receive(request.correlation_id, spare, patience) {
             Err(ClientError::Stopped) if CHANGES.contains(&request.api) => self.await_after_stop(request)?,
             answer => answer?,
@@ -362,8 +372,8 @@ impl Connection {
 
     /// Waits a little longer for the answer to a change, so that the caller learns its result.
     fn await_after_stop(&mut self, request: Unanswered) -> Result<Vec<u8>, ClientError> {
-        let deadline = *self.finish_by.get_or_insert_with(|| Deadline::after(FINISH_TIMEOUT));
-        let patience = Patience { deadline, stop: &Stop::default() };
+        let deadline = *self.finish_by.get_or_insert_with(|| Deadline::after(&self.clock, FINISH_TIMEOUT));
+        let patience = Patience { deadline, clock: &self.clock, stop: &Stop::default() };
         // A connection error would make the caller send the change again.
         self.link.receive(request.correlation_id, Vec::new(), patience).map_err(|_| ClientError::Stopped)
     }

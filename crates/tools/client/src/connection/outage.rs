@@ -32,17 +32,18 @@ pub(super) fn await_first_answer(
     let mut patience = FIRST_PATIENCE;
     let mut known_outage = None;
     loop {
-        match connection.await_answer(deadline.or_after(patience)) {
+        match connection.await_answer(deadline.or_after(&options.clock, patience)) {
             Err(ClientError::TimedOut { .. }) => {}
             outcome => return outcome,
         }
-        if let Err(timed_out) = (Patience { deadline, stop: &options.stop }).next_slice(connection.address())
-        {
+        if let Err(timed_out) = Patience::new(deadline, options).next_slice(connection.address()) {
             return Err(known_outage.unwrap_or(timed_out));
         }
 
         // A broker that does not answer the question either is only silent, and the timeout says so.
-        if let Ok(Some(outage)) = ask(connection.address(), options, deadline.or_after(QUESTION_TIME)) {
+        if let Ok(Some(outage)) =
+            ask(connection.address(), options, deadline.or_after(&options.clock, QUESTION_TIME))
+        {
             // A takeover may end at any moment, but none succeeds while the store fails.
             if outage.is_store_failure() {
                 return Err(outage);

@@ -63,7 +63,7 @@ impl Pool {
                 Some(Slot::Opening) => has_waited = true,
                 _ => break,
             }
-            let slice = Patience { deadline, stop: &options.stop }.next_slice(address)?;
+            let slice = Patience::new(deadline, options).next_slice(address)?;
             slots = self.settled.wait_timeout(slots, slice).unwrap_or_else(PoisonError::into_inner).0;
         }
         slots.insert(address.clone(), Slot::Opening);

@@ -105,7 +105,7 @@ fn send_heartbeats(shared: &Shared, mut cluster: Cluster, group: &str, interval:
 
         // The lock is not held during the request, so the membership may change meanwhile.
         drop(state);
-        let deadline = Deadline::after(cluster.options().timeout);
+        let deadline = Deadline::after(cluster.clock(), cluster.options().timeout);
         let outcome = cluster.with(Target::Coordinator(group), deadline, |connection| {
             heartbeat(connection, group, &member, deadline)
         });

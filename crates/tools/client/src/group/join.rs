@@ -76,7 +76,7 @@ pub(super) fn join(
     topics: &[String],
     member_id: &mut String,
 ) -> Result<Membership, ClientError> {
-    let deadline = Deadline::after(JOIN_TIMEOUT);
+    let deadline = Deadline::after(cluster.clock(), JOIN_TIMEOUT);
     // Temporary errors must end within the time of an operation. Waiting for other members may take longer.
     let mut retry_deadline = cluster.deadline();
     let mut retry_backoff = Backoff::default();

@@ -100,8 +100,9 @@ pub fn alter_many(
     let end_of_work = cluster.end_of_work;
 
     let mut outcomes = each_group(cluster, &names, |connection, groups, deadline, found| {
+        let clock = connection.clock().clone();
         // Kafka makes one commit of a connection durable before it reads the next, so each gets its own time.
-        let next_deadline = || Deadline::no_later_than(end_of_work, deadline.whole());
+        let next_deadline = || Deadline::no_later_than(&clock, end_of_work, deadline.whole());
         let mut sent = Vec::new();
         for &group in groups {
             let OutsideCommit { offsets, retention_ms } = commits[group];

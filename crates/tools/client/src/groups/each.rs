@@ -26,7 +26,7 @@ pub(super) fn each_group<T: Send>(
     ask: impl Fn(&mut Connection, &[&str], Deadline, &mut PerGroup<T>) -> Result<(), ClientError> + Sync,
 ) -> Result<PerGroup<T>, ClientError> {
     let deadline = cluster.deadline();
-    let retry_deadline = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
+    let retry_deadline = cluster.known().silent_brokers.until(deadline, cluster.clock());
     let mut backoff = Backoff::default();
     let mut settled: PerGroup<T> = BTreeMap::new();
     let mut pending: Vec<&str> = groups.to_vec();

@@ -291,7 +291,7 @@ fn ask_each(
     filter: &ListFilter,
     deadline: Deadline,
 ) -> Result<Listed, ClientError> {
-    let until = cluster.known().silent_brokers.until(deadline, cluster.clock().instant());
+    let until = cluster.known().silent_brokers.until(deadline, cluster.clock());
     let mut backoff = Backoff::default();
     let mut pending: BTreeMap<Address, ()> = brokers.into_iter().map(|address| (address, ())).collect();
     let mut listed = Listed::default();

@@ -141,7 +141,8 @@ impl Member for Leader<'_> {
             match connection.call(&request, version, deadline)?.decode::<HeartbeatResponse>()?.error_code {
                 ErrorCode::None => Ok(Some(self.membership.clone())),
                 ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {
-                    self.rebalance(connection, None, Deadline::after(REBALANCE_TIMEOUT))
+                    let deadline = Deadline::after(connection.clock(), REBALANCE_TIMEOUT);
+                    self.rebalance(connection, None, deadline)
                 }
                 code => Err(ClientError::refused("Heartbeat", code, None)),
             }

@@ -60,7 +60,7 @@ impl Committer<'_> {
             };
 
             let was_fenced = results.values().any(|result| result.as_ref().is_err_and(is_fenced));
-            let may_retry = evictions < ATTEMPTS && deadline.left().is_some();
+            let may_retry = evictions < ATTEMPTS && deadline.left(cluster.clock()).is_some();
             if !was_fenced || !may_retry {
                 return Ok(results);
             }

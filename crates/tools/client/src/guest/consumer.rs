@@ -86,10 +86,10 @@ impl Member for Owner<'_> {
         let deadline = cluster.deadline();
         self.send(cluster.connection(Target::Coordinator(self.group), deadline)?, Some(removal), deadline)?;
 
-        let assigned_by = deadline.or_after(ASSIGNMENT_TIMEOUT);
+        let assigned_by = deadline.or_after(cluster.clock(), ASSIGNMENT_TIMEOUT);
         while self.owned.values().map(BTreeSet::len).sum::<usize>() < partitions {
             // If the guest has got only some of the partitions, another member has the rest.
-            if !self.owned.is_empty() || assigned_by.left().is_none() {
+            if !self.owned.is_empty() || assigned_by.left(cluster.clock()).is_none() {
                 return Ok(None);
             }
             cluster.pause(HEARTBEAT_INTERVAL)?;

@@ -148,10 +148,9 @@ impl Producer {
             return Err(ClientError::RecordTooLarge { bytes, max: RECORD_BYTES_MAX });
         }
         let partition = self.choose_partition(partition, &record)?;
-        let queue = self
-            .queues
-            .entry(partition)
-            .or_insert_with(|| PartitionQueue::new(format!("{}:{partition}", self.topic), self.identity));
+        let queue = self.queues.entry(partition).or_insert_with(|| {
+            PartitionQueue::new(format!("{}:{partition}", self.topic), self.identity, cluster.clock().clone())
+        });
 
         self.open_bytes -= queue.open_bytes();
         let has_closed_batch = queue.add(&record, self.packing);

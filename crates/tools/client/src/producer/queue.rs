@@ -26,6 +26,7 @@ use milepost_wire::ErrorCode;
 
 use super::Delivery;
 use super::batch::{ClosedBatch, Numbering, OpenBatch, OutgoingRecord, Packing};
+use crate::clock::Clock;
 use crate::deadline::Deadline;
 use crate::error::{ClientError, explain};
 
@@ -71,13 +72,14 @@ pub(super) struct PartitionQueue {
     sent: usize,
     /// The outcomes in the window from its first failure on.
     outcomes: Vec<Outcome>,
+    clock: Clock,
     known_until: Option<Deadline>,
     /// Why no further batch may be sent.
     halt: Option<ClientError>,
 }
 
 impl PartitionQueue {
-    pub(super) fn new(name: String, producer: Option<ProducerIdentity>) -> Self {
+    pub(super) fn new(name: String, producer: Option<ProducerIdentity>, clock: Clock) -> Self {
         Self {
             name,
             numbering: producer.map(|producer| Numbering { producer, sequence: 0 }),
@@ -85,6 +87,7 @@ impl PartitionQueue {
             open: None,
             sent: 0,
             outcomes: Vec::new(),
+            clock,
             known_until: None,
             halt: None,
         }
@@ -139,7 +142,8 @@ impl PartitionQueue {
         if self.sent == self.closed.len() {
             return false;
         }
-        let is_known = self.numbering.is_some() && self.known_until.is_some_and(|end| end.left().is_some());
+        let is_known =
+            self.numbering.is_some() && self.known_until.is_some_and(|end| end.left(&self.clock).is_some());
         self.sent < if is_known { WINDOW } else { 1 }
     }
 
@@ -209,7 +213,7 @@ impl PartitionQueue {
         for batch in self.closed.drain(..batches) {
             delivery.acknowledged += batch.records as u64;
         }
-        self.known_until = Some(Deadline::after(KNOWN_FOR));
+        self.known_until = Some(Deadline::after(&self.clock, KNOWN_FOR));
     }
 
     /// Acts on the first failure of a window whose batches all have their outcomes.

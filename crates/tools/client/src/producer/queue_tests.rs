@@ -1,7 +1,7 @@
 //! A queue against a model of Kafka's leader, with faults at random places in the window.
 
 use milepost_batch::{BatchView, Codec};
-use milepost_model::ProducerId;
+use milepost_model::{ProducerId, Timestamp};
 
 use super::*;
 
@@ -91,7 +91,8 @@ fn the_log_has_the_acknowledged_records_once_and_in_order_whatever_fails() {
         let mut dice = Dice(seed);
         let mut packing = Packing { codec: Codec::None, bytes_max: 250 };
         let mut leader = Leader { bytes_max: [130, 300][dice.below(2)], ..Leader::default() };
-        let mut queue = PartitionQueue::new("t:0".to_owned(), Some(PRODUCER));
+        let mut queue =
+            PartitionQueue::new("t:0".to_owned(), Some(PRODUCER), Clock::advanced_by_pauses(Timestamp(0)));
         let mut delivery = Delivery::default();
         let mut bad = Vec::new();
         for number in 0..RECORDS {
@@ -155,7 +156,8 @@ fn the_log_has_the_acknowledged_records_once_and_in_order_whatever_fails() {
 #[test]
 fn a_batch_that_overtakes_a_refused_one_ends_the_writing() {
     let mut packing = Packing { codec: Codec::None, bytes_max: 0 };
-    let mut queue = PartitionQueue::new("t:0".to_owned(), Some(PRODUCER));
+    let mut queue =
+        PartitionQueue::new("t:0".to_owned(), Some(PRODUCER), Clock::advanced_by_pauses(Timestamp(0)));
     let mut delivery = Delivery::default();
     for number in 0..3 {
         queue.add(&record(number, 20), packing);

@@ -109,7 +109,7 @@ impl Producer {
                 continue;
             }
             // A caller that never has to wait must still hear of a leader that does not answer.
-            let is_overdue = deadline.left().is_none() && !self.traffic.requests.is_empty();
+            let is_overdue = deadline.left(cluster.clock()).is_none() && !self.traffic.requests.is_empty();
             if !is_overdue && is_enough(self) {
                 return Ok(());
             }
@@ -228,9 +228,10 @@ impl Producer {
         let Some(oldest) = self.traffic.requests.front() else { return Ok(false) };
         let leader = oldest.leader.clone();
         let connection = self.traffic.connections.get_mut(&leader).expect("a request has a connection");
+        let now = Deadline::after(connection.clock(), Duration::ZERO);
         let answer = match deadline {
             Some(deadline) => connection.receive(deadline),
-            None => match connection.receive_if_there(Deadline::after(Duration::ZERO)).transpose() {
+            None => match connection.receive_if_there(now).transpose() {
                 Some(answer) => answer,
                 None => return Ok(false),
             },

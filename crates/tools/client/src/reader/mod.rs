@@ -221,7 +221,7 @@ impl Reader {
     /// If a partition was deleted or its records are damaged, or if its leader was not reached within the
     /// time of an operation.
     pub fn poll(&mut self, cluster: &mut Cluster, wait: Duration) -> Result<Polled, ClientError> {
-        let deadline = Deadline::after(wait);
+        let deadline = Deadline::after(&self.options.clock, wait);
         match self.poll_once(cluster, deadline) {
             Ok(polled) => {
                 self.backoff = Backoff::default();
@@ -234,8 +234,8 @@ impl Reader {
                 for position in self.positions.values_mut() {
                     position.leader = None;
                 }
-                let timeout = self.options.timeout;
-                let until = *self.failing_until.get_or_insert_with(|| Deadline::after(timeout));
+                let Options { clock, timeout, .. } = &self.options;
+                let until = *self.failing_until.get_or_insert_with(|| Deadline::after(clock, *timeout));
                 self.backoff.wait(until, &self.options, error)?;
                 Ok(Polled::default())
             }
@@ -246,7 +246,6 @@ impl Reader {
     /// Keeps a Fetch going to each leader, until one has records, a leader is unknown, or the deadline has
     /// passed.
     fn poll_once(&mut self, cluster: &mut Cluster, deadline: Deadline) -> Result<Polled, ClientError> {
-        let begin = self.options.clock.instant();
         self.find_leaders(cluster)?;
         self.send_fetches(cluster)?;
         if self.mode == Mode::CatchingUp && !self.positions.is_empty() {
@@ -254,8 +253,11 @@ impl Reader {
         }
         loop {
             let addresses: Vec<Address> = self.fetchers.keys().cloned().collect();
-            let leader_deadline =
-                if addresses.len() > 1 { deadline.or_after(WAIT_PER_LEADER) } else { deadline };
+            let leader_deadline = if addresses.len() > 1 {
+                deadline.or_after(&self.options.clock, WAIT_PER_LEADER)
+            } else {
+                deadline
+            };
             for address in &addresses {
                 let results = self.receive(address, leader_deadline)?;
                 let polled = self.apply_results(cluster, results)?;
@@ -265,14 +267,15 @@ impl Reader {
             }
 
             if addresses.is_empty() {
-                self.options.clock.pause_until(begin + deadline.whole(), &self.options.stop);
+                let left = deadline.left(&self.options.clock).unwrap_or_default();
+                self.options.clock.pause(left, &self.options.stop);
             } else if self.fetchers.values().all(|fetcher| fetcher.answer_deadline.is_none()) {
                 self.options.clock.pause(EMPTY_ANSWER_PAUSE, &self.options.stop);
             }
             if self.options.stop.is_set() {
                 return Err(ClientError::Stopped);
             }
-            let is_over = self.options.clock.since(begin) >= deadline.whole();
+            let is_over = deadline.left(&self.options.clock).is_none();
             if is_over || self.positions.values().any(|position| position.leader.is_none()) {
                 return Ok(Polled::default());
             }
@@ -334,7 +337,7 @@ impl Reader {
         let Self { options, mode, .. } = &*self;
         let Cluster { pool, options: cluster_options, .. } = cluster;
         run_at_once(&mut attempts, |(leader, opened)| {
-            let deadline = Deadline::after(options.timeout);
+            let deadline = Deadline::after(&options.clock, options.timeout);
             *opened = Some(match mode {
                 Mode::CatchingUp => pool.connect(leader, cluster_options, deadline),
                 Mode::Waiting => Connection::open(leader, options, deadline),
@@ -507,7 +510,7 @@ impl Fetcher {
             topics: topics.collect(),
             ..FetchRequest::default()
         };
-        let deadline = Deadline::after(ANSWER_TIMEOUT);
+        let deadline = Deadline::after(self.connection.clock(), ANSWER_TIMEOUT);
         self.connection.send(&request, version, deadline)?;
         self.answer_deadline = Some(deadline);
         Ok(())
@@ -518,13 +521,14 @@ impl Fetcher {
     fn receive(&mut self, deadline: Deadline) -> Result<Received, ClientError> {
         let Some(answer_deadline) = self.answer_deadline else { return Ok(Received::default()) };
         let address = self.connection.address().clone();
+        let clock = self.connection.clock().clone();
         match self.connection.receive_if_there(deadline)? {
             Some(answer) => {
                 let received = answer::read(answer, self.isolation)?;
                 self.answer_deadline = None;
                 Ok(received)
             }
-            None if answer_deadline.left().is_none() => {
+            None if answer_deadline.left(&clock).is_none() => {
                 Err(ClientError::TimedOut { address, after: ANSWER_TIMEOUT })
             }
             None => Ok(Received::default()),

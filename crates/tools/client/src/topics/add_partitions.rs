@@ -84,7 +84,7 @@ fn send_within_quota(
     while let Some(throttle) = send(cluster, growth, deadline, attempts)? {
         let advice = format!("try again in {}s", throttle.as_secs() + 1);
         let refusal = ClientError::refused(growth.topic, ErrorCode::ThrottlingQuotaExceeded, Some(&advice));
-        if deadline.left().is_none_or(|left| left <= throttle) {
+        if deadline.left(cluster.clock()).is_none_or(|left| left <= throttle) {
             return Err(refusal);
         }
         cluster.pause(throttle)?;
@@ -106,7 +106,7 @@ fn send(
         let version = connection.version(ApiKey::CreatePartitions)?;
         let request = CreatePartitionsRequest {
             topics: vec![CreatePartitionsTopic { name, count, assignments: None }],
-            timeout_ms: deadline.left_ms(),
+            timeout_ms: deadline.left_ms(connection.clock()),
             validate_only: mode == Mode::Validate,
         };
         let answer: CreatePartitionsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;

@@ -59,8 +59,11 @@ fn create_once(
             .collect(),
         ..CreatableTopic::default()
     };
-    let request =
-        CreateTopicsRequest { topics: vec![creatable], timeout_ms: deadline.left_ms(), validate_only: false };
+    let request = CreateTopicsRequest {
+        topics: vec![creatable],
+        timeout_ms: deadline.left_ms(connection.clock()),
+        validate_only: false,
+    };
     let answer: CreateTopicsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
     let Some(result) = answer.topics.iter().find(|result| result.name == topic.name) else {
         return Err(ClientError::incomplete("CreateTopics", &topic.name));

@@ -93,7 +93,8 @@ fn delete_once(
 ) -> Result<(), ClientError> {
     let version = connection.version(ApiKey::DeleteTopics)?;
     let mut parts = names.chunks(TOPICS_PER_REQUEST);
-    let requests = parts.clone().map(|part| request(part, version, deadline));
+    let timeout_ms = deadline.left_ms(connection.clock());
+    let requests = parts.clone().map(|part| request(part, version, timeout_ms));
     connection.pipeline(requests, version, deadline, |answer| {
         let answer: DeleteTopicsResponse<'_> = answer.decode()?;
         for &name in parts.next().into_iter().flatten() {
@@ -107,9 +108,8 @@ fn delete_once(
     })
 }
 
-fn request<'a>(names: &[&'a str], version: i16, deadline: Deadline) -> DeleteTopicsRequest<'a> {
-    let mut request =
-        DeleteTopicsRequest { timeout_ms: deadline.left_ms(), ..DeleteTopicsRequest::default() };
+fn request<'a>(names: &[&'a str], version: i16, timeout_ms: i32) -> DeleteTopicsRequest<'a> {
+    let mut request = DeleteTopicsRequest { timeout_ms, ..DeleteTopicsRequest::default() };
     if version >= STATES_FROM {
         let state = |name: &&'a str| DeleteTopicState { name: Some(*name), ..DeleteTopicState::default() };
         request.topics = names.iter().map(state).collect();

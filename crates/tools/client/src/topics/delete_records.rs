@@ -27,7 +27,7 @@ pub fn delete_records(
         let version = connection.version(ApiKey::DeleteRecords)?;
         let partitions = vec![DeleteRecordsPartition { partition_index: log.partition.0, offset: before.0 }];
         let topics = vec![DeleteRecordsTopic { name: &log.topic, partitions }];
-        let request = DeleteRecordsRequest { topics, timeout_ms: deadline.left_ms() };
+        let request = DeleteRecordsRequest { topics, timeout_ms: deadline.left_ms(connection.clock()) };
         let answer: DeleteRecordsResponse<'_> = connection.call(&request, version, deadline)?.decode()?;
         if let Some(result) = answer.topics.iter().flat_map(|topic| &topic.partitions).next() {
             found.insert(log.clone(), ClientError::check_code(log.to_string(), result.error_code, None));

@@ -166,7 +166,7 @@ impl Pass {
             }
             let Some(mut fetcher) = log.fetcher.try_lock_for(WAIT) else { continue };
 
-            let give_up = left.map(|left| Deadline::after(left + GRACE));
+            let give_up = left.map(|left| Deadline::after(&self.clock, left + GRACE));
             if let Some(polled) = self.round(&mut fetcher, cluster, give_up)? {
                 return Ok(Some(polled));
             }

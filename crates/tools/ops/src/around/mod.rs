@@ -182,7 +182,8 @@ impl<'a> Lookout<'a> {
     ) -> Result<(), ClientError> {
         let now = Timestamp(around.time_ms);
         let memberships = around.past.memberships.clone();
-        let timeout = cluster.deadline().left().unwrap_or_default().min(COMMITS_TIMEOUT * looks);
+        let timeout =
+            cluster.deadline().left(cluster.clock()).unwrap_or_default().min(COMMITS_TIMEOUT * looks);
 
         thread::scope(|scope| {
             let departures = cluster.spawn(scope, |cluster| {
@@ -232,7 +233,8 @@ impl<'a> Lookout<'a> {
             (Ok(home), Some(commits)) => whole(commits, home),
             (Ok(home), None) => {
                 let log = ledger::shared(self.session, cluster).reader;
-                let timeout = cluster.deadline().left().unwrap_or_default().min(COMMITS_TIMEOUT);
+                let timeout =
+                    cluster.deadline().left(cluster.clock()).unwrap_or_default().min(COMMITS_TIMEOUT);
                 own_reading = answer(log.read(cluster, &[home].into(), Some(timeout), Turn::Now, &|_| {}))?;
                 own_reading.as_ref().map_err(String::clone).and_then(|commits| whole(commits, home))
             }

@@ -4,7 +4,6 @@
 //! A *plan* lists the offsets that a command is about to write. The *pace* is how fast the history shows the
 //! group to read.
 
-use std::sync::mpsc;
 use std::time::Duration;
 
 use milepost_client::{ClientError, Cluster, Stop};
@@ -129,18 +128,14 @@ fn load_history_in_time(
     wanted: Wanted,
 ) -> Result<History, &'static str> {
     let stop = cluster.options().stop.clone();
-    let (sender, receiver) = mpsc::channel();
-    std::thread::spawn(move || {
-        let found = recorded::load(&session, &mut cluster, &wanted);
-        // The receiver is gone if the plan has stopped waiting.
-        let _ = sender.send(found.ok().map(|found| found.history));
-    });
+    let clock = cluster.clock().clone();
+    let load = move || recorded::load(&session, &mut cluster, &wanted).ok().map(|found| found.history);
 
-    let answer = receiver.recv_timeout(HISTORY_TIMEOUT);
+    let answer = clock.run_within(HISTORY_TIMEOUT, load);
     stop.set();
     match answer {
-        Ok(Some(history)) => Ok(history),
-        Ok(None) => Err(UNREADABLE),
-        Err(_) => Err("the history takes long to read; milepost group forecast waits for it"),
+        Some(Some(history)) => Ok(history),
+        Some(None) => Err(UNREADABLE),
+        None => Err("the history takes long to read; milepost group forecast waits for it"),
     }
 }

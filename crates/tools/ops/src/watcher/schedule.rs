@@ -131,32 +131,13 @@ impl Schedule {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
-
-    use milepost_client::TimeSource;
     use milepost_model::Timestamp;
 
     use super::*;
 
-    struct VirtualTime(Mutex<Instant>);
-
-    impl TimeSource for VirtualTime {
-        fn now(&self) -> Timestamp {
-            Timestamp(0)
-        }
-
-        fn instant(&self) -> Instant {
-            *self.0.lock().unwrap()
-        }
-
-        fn sleep(&self, pause: Duration) {
-            *self.0.lock().unwrap() += pause;
-        }
-    }
-
     #[test]
     fn a_slow_run_earns_a_bounded_rest_and_a_failed_one_none() {
-        let clock = Clock::new(Arc::new(VirtualTime(Mutex::new(Clock::default().instant()))));
+        let clock = Clock::advanced_by_pauses(Timestamp(0));
         let origin = clock.instant();
         let stop = Stop::default();
         let mut schedule = Schedule::new(Pace { interval: Duration::from_secs(15), rest: 10 }, &clock);
@@ -179,7 +160,7 @@ mod tests {
 
     #[test]
     fn runs_that_have_become_slow_earn_a_longer_rest_only_after_an_hour() {
-        let clock = Clock::new(Arc::new(VirtualTime(Mutex::new(Clock::default().instant()))));
+        let clock = Clock::advanced_by_pauses(Timestamp(0));
         let stop = Stop::default();
         let mut schedule = Schedule::new(Pace { interval: Duration::from_secs(15), rest: 10 }, &clock);
         let mut period_after_run = |seconds| {

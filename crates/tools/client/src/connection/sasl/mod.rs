@@ -81,14 +81,14 @@ pub(crate) fn authenticate(
 ///
 /// # Errors
 /// If there is none.
-pub(crate) fn prepare(address: &Address, login: &Login, deadline: Deadline) -> Result<(), ClientError> {
+pub(crate) fn prepare(address: &Address, login: &Login, timeout: Duration) -> Result<(), ClientError> {
     match login {
         Login::Plain(_) | Login::Scram(..) => Ok(()),
         // A ticket is for one broker. If the address is wrong or its listener has no Kerberos, the connection
         // explains that better than a KDC.
         Login::Kerberos(_) => Ok(()),
-        Login::Token { token, .. } => current_credential(address, token, deadline).map(drop),
-        Login::Aws(signer) => current_credential(address, signer, deadline).map(drop),
+        Login::Token { token, .. } => current_credential(address, token, timeout).map(drop),
+        Login::Aws(signer) => current_credential(address, signer, timeout).map(drop),
     }
 }
 
@@ -96,9 +96,9 @@ pub(crate) fn prepare(address: &Address, login: &Login, deadline: Deadline) -> R
 fn current_credential<T: Clone>(
     address: &Address,
     credential: &Renewed<T>,
-    deadline: Deadline,
+    timeout: Duration,
 ) -> Result<T, ClientError> {
-    credential.get(deadline.left().unwrap_or_default()).map_err(|why| refuse(address, why))
+    credential.get(timeout).map_err(|why| refuse(address, why))
 }
 
 /// Whether the broker has only put the login off, so that the same credential works a moment later.
@@ -142,7 +142,8 @@ fn with_token(
     fields: &[(String, String)],
     deadline: Deadline,
 ) -> Result<Answer, ClientError> {
-    let current = current_credential(connection.address(), token, deadline)?;
+    let timeout = deadline.left(connection.clock()).unwrap_or_default();
+    let current = current_credential(connection.address(), token, timeout)?;
     let fields = fields.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let answer = exchange(connection, bearer::first_message(&current, fields).as_bytes(), deadline);
     let answer = match answer {
@@ -160,7 +161,8 @@ fn with_aws(
     deadline: Deadline,
 ) -> Result<Answer, ClientError> {
     let address = connection.address();
-    let sign = current_credential(address, signer, deadline)?;
+    let timeout = deadline.left(connection.clock()).unwrap_or_default();
+    let sign = current_credential(address, signer, timeout)?;
     let message = sign(&address.host).map_err(|why| refuse(address, why))?;
     exchange(connection, message.as_bytes(), deadline)
         .inspect_err(|error| forget_after_failure(signer, error))
@@ -172,7 +174,8 @@ fn with_kerberos(
     deadline: Deadline,
 ) -> Result<Answer, ClientError> {
     let address = connection.address().clone();
-    let mut conversation = gssapi.begin(&address.host, deadline).map_err(|why| refuse(&address, why))?;
+    let timeout = deadline.left(connection.clock()).unwrap_or_default();
+    let mut conversation = gssapi.begin(&address.host, timeout).map_err(|why| refuse(&address, why))?;
 
     let mut answer = Answer { bytes: Vec::new(), lasts: None };
     let why = loop {

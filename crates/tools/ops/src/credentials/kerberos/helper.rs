@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 
-use milepost_client::Deadline;
+use milepost_client::{Clock, Deadline};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -79,7 +79,7 @@ impl Helper {
 
     /// Sends a value, and returns the helper's reply.
     pub(super) fn ask<T: DeserializeOwned>(&mut self, value: &impl Serialize) -> Result<T, String> {
-        self.channel.set_timeout(self.deadline.left().ok_or(TOO_SLOW)?)?;
+        self.channel.set_timeout(self.deadline.left(&Clock::default()).ok_or(TOO_SLOW)?)?;
         self.channel.send(value)?;
         let reply: Result<T, String> = self.channel.receive()?;
         reply.map_err(|why| without_preamble(&why).to_owned())

@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use milepost_client::{Deadline, Lease, Renewed};
+use milepost_client::{Clock, Deadline, Lease, Renewed};
 
 use super::channel::TOO_SLOW;
 use super::helper::{Helper, Programs};
@@ -47,7 +47,7 @@ impl Tickets {
         let cache = Renewed::new(move |timeout| {
             let mut last_refusal = last_refusal.lock().unwrap_or_else(PoisonError::into_inner);
             unless_refused(&mut last_refusal, source.modified(), || {
-                source.new_cache(Deadline::after(timeout))
+                source.new_cache(Deadline::after(&Clock::default(), timeout))
             })
         });
         Self { keytab, cache }
@@ -60,7 +60,7 @@ impl Tickets {
         work: impl FnOnce(Helper) -> Result<T, String>,
     ) -> Result<T, String> {
         let explain = |why: String| self.keytab.explain(&why);
-        let shared = self.cache.get(deadline.left().unwrap_or_default()).map_err(explain)?;
+        let shared = self.cache.get(deadline.left(&Clock::default()).unwrap_or_default()).map_err(explain)?;
         let lock = || shared.lock().unwrap_or_else(PoisonError::into_inner);
         let copy = PrivateCache::new(&self.keytab.programs, deadline).map_err(explain)?;
         copy.write(&lock()).map_err(explain)?;
@@ -147,8 +147,8 @@ impl Keytab {
         let mut kinit = kinit.spawn().map_err(|error| {
             format!("cannot run kinit, which is in the package krb5-user or krb5-workstation: {error}")
         })?;
-        let status =
-            process::wait_or_kill(&mut kinit, deadline.left().unwrap_or_default()).ok_or(TOO_SLOW)?;
+        let status = process::wait_or_kill(&mut kinit, deadline.left(&Clock::default()).unwrap_or_default())
+            .ok_or(TOO_SLOW)?;
         if status.success() {
             return Ok(());
         }

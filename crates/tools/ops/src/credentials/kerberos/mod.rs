@@ -18,8 +18,9 @@ mod private_cache;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use milepost_client::{Conversation, Deadline, Gssapi, Login};
+use milepost_client::{Clock, Conversation, Deadline, Gssapi, Login};
 
 use crate::environment::Environment;
 pub use channel::{Channel, HELPER_FLAG, Holder, Task, choose_no_layer};
@@ -90,7 +91,9 @@ struct KerberosLogin {
 }
 
 impl Gssapi for KerberosLogin {
-    fn begin(&self, host: &str, deadline: Deadline) -> Result<Box<dyn Conversation>, String> {
+    fn begin(&self, host: &str, timeout: Duration) -> Result<Box<dyn Conversation>, String> {
+        // The helper and `kinit` are processes, so all their deadlines are on the system's clock.
+        let deadline = Deadline::after(&Clock::default(), timeout);
         let mut failures = Vec::new();
         for source in &self.settings.sources {
             match self.begin_with(source, host, deadline) {
@@ -201,8 +204,6 @@ impl Conversation for Relay {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
@@ -226,7 +227,7 @@ mod tests {
         let settings = KerberosSettings { service: "kafka".to_owned(), sources, krb5_conf: None };
         let Login::Kerberos(login) = kerberos.login(settings) else { panic!("not a login with Kerberos") };
 
-        let why = login.begin("localhost", Deadline::after(Duration::from_secs(60))).err().unwrap();
+        let why = login.begin("localhost", Duration::from_secs(60)).err().unwrap();
         assert!(why.contains("ticket of ops") && why.contains("has ended"), "{why}");
     }
 }
