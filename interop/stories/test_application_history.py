@@ -13,7 +13,7 @@ from harness import wire, wire_admin
 from harness.application import guarded_kafka
 from harness.cli import Cli, unwrapped
 from harness.groups import move_from_outside
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.service import KINDS, Service
 from harness.team import Ui
 from stories.test_expiry import RETENTION_SECONDS, SETTINGS, play, wait_for_expiry
@@ -37,7 +37,7 @@ def read(service, slowly, quickly=0, then_slowly=0):
             service.check.processed([int(message.value())])
             if not slowly <= number < slowly + quickly:
                 consumer.commit(message, asynchronous=False)
-                time.sleep(1)
+                sleep_at_least(1, "the consumer reads slowly")
         consumer.commit(message, asynchronous=False)
 
 
@@ -51,15 +51,15 @@ def with_backlog(kafka, cli, name, kind="classic"):
 
 def reset_during_a_stop(service, stop_seconds):
     read(service, 20)
-    time.sleep(stop_seconds)
+    sleep_at_least(stop_seconds, "the stop has its planned length")
     move_from_outside(service.server, service.name, service.name, 4000)
-    time.sleep(3)
+    sleep_at_least(3, "a poll of stopped groups gets time to see the reset")
     read(service, 15)
 
 
 def catch_up_after_a_stop(service, slowly, then_slowly=0):
     read(service, 20)
-    time.sleep(18)
+    sleep_at_least(18, "the stop is longer than a poll interval")
     read(service, slowly, 4000, then_slowly)
 
 
@@ -133,33 +133,35 @@ def move_after_retention(kafka, name, owner, mover):
 
 def announced_expiry(kafka, cli, kind):
     service = stopped(kafka, cli, f"expiring-{kind}", kind)
-    time.sleep(RETENTION_SECONDS * 0.7)
-    [near] = wait_until(lambda: service.findings("near-expiry"), "no warning came before the expiry", 2)
-    assert near["severity"] == "critical", near
+    wait_for_expiry(service)
     [lost] = wait_until(lambda: service.findings("lost-offsets"), "the expiry was not reported", 3)
     assert lost["severity"] == "critical", lost
     service.apply(lost["fix"])
     service.check.judge(service.run)
 
 
-def move_before_an_expiry(kafka, cli):
-    service = stopped(kafka, cli, "late-move")
-    time.sleep(RETENTION_SECONDS * 0.7)
-    wait_until(lambda: service.findings("near-expiry"), "no warning came before the expiry", 2)
-    refused = cli.run("group", "reset", service.name, "3", "--all-topics", "--strict", "--yes")
-    assert refused.code == 1 and "the new offsets expire" in refused.err, refused
+def move_before_an_expiry(service):
+    [near] = wait_until(lambda: service.findings("near-expiry"), "no warning came", 2)
+    assert near["severity"] == "critical", near
+    # Only in a classic group does a move leave the time of the expiry as it is.
+    if service.kind == "classic":
+        refused = service.cli.run("group", "reset", service.name, "3", "--all-topics", "--strict", "--yes")
+        assert refused.code == 1 and "the new offsets expire at" in refused.err, refused
 
 
-def test_a_move_warns_of_an_expiry_although_no_poll_has_seen_the_stop(pytestconfig, tmp_path):
+def test_doctor_and_a_move_warn_of_an_expiry_whether_or_not_a_poll_has_seen_the_stop(pytestconfig, tmp_path):
     # Kafka itself keeps the offsets for a week, so the story cannot come too late.
     with guarded_kafka(pytestconfig, tmp_path, {}) as kafka:
         cli = kafka.machine(more=STATED)
-        service = stopped(kafka, cli, "unseen-stop")
-        cli.start("record", "--poll-interval=1")
-        time.sleep(RETENTION_SECONDS * 0.7)
-        wait_until(lambda: service.findings("near-expiry"), "no warning came before the expiry", 2)
-        refused = cli.run("group", "reset", service.name, "3", "--all-topics", "--strict", "--yes")
-        assert refused.code == 1 and "the new offsets expire at" in refused.err, refused
+        services = [stopped(kafka, cli, "unseen-stop")]
+        recorder = cli.start("record", "--poll-interval=1")
+        wait_until(lambda: "polls" in recorder.process.stderr.readline())
+        services += [stopped(kafka, cli, f"stop-{kind}", kind) for kind in KINDS]
+
+        scenes = {service.name: partial(move_before_an_expiry, service) for service in services}
+        scenes["unseen changes"] = partial(undo_after_unseen_changes, kafka)
+        scenes["checks off"] = partial(checks_that_are_off, kafka)
+        play(scenes)
 
 
 def test_a_retention_right_after_the_last_commit_is_no_skip(pytestconfig, tmp_path):
@@ -173,7 +175,7 @@ def test_a_retention_right_after_the_last_commit_is_no_skip(pytestconfig, tmp_pa
         with renewed.running() as step:
             for _ in range(6):
                 renewed.read_on(step)
-                time.sleep(1)
+                sleep_at_least(1, "the consumer reads slowly")
             # One poll must see the last commits, the stop and the retention together.
             recorder.process.send_signal(signal.SIGSTOP)
             renewed.read_on(step)
@@ -285,9 +287,6 @@ def test_offsets_are_kept_or_their_expiry_is_announced(pytestconfig, tmp_path):
         scenes = {
             "own move": partial(move_after_retention, kafka, "own", owner, owner),
             "colleague's move": partial(move_after_retention, kafka, "colleague", owner, kafka.machine()),
-            "late move": partial(move_before_an_expiry, kafka, watcher),
-            "unseen changes": partial(undo_after_unseen_changes, kafka),
-            "checks off": partial(checks_that_are_off, kafka),
             "assumed retention": partial(kept_beyond_the_process, kafka),
             "deleted": partial(deleted_while_kept, kafka, keeper, ui),
         }

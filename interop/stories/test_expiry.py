@@ -1,18 +1,23 @@
-"""Services stay off for longer than Kafka keeps their offsets, which is a minute here. The records that they get afterwards judge."""
+"""Services stay off for longer than Kafka keeps their offsets, which is minutes here. The records that they get afterwards judge.
+
+Kafka removes offsets only when it checks their age. While it does not check, the tools cannot come too late on any machine.
+"""
 
 import contextlib
 import json
 import pathlib
 import random
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 from confluent_kafka import Consumer
 
 from harness import wire, wire_admin
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.service import KINDS, Service
 from harness.team import Receiver, Ui
 
@@ -26,16 +31,27 @@ SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "group.coordinator.rebalance.protocols": "classic,consumer",
 }
+CHECK_INTERVAL = "offsets.retention.check.interval.ms"
+CHECKS = {CHECK_INTERVAL: SETTINGS[CHECK_INTERVAL]}
+NO_CHECKS = {CHECK_INTERVAL: "86400000"}
 
 
 @pytest.fixture
-def kafka(kafka_server, pytestconfig):
-    server = kafka_server(settings=dict(SETTINGS))
+def kafka(kafka_server, pytestconfig, request):
+    """Its parameter has further settings of the broker."""
+    server = kafka_server(settings=SETTINGS | getattr(request, "param", {}))
     cli = Cli(pytestconfig.getoption("--cli"), server)
     with server.connect() as connection:
         wire.find_coordinator(connection, "any")
     yield server, cli
     cli.end()
+
+
+def restart(server, settings):
+    """Kills the broker, and starts it with these further settings."""
+    server.kill()
+    server.settings |= settings
+    server.start()
 
 
 def play(scenes):
@@ -54,48 +70,86 @@ def stopped(kafka, name, kind="classic"):
 
 
 def wait_for_expiry(service):
-    time.sleep(RETENTION_SECONDS * 0.7)
-    wait_until(lambda: service.offsets() == [None, None], f"{service.name} did not expire", 1)
+    wait_until(lambda: service.offsets() == [None, None], f"{service.name} did not expire", 1, RETENTION_SECONDS + PATIENCE_SECONDS)
 
 
-def test_an_expiry_is_prevented_or_announced(kafka, long_run):
+def wait_for_renewals(ui, service, count=1):
+    def is_renewed():
+        return ui.log().count(f"{service.name}: renewed") >= count
+
+    wait_until(is_renewed, f"{service.name} was not renewed", 1, RETENTION_SECONDS + PATIENCE_SECONDS)
+
+
+def start_keeper(cli, receiver):
+    """Starts a process that keeps the offsets of the groups `kept-*`, and sends its critical alerts to the receiver."""
+    routes = pathlib.Path(cli.folder.name, "notify.toml")
+    routes.write_text(f'[webhooks.pager]\nurl = "{receiver.url}/pager"\nseverity = "critical"\n')
+    return Ui(cli, "--listen=0", "--metrics=0", "--record", f"--notify={routes}", "--keep-offsets=kept-*")
+
+
+# A renewal lasts for one retention, in which the broker must restart and the consumers return. So that is as long as any wait.
+LONG_RETENTION = {"offsets.retention.minutes": str(PATIENCE_SECONDS // 60), "offsets.topic.num.partitions": "1"}
+
+
+@pytest.mark.parametrize("kafka", [LONG_RETENTION | NO_CHECKS], indirect=True, ids=["kafka"])
+def test_an_expiry_is_prevented(kafka):
     server, cli = kafka
-    off_seconds = RETENTION_SECONDS * (5 if long_run else 1.4)
+    kept, retained, renewed, unprotected = (
+        [stopped(kafka, f"{protection}-{kind}", kind) for kind in KINDS] for protection in ("kept", "retained", "renewed", "unprotected")
+    )
+    deleted = stopped(kafka, "kept-deleted")
+
+    for service in retained:
+        # The consumer has only just stopped, which nothing proves yet.
+        consent = ["--yes", "--accept=may-be-overwritten"] if service.kind == "assign" else ["--yes"]
+        assert cli.run("group", "retention", service.name, "30d", *consent, "--format", "json").json()["is_expiry_verified"]
+        # A later move must not end the retention.
+        cli.run("group", "reset", service.name, "-1", "--all-topics", *consent).ok()
+    sleep_at_least(PATIENCE_SECONDS, "all commits so far must be older than the retention")
+
+    fixes = {}
+    for service in renewed:
+        [finding] = service.findings("near-expiry")
+        assert finding["severity"] == "critical"
+        fixes[service.name] = finding["fix"]
+    assert "the new offsets expire at" in cli.run("group", "reset", "renewed-classic", "0", "--all-topics", "--dry-run").err
+
     with Receiver() as receiver:
-        routes = pathlib.Path(cli.folder.name, "notify.toml")
-        routes.write_text(f'[webhooks.pager]\nurl = "{receiver.url}/pager"\nseverity = "critical"\n')
-        ui = Ui(cli, "--listen=0", "--metrics=0", "--record", f"--notify={routes}", "--keep-offsets=kept-*")
+        ui = start_keeper(cli, receiver)
+        for service in (*kept, deleted):
+            wait_for_renewals(ui, service)
+        assert deleted.ask(wire_admin.delete_group) == wire.NO_ERROR
+        for service in renewed:
+            service.apply(fixes[service.name])
+
+        restart(server, CHECKS)
+        # The check that removes these offsets has seen all others too.
+        for service in unprotected:
+            wait_for_expiry(service)
+        for service in retained:
+            assert cli.run("group", "retention", service.name, "--format", "json").json()["is_own"]
+        scenes = {service.name: partial(service.check.judge, service.run) for service in kept + renewed}
+        scenes |= {service.name: partial(service.check.judge, service.run, replays=2) for service in retained}
+        play(scenes)
+
+        # These alerts show that the keeper has caught up after the restart.
+        wait_until(lambda: receiver.alerts("/pager", "lost-offsets"), "no alert came", 1)
+        assert not [alert for alert in receiver.alerts("/pager", "lost-offsets") if alert["reader"].startswith("kept-")]
+
+    for service in kept:
+        assert "expiry" not in cli.run("group", "history", service.name).ok()
+    assert "--keep-offsets" in json.dumps(cli.run("group", "operations", "kept-classic", "--format", "json").json())
+    assert deleted.offsets() == [None, None]
+    assert [finding["severity"] for finding in deleted.findings("lost-offsets")] == ["warning"]
+
+
+def test_an_expiry_is_announced(kafka):
+    server, cli = kafka
+    with Receiver() as receiver:
+        ui = start_keeper(cli, receiver)
 
         def alerts(service):
             return [alert for alert in receiver.alerts("/pager", "lost-offsets") if alert["reader"] == service.name]
-
-        def kept(kind):
-            service = stopped(kafka, f"kept-{kind}", kind)
-            time.sleep(off_seconds)
-            assert "expiry" not in cli.run("group", "history", service.name).ok()
-            service.check.judge(service.run)
-
-        def retained(kind):
-            service = stopped(kafka, f"retained-{kind}", kind)
-            # The consumer has only just stopped, and its offsets would expire during the wait that proves it.
-            consent = ["--yes", "--accept=may-be-overwritten"] if kind == "assign" else ["--yes"]
-            assert cli.run("group", "retention", service.name, "30d", *consent, "--format", "json").json()["is_expiry_verified"]
-            # A later move must not end the retention.
-            cli.run("group", "reset", service.name, "-1", "--all-topics", *consent).ok()
-            time.sleep(off_seconds)
-            assert cli.run("group", "retention", service.name, "--format", "json").json()["is_own"]
-            service.check.judge(service.run, replays=2)
-
-        def renewed(kind):
-            service = stopped(kafka, f"renewed-{kind}", kind)
-            time.sleep(RETENTION_SECONDS * 0.75)
-            [finding] = service.findings("near-expiry")
-            assert finding["severity"] == "critical"
-            if kind == "classic":
-                assert "the new offsets expire at" in cli.run("group", "reset", service.name, "0", "--all-topics", "--dry-run").err
-            service.apply(finding["fix"])
-            time.sleep(RETENTION_SECONDS * 0.5)
-            service.check.judge(service.run)
 
         def unprotected(kind):
             service = stopped(kafka, f"unprotected-{kind}", kind)
@@ -120,14 +174,11 @@ def test_an_expiry_is_prevented_or_announced(kafka, long_run):
             cli.run("group", "acknowledge", service.name, "--reason", "retired").ok()
             assert service.findings("lost-offsets") == []
 
-        def unwanted(name, is_deleted):
-            service = stopped(kafka, name)
-            if is_deleted:
-                time.sleep(RETENTION_SECONDS * 0.85)
-                service.ask(wire_admin.delete_group)
-            time.sleep(RETENTION_SECONDS * (0.6 if is_deleted else 1.6))
-            assert service.offsets() == [None, None] and not alerts(service)
-            assert [finding["severity"] for finding in service.findings("lost-offsets")] == (["warning"] if is_deleted else [])
+        def throw_away():
+            service = stopped(kafka, "console-consumer-4711")
+            wait_for_expiry(service)
+            sleep_at_least(RETENTION_SECONDS / 2, "the keeper gets time for an alert, which must not come")
+            assert not alerts(service) and service.findings("lost-offsets") == []
 
         def quiet_partition():
             service = Service(*kafka, "kept-quiet", "kip-848")
@@ -136,10 +187,11 @@ def test_an_expiry_is_prevented_or_announced(kafka, long_run):
                 until = time.monotonic() + RETENTION_SECONDS * 1.1
                 while time.monotonic() < until:
                     service.read_on(step, (0,))
-                    time.sleep(1)
+                    sleep_at_least(1, "the consumer reads seldom")
                 assert len(service.findings("expires-at-stop")) == 1
             service.write(2)
-            time.sleep(RETENTION_SECONDS * 0.3)
+            # The keeper comes either just before Kafka's next check, or just after it.
+            wait_until(lambda: re.search(f"{service.name}: (renewed|restored)", ui.log()), "the quiet partition was not kept", 1)
             service.check.judge(service.run)
 
         def left_topic():
@@ -149,47 +201,41 @@ def test_an_expiry_is_prevented_or_announced(kafka, long_run):
             consumer.subscribe([other.name])
             series = f'reader="{service.name}",rule="lost-offsets",severity="warning"'
             with contextlib.closing(consumer):
-                consumer.poll(RETENTION_SECONDS)
+                wait_until(lambda: consumer.poll(1) or service.offsets() == [None, None], "the offsets did not expire")
                 wait_until(lambda: consumer.poll(1) or any(series in line for line in ui.metrics()), "no warning came", 1)
 
-        scenes = {
-            f"{scene.__name__} {kind}": lambda scene=scene, kind=kind: scene(kind)
-            for scene in (kept, retained, renewed, unprotected)
-            for kind in KINDS
-        }
-        scenes["console"] = lambda: unwanted("console-consumer-4711", is_deleted=False)
-        scenes["deleted"] = lambda: unwanted("kept-deleted", is_deleted=True)
-        play(scenes | {"retired": retired, "left topic": left_topic, "quiet": quiet_partition})
+        scenes = {f"unprotected {kind}": partial(unprotected, kind) for kind in KINDS}
+        play(scenes | {"console": throw_away, "retired": retired, "left topic": left_topic, "quiet": quiet_partition})
         assert not [alert for body in receiver.bodies("/pager") for alert in body["alerts"] if alert["reader"].startswith("kept-")]
 
-    operations = json.dumps(cli.run("group", "operations", "kept-classic", "--format", "json").json())
-    assert "--keep-offsets" in operations
 
-
+@pytest.mark.parametrize("kafka", [NO_CHECKS], indirect=True, ids=["kafka"])
 def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka):
     server, cli = kafka
     ui = Ui(cli, "--listen=0", "--record", "--keep-offsets=*")
     services = [stopped(kafka, f"off-{kind}", kind) for kind in KINDS]
-    # A classic group would not expire after its first renewal.
+    # A classic group does not expire after its first renewal.
+    expiring = [service for service in services if service.kind != "classic"]
     recreated, deleted = stopped(kafka, "recreated", "kip-848"), stopped(kafka, "deleted")
-    time.sleep(RETENTION_SECONDS * 0.8)
+    for service in (*services, recreated, deleted):
+        wait_for_renewals(ui, service)
 
-    # Both stay away for longer than the retention, so milepost comes too late.
+    # The keeper stays away for longer than the retention, so it comes too late.
     ui.end()
     deleted.ask(wire_admin.delete_group)
-    server.kill()
-    time.sleep(RETENTION_SECONDS * 0.5)
-    server.start()
-    wait_for_expiry(recreated)
+    restart(server, CHECKS)
+    for service in (*expiring, recreated):
+        wait_for_expiry(service)
     recreated.ask(wire_admin.delete_topic)
     wait_until(lambda: recreated.ask(wire.create_topic, 2) == wire.NO_ERROR)
     recreated.write(20)
+    restart(server, NO_CHECKS)
     ui.start()
     for service in services:
         wait_until(lambda service=service: service.offsets() == [5, 5], f"{service.name} was not restored", 1)
 
     def wait_for_renewal(seed):
-        time.sleep(RETENTION_SECONDS * 2 / 3 + random.Random(seed).uniform(-1, 3))
+        sleep_at_least(RETENTION_SECONDS * 2 / 3 + random.Random(seed).uniform(-1, 3), "the next step may meet a renewal")
 
     def restarting(name, kind):
         service = stopped(kafka, name, kind)
@@ -203,7 +249,7 @@ def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka
         service = stopped(kafka, name, kind)
         wait_for_renewal(name)
         assert service.ask(wire.commit, {(name, 0): (2, "")}) == {(name, 0): wire.NO_ERROR}
-        time.sleep(RETENTION_SECONDS * 1.5)
+        sleep_at_least(RETENTION_SECONDS * 1.5, "renewals get time to overwrite the rewind")
         for finding in service.findings("overwritten-move"):
             service.apply(finding["fix"])
         service.check.judge(service.run, replays=3)
@@ -214,7 +260,9 @@ def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka
             for number in range(4):
                 name = f"{scene.__name__}-{kind}-{number}"
                 scenes[name] = lambda scene=scene, name=name, kind=kind: scene(name, kind)
-    play(scenes | {"five periods": lambda: time.sleep(RETENTION_SECONDS * 3)})
+    play(scenes)
+    for service in expiring:
+        wait_for_renewals(ui, service, 3)
     for service in services:
         service.check.judge(service.run)
     assert recreated.offsets() == deleted.offsets() == [None, None]

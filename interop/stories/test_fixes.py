@@ -10,7 +10,6 @@ import pathlib
 import re
 import shlex
 import subprocess
-import time
 import uuid
 from functools import partial
 
@@ -19,10 +18,10 @@ from confluent_kafka import Consumer
 
 from harness import batches, wire, wire_admin
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.service import Service
 from stories import system_fixes
-from stories.test_expiry import RETENTION_SECONDS, SETTINGS, wait_for_expiry
+from stories.test_expiry import NO_CHECKS, RETENTION_SECONDS, SETTINGS, wait_for_expiry
 from stories.test_renewals import proxy, renew, stepping  # noqa: F401
 
 pytestmark = pytest.mark.own_binary
@@ -87,7 +86,7 @@ def staggered_expiry(request, follows_guide):
     service = new_service(request, "kip-848", SETTINGS)
     with service.running() as step:
         service.read_on(step)
-        time.sleep(8)
+        sleep_at_least(8, "the two partitions must expire one after the other")
         service.read_on(step, (0,))
     service.write(10)
     wait_for_expiry(service)
@@ -176,8 +175,7 @@ def reset_of_stopped_group(request, kind):
     service.write(10)
     commit(service, 15)
     if kind == "assign":
-        # Commits from outside that follow within two seconds count as parts of the same reset.
-        time.sleep(2.5)
+        sleep_at_least(2.5, "commits from outside within two seconds count as parts of the same reset")
     service.run()
     fix = fix_of(service, "skipped-records")
     if kind == "assign":
@@ -241,11 +239,17 @@ def never_committed(request):
 
 
 def near_expiry(request):
-    service = stopped(request, settings=SETTINGS)
-    time.sleep(RETENTION_SECONDS * 0.7)
+    """This broker removes no offsets, so the fix cannot come too late. `test_expiry.py` shows that Kafka honours the fix."""
+
+    def deadlines_ms():
+        [group] = service.cli.run("group", "describe", service.name, "--commit-times", "--format", "json").json()["groups"]
+        return [partition["expires_at_ms"] for partition in group["partitions"]]
+
+    service = stopped(request, settings=SETTINGS | NO_CHECKS)
     fix = fix_of(service, "near-expiry")
+    before_ms = max(deadlines_ms())
     service.apply(fix)
-    time.sleep(RETENTION_SECONDS * 0.4)
+    assert min(deadlines_ms()) > before_ms + RETENTION_SECONDS * 1000 / 2
     apply_twice(service, fix)
 
 
@@ -254,11 +258,11 @@ def expires_at_stop(request):
     service.run()
     service.cli.run("group", "retention", service.name, "2m", "--yes").ok()
     with service.running() as step, stepping(step):
-        time.sleep(2 * RETENTION_SECONDS)
+        sleep_at_least(2 * RETENTION_SECONDS, "the commits must outlive their own retention")
         fix = fix_of(service, "expires-at-stop")
         service.apply(fix)
     service.write(10)
-    time.sleep(5)
+    sleep_at_least(5, "Kafka gets time to remove offsets, which must stay")
     apply_twice(service, fix)
 
 

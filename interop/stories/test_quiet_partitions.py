@@ -6,7 +6,6 @@ import json
 import pathlib
 import shlex
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -14,7 +13,7 @@ import pytest
 from harness import batches, wire, wire_admin
 from harness.beside import Brokers, asks_for_passwords
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import PATIENCE_SECONDS, wait_until
 from harness.record_check import RecordCheck, UpTo, said
 from harness.server import free_port
 from stories.test_expiry import RETENTION_SECONDS, SETTINGS, play
@@ -101,13 +100,15 @@ class Scene:
 
     def read_on(self, places):
         """Writes until the consumer gets a record in each place, because nothing else tells that it has chosen where to start."""
+        rounds = []
 
         def gets_new_records():
-            records = self.write(1, places)
-            time.sleep(2)
-            return self.has_got(records)
+            if any(self.has_got(records) for records in rounds):
+                return True
+            rounds.append(self.write(1, places))
+            return False
 
-        wait_until(gets_new_records, "the consumer got no new records")
+        wait_until(gets_new_records, "the consumer got no new records", 2)
         self.wait_for_commits(places)
 
     def read_all(self):
@@ -164,8 +165,7 @@ def expiry(scene, client):
 
     scene.grow(orders, 5)
     backlog = scene.write(10, scene.places)
-    time.sleep(RETENTION_SECONDS * 0.9)
-    wait_until(lambda: not scene.offsets(), "the offsets did not expire", 1)
+    wait_until(lambda: not scene.offsets(), "the offsets did not expire", 1, RETENTION_SECONDS + PATIENCE_SECONDS)
     if scene.user == "recorder":
         scene.wait_for_event("expiry", "removal")
     if scene.user == "looks":
@@ -244,14 +244,15 @@ def overtaken(scene):
 
 
 @pytest.fixture
-def new_scene(pytestconfig, tmp_path, clients):
+def new_scene(pytestconfig, tmp_path, clients, request):
+    """Its parameter has further settings of the broker."""
     if not all(clients.has(client) for client in CLIENTS):
         pytest.skip("needs a JDK with Maven, and Node with npm")
     port = free_port()
     with contextlib.ExitStack() as stack:
         brokers = Brokers(pytestconfig, str(tmp_path))
         stack.callback(brokers.end)
-        server = brokers.start(asks_for_passwords(["app"]) | SETTINGS, f",USERS://127.0.0.1:{port}")
+        server = brokers.start(asks_for_passwords(["app"]) | SETTINGS | getattr(request, "param", {}), f",USERS://127.0.0.1:{port}")
         with server.connect() as connection:
             wire.find_coordinator(connection, "any")
 
@@ -272,11 +273,17 @@ def new_scene(pytestconfig, tmp_path, clients):
         yield make
 
 
-def test_no_record_is_missing_after_the_printed_fix(new_scene):
+def test_no_record_is_missing_after_the_printed_fix_of_an_expiry(new_scene):
     scenes = {}
     for client in CLIENTS:
         for user in USERS:
             scenes[f"expiry {client} {user}"] = functools.partial(expiry, new_scene(client, user), client)
+    play(scenes)
+
+
+@pytest.mark.parametrize("new_scene", [{"offsets.retention.minutes": "60"}], indirect=True, ids=["kafka"])
+def test_no_record_is_missing_after_other_printed_fixes(new_scene):
+    scenes = {}
     for story in (live_reset, precautions, overtaken):
         for user in ("admin", "looks"):
             scenes[f"{story.__name__} {user}"] = functools.partial(story, new_scene(story.__name__, user))
