@@ -19,6 +19,7 @@ from aiokafka import AIOKafkaConsumer
 from harness import wire, wire_admin
 from harness.application import guarded_kafka
 from harness.cli import Cli
+from harness.member import OUTLASTS_THE_STORY_MS
 from harness.patience import wait_until
 from harness.service import PARTITIONS, Service
 from stories.test_expiry import SETTINGS, play, wait_for_expiry
@@ -33,7 +34,7 @@ class AiokafkaService(Service):
         async def start():
             settings = {"bootstrap_servers": self.server.bootstrap, "group_id": self.name, "auto_offset_reset": policy}
             # The consumer sends heartbeats only during a step.
-            consumer = AIOKafkaConsumer(self.name, enable_auto_commit=False, session_timeout_ms=120_000, **settings)
+            consumer = AIOKafkaConsumer(self.name, enable_auto_commit=False, session_timeout_ms=OUTLASTS_THE_STORY_MS, **settings)
             await consumer.start()
             return consumer
 

@@ -1,17 +1,18 @@
 """Counts which of 27 incidents `doctor` notices, and which of 17 healthy workloads alarm it. `-rP` prints all findings.
 
 The tables have the present verdicts, with the misses and false alarms. The recorders have their default intervals, and no scene waits
-for an event. In most scenes a group reads 100 records and stops, 200 more arrive, and after the incident it reads 10 new ones.
+for an event of its own group. In most scenes a group reads 100 records and stops, 200 more arrive, and after the incident it reads 10
+new ones.
 """
 
 import asyncio
 import contextlib
+import itertools
 import json
 import os
 import pathlib
 import subprocess
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -21,7 +22,8 @@ from confluent_kafka.admin import AdminClient
 
 from harness import batches, wire, wire_admin
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.member import OUTLASTS_THE_STORY_MS
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.server import NO_STARTS
 from harness.streams import Counted, WordCount
 from harness.tools import ShareConsumer, Shell
@@ -32,12 +34,8 @@ pytestmark = pytest.mark.own_binary
 OFFSETS = "__consumer_offsets"
 CLEANING = dict.fromkeys(["log.cleaner.backoff.ms", "log.retention.check.interval.ms", "offsets.retention.check.interval.ms"], "1000")
 AUTO_COMMIT = {"enable_auto_commit": True, "commit": lambda _: None}
+WITNESS_TOPIC = "witnesses"
 ONE_TOOL = threading.Lock()
-
-
-def pause():
-    """Lasts longer than the time between two polls."""
-    time.sleep(12)
 
 
 def dotted(settings):
@@ -51,12 +49,36 @@ class Stage(contextlib.ExitStack):
         super().__init__()
         self.server, self.option, self.shell, self.folder = server, option, Shell(tools, server), folder
         self.cli, self.views = Cli(option("--cli"), server), ((),)
+        self.is_recording = False
+        self.witness_numbers = itertools.count()
+        with server.connect() as connection:
+            wire.find_coordinator(connection, "any")
+            wire.create_topic(connection, WITNESS_TOPIC)
+            wire.wait_for_leaders(connection, WITNESS_TOPIC, 1)
 
     def record(self):
         following = self.enter_context(recorder(self.cli, self.folder / "following"))
         # Where a recorder can follow `__consumer_offsets`, `doctor` can read it too.
         self.views = following[:2], self.enter_context(recorder(self.cli, self.folder / "polling", "--poll"))
-        pause()
+        self.is_recording = True
+        self.callback(setattr, self, "is_recording", False)
+        self.pause()
+
+    def pause(self):
+        """Lasts for more than a poll interval, and until the recorders have seen the present state."""
+        witness = f"witness-{next(self.witness_numbers)}"
+        if self.is_recording:
+            with self.server.connect() as connection:
+                wire.find_coordinator(connection, witness)
+                assert wire.commit(connection, witness, {(WITNESS_TOPIC, 0): (0, "")}) == {(WITNESS_TOPIC, 0): wire.NO_ERROR}
+
+        sleep_at_least(12, "the steps of a scene are further apart than two polls")
+        if not self.is_recording:
+            return
+        # A poll that finds a new group has also seen all that happened before.
+        for view in self.views:
+            events = pathlib.Path(f"{view[1]}.events")
+            wait_until(lambda events=events: f" {witness} start" in events.read_text(), f"a recorder did not see {witness}", 1)
 
 
 class Row(Scene):
@@ -79,8 +101,11 @@ class Row(Scene):
         for view in self.views:
             self.doctor(*view)
 
+    def pause(self):
+        self.stage.pause()
+
     def verdicts(self):
-        pause()
+        self.pause()
         last = {view: self.verdict(*view).split(":")[0] for view in self.views}
         return ["+".join(sorted((self.alarms[view] | {one}) - {"-"})) or "-" for view, one in last.items()]
 
@@ -147,10 +172,10 @@ class Row(Scene):
             if count:
                 (write or self.write)(count)
             self.read(consumer, commit=commit)
-            pause()
+            self.pause()
             if self.name in HEALTHY:
                 self.look()
-        pause()
+        self.pause()
 
 
 def base(*steps, back=None, **settings):
@@ -159,7 +184,7 @@ def base(*steps, back=None, **settings):
         row.write(200)
         for step in steps:
             step(row)
-            pause()
+            row.pause()
         row.serve(**settings | (back or {}))
 
     return play
@@ -237,10 +262,10 @@ def overtaken_while_running(row):
         while not (message := consumer.poll(PATIENCE_SECONDS)).error():
             if row.check.processed([int(message.value())]) == [70]:
                 cut(200)(row)
-            time.sleep(0.2)
+            sleep_at_least(0.2, "retention must overtake a slow consumer")
         row.write(10)
         row.read(consumer, commit=lambda _: None)
-        pause()
+        row.pause()
 
 
 def add_partition(row):
@@ -256,21 +281,21 @@ def discovered(row):
         row.read(consumer, 1)
         row.write(100)
         row.read(consumer)
-        pause()
+        row.pause()
         place, partition = (Row(row.stage, "new-topic.b"), 0) if row.name == "new-topic" else (add_partition(row) or row, 1)
         place.check = row.check
         place.write(200, partition)
         row.read(consumer, 2)
         place.write(10, partition)
         row.read(consumer)
-        pause()
+        row.pause()
 
 
 def never_committed(row):
     add_partition(row)
     row.serve(100, ends=2)
     row.write(200, 1)
-    pause()
+    row.pause()
     row.serve(ends=2, write=lambda count: row.write(count, 1))
 
 
@@ -281,7 +306,7 @@ def recreated(row):
     # A busy broker can still have the old log, and would append to that.
     wait_until(lambda: row.ask(wire_admin.list_offset, 0, wire_admin.LATEST)[2] == 0)
     row.write(200)
-    pause()
+    row.pause()
     row.serve(policy="earliest" if row.name in HEALTHY else "latest")
 
 
@@ -295,7 +320,7 @@ def truncated(row):
     row.server.start()
     row.ask(wire.wait_for_leaders, 1)
     row.write(200)
-    pause()
+    row.pause()
     # `truncated-log` ends with the consumer's next commit.
     row.look()
     row.serve()
@@ -305,12 +330,14 @@ def count_words(row, count, **settings):
     sink = Row(row.stage, f"{row.name}.counts").name
     row.write(count)
     with contextlib.closing(Counted(row.server, sink, 1)) as counted, contextlib.ExitStack() as stack:
-        settings |= dict.fromkeys(["consumer_session_timeout_ms", "consumer_heartbeat_interval_ms", "producer_transaction_timeout_ms"])
+        settings |= dict.fromkeys(["consumer_session_timeout_ms", "consumer_heartbeat_interval_ms"])
+        # With the 10 s of Kafka Streams, a busy machine can abort each transaction, and so begin the same work again and again.
+        settings["producer_transaction_timeout_ms"] = PATIENCE_SECONDS * 1000
         one = WordCount(row.stage.option("--java-class-path"), row.server, row.name, row.name, sink, str(row.stage.folder), **settings)
         stack.callback(one.end)
         wait_until(lambda: counted.read() or str(row.check.written[-1]) in counted.counts)
         row.check.processed(map(int, counted.counts))
-        pause()
+        row.pause()
         if row.name in HEALTHY:
             row.look()
         one.close()
@@ -321,9 +348,9 @@ def streams_reset(row):
     count_words(row, 100, **settings)
     row.write(200)
     wait_until(lambda: "Empty" in row.cli.run("group", "state", row.name).out, pause_seconds=2)
-    pause()
+    row.pause()
     to_latest(row, "kafka-streams-groups", "--input-topic")
-    pause()
+    row.pause()
     count_words(row, 10, **settings)
 
 
@@ -332,7 +359,7 @@ def share_reset(row):
         row.write(count)
         with contextlib.closing(ShareConsumer(row.stage.option("--tools-class-path"), row.server, row.name, row.name)) as member:
             row.check.processed(int(member.line()) for _ in range(count))
-        pause()
+        row.pause()
 
     row.tool("kafka-configs", "--alter", "--group", row.name, "--add-config", "share.auto.offset.reset=earliest")
     read(100)
@@ -357,7 +384,7 @@ def transactions(row):
         row.configure(row.name, retention_ms="1000")
         wait_until(lambda: row.ask(wire_admin.list_offset, 0, wire_admin.EARLIEST)[2] == 101, pause_seconds=1)
         row.configure(row.name, retention_ms="604800000")
-        pause()
+        row.pause()
     row.look()
     row.serve(100, write=row.write_transaction)
 
@@ -382,7 +409,7 @@ def short_runs(assigns, after_member=False):
             with row.consumer("earliest", assigns) as consumer:
                 row.read(consumer, commit=lambda _: None)
                 consumer.commit(asynchronous=False)
-            pause()
+            row.pause()
             row.look()
 
     return play
@@ -396,7 +423,7 @@ def sync(row):
         row.write(20)
         row.check.processed(row.check.written[-20:])
         alter(len(row.check.written))(row)
-        pause()
+        row.pause()
         row.look()
     row.serve()
 
@@ -404,10 +431,12 @@ def sync(row):
 def aiokafka(row):
     async def read():
         settings = {"bootstrap_servers": row.server.bootstrap, "group_id": row.name, "auto_offset_reset": "earliest"}
+        # Its heartbeats share one interpreter with the threads of all scenes.
+        settings["session_timeout_ms"] = OUTLASTS_THE_STORY_MS
         async with AIOKafkaConsumer(row.name, **settings) as consumer:
             while row.check.skipped():
                 row.check.processed([int((await asyncio.wait_for(consumer.getone(), PATIENCE_SECONDS)).value)])
-            await asyncio.to_thread(pause)
+            await asyncio.to_thread(row.pause)
 
     for _ in range(3):
         row.write(100)
@@ -437,7 +466,7 @@ def retired(row):
     Row(row.stage, row.name).write(200)
     cut(200)(row)
     for _ in range(6):
-        pause()
+        row.pause()
     delete(row)
 
 
@@ -523,8 +552,6 @@ def test_the_verdict_of_each_row(kind, part, new_server, kafka_server, tools, py
 
     try:
         with stage, ThreadPoolExecutor(len(names)) as pool:
-            with server.connect() as connection:
-                wire.find_coordinator(connection, "any")
             if kind == "kafka":
                 stage.record()
             plays = {name: pool.submit(play, name) for name in names}

@@ -5,9 +5,10 @@ import json
 import re
 import shlex
 import threading
-import time
+import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
@@ -28,12 +29,23 @@ def findings(cli, *arguments):
     return {finding["rule"]: finding for finding in found if finding["severity"] != "notice"}
 
 
-def recorded_polls(cli, address, act):
+def wait_for_a_poll(cli, add_reader):
+    """A poll that finds a new reader has also seen all that happened before. `add_reader` takes a name, and gives an address."""
+    witness = add_reader(f"witness_{uuid.uuid4().hex[:8]}")
+    wait_until(lambda: '"progress"' in cli.run("group", "history", witness, "--format", "json").out, "no poll came", 0.2)
+
+
+def add_consumer(js, name):
+    js.stream(name)
+    return Consumer(js, name).address
+
+
+def recorded_polls(cli, address, add_reader, act):
     """Lets a recorder poll before and after `act`."""
     recorder = cli.start("record", address, "--poll-interval", "1", "--sample-interval", "1")
-    time.sleep(3)
+    wait_for_a_poll(cli, add_reader)
     act()
-    time.sleep(2.5)
+    wait_for_a_poll(cli, add_reader)
     assert recorder.stop().code == 0
 
 
@@ -191,7 +203,7 @@ def test_a_loss_that_goes_on_is_reported_in_its_full_size(cli, js):
             check.processed(consumer.consume(1))
         check.wrote(consumer.publish(2))
 
-    recorded_polls(cli, js.address, fall_behind)
+    recorded_polls(cli, js.address, partial(add_consumer, js), fall_behind)
     check.processed(consumer.consume(10))
     amounts = re.findall(r"missed at least (\d+) messages in all", cli.run("doctor", js.address, "--format", "json").out)
     assert max(map(int, amounts)) == len(check.skipped())
@@ -214,10 +226,10 @@ def test_a_recreation_over_unread_messages_is_a_skip(cli, js, what):
         consumer.declare(deliver_policy="new")
 
     if what == "stream":
-        recorded_polls(cli, js.address, recreate)
+        recorded_polls(cli, js.address, partial(add_consumer, js), recreate)
     else:
         with consumer.reading():
-            recorded_polls(cli, js.address, recreate)
+            recorded_polls(cli, js.address, partial(add_consumer, js), recreate)
     assert " 7 messages" in findings(cli, js.address)["skipped-records"]["says"]
 
 
@@ -355,12 +367,16 @@ def test_a_physical_slot_that_is_lost(cli, database):
 def test_a_slot_that_is_created_again_over_unread_rows(cli, database):
     rig = SlotRig(database, "billing")
 
+    def add_slot(name):
+        database.sql(f"select pg_create_logical_replication_slot('{name}', 'test_decoding')", database="billing")
+        return f"{rig.parent}/{name}"
+
     def recreate():
         database.sql("select pg_drop_replication_slot('billing')")
         rig.produce(2)
-        time.sleep(2.5)
+        wait_for_a_poll(cli, add_slot)
         database.sql("select pg_create_logical_replication_slot('billing', 'test_decoding')", database="billing")
 
-    recorded_polls(cli, rig.parent, recreate)
+    recorded_polls(cli, rig.parent, add_slot, recreate)
     says = findings(cli, rig.parent)["skipped-records"]["says"]
     assert "skipped up to" in says and "this finding stays until 2" in says
