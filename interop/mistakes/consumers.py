@@ -277,7 +277,9 @@ def sink(test: Test, size: int, on_revoke: Callable[[Consumer, list[Message], se
     """Gathers orders, and bills them when it has `size` of them, or every two seconds."""
     buffer: list[Message] = []
     due = time.monotonic() + 2
-    with subscribed(test) as consumer:
+    # With the test's short times, a busy machine could take its partitions before the second member does.
+    patient = {name: 60_000 for name in ("max.poll.interval.ms", "session.timeout.ms") if test.settings[name]}
+    with subscribed(test, patient) as consumer:
         consumer.subscribe(["orders"], on_revoke=lambda _, revoked: on_revoke(consumer, buffer, {lost.partition for lost in revoked}))
         for batch in polls(test, consumer):
             buffer.extend(batch)
@@ -526,13 +528,25 @@ def committing_on_a_timer(test: Test) -> None:
             test.bill(order)
 
 
-def automatic(test: Test) -> None:
-    """With kafka-python, which commits only within a poll. librdkafka would commit during the work: mistake 2."""
+def kafka_python_consumer(**settings: Any) -> Any:
+    """Gives a consumer of the orders that knows their partitions before its first poll.
+
+    Otherwise kafka-python 3.0.13 joins a second time when it learns of them. If a poll ends during the SyncGroup of that
+    rebalance, the client never takes its assignment.
+    """
     from kafka.consumer.group import KafkaConsumer
 
+    consumer = KafkaConsumer("orders", **settings)
+    while "orders" not in consumer.topics():
+        time.sleep(0.1)
+    return consumer
+
+
+def automatic(test: Test) -> None:
+    """With kafka-python, which commits only within a poll. librdkafka would commit during the work: mistake 2."""
     settings = {name.replace(".", "_"): value for name, value in test.settings.items() if name != "fetch.wait.max.ms"}
     own = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 100, "max_poll_records": 5}
-    consumer = KafkaConsumer("orders", **own, **settings)
+    consumer = kafka_python_consumer(**own, **settings)
     try:
         while not test.should_stop():
             for batch in consumer.poll(100).values():
@@ -547,13 +561,12 @@ def automatic(test: Test) -> None:
 
 def stopping_without_epochs(test: Test) -> None:
     """With kafka-python, in a version of the protocol that has no leader epochs. It raises an error at an offset out of range."""
-    from kafka.consumer.group import KafkaConsumer
     from kafka.structs import TopicPartition as Partition
 
     own = {"group_id": "billing", "auto_offset_reset": "none", "auto_commit_interval_ms": 100, "api_version": (2, 0)}
     with closing(Consumer({**test.settings, "group.id": "billing"})) as first:
         commit(first, 0, 0)
-    with closing(KafkaConsumer("orders", bootstrap_servers=test.settings["bootstrap.servers"], **own)) as consumer:
+    with closing(kafka_python_consumer(bootstrap_servers=test.settings["bootstrap.servers"], **own)) as consumer:
         while not test.should_stop():
             for order in consumer.poll(100).get(Partition("orders", 0), []):
                 test.work(order.partition, order.offset)
@@ -561,7 +574,6 @@ def stopping_without_epochs(test: Test) -> None:
 
 def seeking_after_truncation(test: Test, to_end: bool) -> None:
     """With kafka-python, which raises an error that says where a truncated log continues. A jump to the end loses the new records."""
-    from kafka.consumer.group import KafkaConsumer
     from kafka.errors import LogTruncationError
     from kafka.structs import TopicPartition as Partition
 
@@ -569,7 +581,7 @@ def seeking_after_truncation(test: Test, to_end: bool) -> None:
     partition = Partition("orders", 0)
     with closing(Consumer({**test.settings, "group.id": "billing"})) as first:
         commit(first, 0, 0)
-    with closing(KafkaConsumer("orders", bootstrap_servers=test.settings["bootstrap.servers"], **own)) as consumer:
+    with closing(kafka_python_consumer(bootstrap_servers=test.settings["bootstrap.servers"], **own)) as consumer:
         while not test.should_stop():
             try:
                 for order in consumer.poll(100).get(partition, []):

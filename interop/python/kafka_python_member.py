@@ -9,7 +9,7 @@ from kafka import ConsumerRebalanceListener, KafkaAdminClient, KafkaConsumer, Ka
 from kafka.coordinator.assignors.cooperative_sticky import CooperativeStickyAssignor
 from kafka.structs import OffsetAndMetadata, TopicPartition
 
-# Long enough for a whole rebalance. kafka-python 3.0.12 forgets an assignment when a poll ends between the SyncGroup of
+# Long enough for a whole rebalance. kafka-python 3.0.13 forgets an assignment when a poll ends between the SyncGroup of
 # a leader that joined again for new metadata and its answer: it then never consumes.
 POLL_MS = 1000
 
@@ -34,9 +34,9 @@ class Member(family.Member):
         return {"version": packages.version("kafka-python")}
 
     def subscribe(self, topic):
-        # Known partitions spare the first assignment a second rebalance.
-        self.consumer.partitions_for_topic(topic)
         self.consumer.subscribe([topic], listener=self.listener)
+        # Metadata that arrives between the subscription and the first poll spares the first assignment a second rebalance.
+        self.consumer.topics()
 
     def seek(self, topic, partition, offset):
         self.consumer.seek(TopicPartition(topic, int(partition)), int(offset))
