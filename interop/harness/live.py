@@ -2,7 +2,6 @@
 
 import contextlib
 import threading
-import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
@@ -12,11 +11,13 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from harness import batches, wire
 from harness.asked import BESIDE
 from harness.cli import Cli, Ran, Running
-from harness.patience import wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.record_check import Claim, RecordCheck
 
 # The number of a record is its offset, plus this for each partition before its own.
 PER_PARTITION = 1_000_000
+# The limit of a command's wait for something that must come. It ends before the story's own wait for the command.
+PATIENT = f"{PATIENCE_SECONDS * 2 // 3}s"
 QUICK_SERVER = {
     "group.initial.rebalance.delay.ms": "0",
     "group.consumer.heartbeat.interval.ms": "300",
@@ -94,7 +95,7 @@ class LiveGroup:
                         index, offset, number = message.partition(), message.offset(), int(message.value())
                         if number in self.blocked:
                             consumer.seek(TopicPartition(self.name, index, offset))
-                            time.sleep(0.1)
+                            sleep_at_least(0.1, "the consumer backs off before a retry")
                         else:
                             self.check.processed([number])
                             done[index] = TopicPartition(self.name, index, offset + 1, leader_epoch=message.leader_epoch())

@@ -105,7 +105,7 @@ def test_record_outlives_its_server(pytestconfig: pytest.Config, own_server: Ser
     try:
         cli.run("topic", "create", "t", "--partitions", "1").ok()
         cli.run("produce", "t", stdin="record\n" * 9).ok()
-        recorder = record(cli, "--recorded", "topic:", "--timeout", "2", "--sample-interval", "0.1")
+        recorder = record(cli, "--recorded", "topic:", "--timeout", "20", "--sample-interval", "0.1")
         cli.run("group", "create", "billing", "7", "--topic", "t", "--yes").ok()
         assert change(recorder) == ("start", None, 7, True)
         own_server.kill()

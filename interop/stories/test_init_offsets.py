@@ -6,14 +6,14 @@ import json
 import pathlib
 import re
 import shlex
-import time
+import signal
 
 import pytest
 from confluent_kafka import Consumer
 
 from harness import wire, wire_admin
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.team import commit
 from harness.tested import ControlledServer
 from stories.test_live import group, quick  # noqa: F401
@@ -208,7 +208,9 @@ def test_ctrl_c_after_the_addition_lets_the_commits_finish(scene):
 
 def test_a_group_that_appears_during_the_change_gets_a_warning(scene):
     running = scene.start_slowly()
+    running.process.send_signal(signal.SIGSTOP)
     scene.ask(commit, "c", {("t", 0): 0})
+    running.process.send_signal(signal.SIGCONT)
     scene.follow_fixes(running.rest())
     assert scene.ask(wire.committed, "c", "t", 1) == 0
 
@@ -234,7 +236,7 @@ def test_groups_that_will_not_read_the_new_partition_are_left_out(scene):
     scene.ask(commit, "imported", {("t", 0): 0})
     for offset in range(10):
         scene.ask(commit, "only-0", {("t", 0): offset})
-        time.sleep(0.01)
+        sleep_at_least(0.01, "each commit needs a time of its own")
     done = scene.alter("--yes", "--format", "json", count=3).json()
     assert [left["group"] for left in done["left_out"]] == ["only-0"]
     assert [scene.ask(wire.committed, name, "t", 2) for name in ("a", "b", "imported", "only-0")] == [0, 0, 0, None]

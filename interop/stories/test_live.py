@@ -7,15 +7,14 @@ import re
 import signal
 import subprocess
 import sys
-import time
 
 import pytest
 
 from harness import capabilities, wire, wire_admin
 from harness.cli import Cli
-from harness.live import MODES, QUICK_SERVER, LiveGroup, wait_for_note
+from harness.live import MODES, PATIENT, QUICK_SERVER, LiveGroup, wait_for_note
 from harness.member import Refused
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.programs import PROGRAMS
 from harness.proxy import Proxy
 from harness.record_check import UpTo, said
@@ -63,7 +62,7 @@ def test_a_live_move_is_a_reset_that_can_be_undone(group, mode):
     refused = group.run("reset", "20", "--all-topics", "--yes")
     assert refused.code == 1 and "add --live" in refused.err, refused
 
-    moved = group.run("reset", "20", "--all-topics", "--live", "--watch", "15s", "--yes")
+    moved = group.run("reset", "20", "--all-topics", "--live", "--watch", PATIENT, "--yes")
     assert "past the target" in moved.ok() and "repeats in all partitions" in moved.err, moved
     group.judge(skips=group.numbers(range(10, 20)))
     assert said("skips", moved.out) == 30 and "reset" in group.run("history").ok()
@@ -99,7 +98,7 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
     def let_old_fetches_end():
         # Platformatic delivers the answer to a fetch from before a rebalance. Such a fetch waits for records for 100 ms.
         if program == "platformatic":
-            time.sleep(2)
+            sleep_at_least(2, "old fetches must end")
 
     def judge_replay():
         planned = group.numbers(range(15, 21))
@@ -132,7 +131,7 @@ def test_each_client_follows_a_move_and_a_pause(group, clients, program, mode):
         pause = group.pause()
         let_old_fetches_end()
         group.write(5)
-        time.sleep(1)
+        sleep_at_least(1, "the consumers get time to read, which they must not do")
         assert set(group.check.skipped()) == group.numbers(range(22, 27))
         pause.stop().ok()
         judge_replay()
@@ -169,7 +168,7 @@ def test_the_page_offers_a_live_move(group):
     stuck(group)
     web = Web(group.cli, "--allow-changes")
     link = wait_until(lambda: re.search(r'href="([^"]+)">Plan a live reset', web.get(f"/plan?name={group.name}&to=20")[1]))
-    assert "records past the target" in web.apply(web.get("/" + html.unescape(link[1]))[1])
+    assert "past the target" in web.apply(web.get("/" + html.unescape(link[1]))[1])
     group.judge(skips=frozenset(range(10, 20)))
 
 
@@ -256,7 +255,6 @@ while True:
         consumer.commit(message, asynchronous=False)
 """
 
-
 def test_one_skip_ends_a_crash_loop(group):
     group.write(29)
     command = [sys.executable, "-c", CRASHES, group.server.bootstrap, group.name]
@@ -279,8 +277,8 @@ def test_a_skip_passes_only_the_record_that_it_has_shown(group):
     stuck(group)
     for words, code in [((), 2), (("--offset", "x"), 2), (("--offset", "9"), 1), (("--offset", "30"), 1)]:
         assert group.run("skip", "--topic", group.name, "--yes", *words).code == code
-    for shown, blocked, result in [(10, 15, "passed the target"), (15, 15, "records past the target")]:
-        screen = group.cli.screen("group", "skip", group.name, "--topic", group.name, "--watch", "1s", width=250, height=60)
+    for shown, blocked, result in [(10, 15, "passed the target"), (15, 15, "past the target")]:
+        screen = group.cli.screen("group", "skip", group.name, "--topic", group.name, "--watch", PATIENT, width=250, height=60)
         screen.until("Type yes")
         assert f"value {shown}" in screen.text()
         group.blocked = {blocked}

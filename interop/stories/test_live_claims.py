@@ -24,8 +24,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from harness import wire
 from harness.asked import BESIDE
 from harness.cli import Cli, Ran
-from harness.live import QUICK_SERVER, LiveGroup
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.live import PATIENT, QUICK_SERVER, LiveGroup
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.programs import NEEDED_OPTIONS
 from harness.record_check import UpTo
 from harness.server import free_port
@@ -70,7 +70,7 @@ class Handlers(http.server.ThreadingHTTPServer):
         self.calls.append(call := Call(member, number, time.monotonic()))
         if gate:
             gate.wait()
-        time.sleep(HANDLER_SECONDS)
+        sleep_at_least(HANDLER_SECONDS, "the handler works")
         call.ended = time.monotonic()
 
     def got(self, since=0.0):
@@ -295,7 +295,7 @@ def test_a_move_that_waits_for_a_busy_member_holds_without_an_overlap(app):
     member = app.busy_member()
     move = app.reset(300, "--wait-for-members", "2m")
     move.wait_for(f"for member {member} on")
-    time.sleep(1)
+    sleep_at_least(1, "the move gets time to write, which it must not do")
     assert app.offsets() == [50] and app.handlers.got()[-1] == 70
     gate.set()
     moved = move.end()
@@ -329,7 +329,7 @@ def test_a_member_that_may_still_be_working_is_not_said_to_have_ended(app):
 def test_a_move_says_that_a_member_which_is_back_finishes_its_batch(app):
     gate = app.busy_at(70, has_idle_member=True)
     # These clients join again in the background, so no wait keeps the idle member from the partition of the busy one.
-    moved = app.reset(300, "--wait-for-members", "5s", "--watch", "5s").end()
+    moved = app.reset(300, "--wait-for-members", PATIENT, "--watch", "5s").end()
     gate.set()
     assert "they finish the records that they have polled" in moved.err, moved
 
@@ -350,15 +350,15 @@ def test_a_late_commit_neither_proves_nor_fails_a_move(app, busy, target):
     gate = app.busy_at(busy)
     batch_end, at_target = busy - busy % BATCH + BATCH, app.handlers.keep_at(target)
     began = time.monotonic()
-    move = app.reset(target)
+    move = app.reset(target, "--watch", PATIENT)
     move.wait_for("watching for a commit")
     wait_until(lambda: [one for one in app.members() if one["assigned"]], pause_seconds=0.2)
-    time.sleep(1)
+    sleep_at_least(1, "the client gets time to fetch its new position")
     gate.set()
     wait_until(lambda: target in app.handlers.got(began), "no handler got the target")
     # Only the loops that commit by hand are sure to commit their old batch.
     assert app.kind == "franz-go" or app.offsets() == [batch_end]
-    time.sleep(2)
+    sleep_at_least(2, "the move gets time to end, which it must not do")
     assert move.process.poll() is None, move.end()
 
     at_target.set()
@@ -439,19 +439,18 @@ def test_a_pause_is_none_until_the_busy_member_is_back(app):
     gate = app.busy_at(70)
     pause = Command(app, "pause", "--for", "1h")
     pause.wait_for("milepost keeps the partitions")
-    time.sleep(3)
-    said_while_missing = pause.said()
-    assert "paused" not in said_while_missing
+    pause.wait_for("member first on")
+    sleep_at_least(3, "the pause gets time to claim success, which it must not do")
+    assert "paused" not in pause.said()
     gate.set()
     pause.wait_for("paused for")
     paused = time.monotonic()
-    time.sleep(3)
+    sleep_at_least(3, "the handler gets time for new records, which must not come")
     assert app.handlers.got()[-1] == 99 and not app.handlers.got(paused)
     pause.process.terminate()
     pause.end().ok()
     app.judge(replays=0 if app.kind == "transactions" else UpTo(BATCH))
     assert not app.skip_findings()
-    assert "member first on" in said_while_missing
 
 
 @programs(*BACKGROUND)
@@ -465,7 +464,7 @@ def test_a_pause_lets_only_the_polled_records_run_and_their_commit_is_no_skip(ap
     wait_until(lambda: 99 in app.handlers.got())
     if app.kind == "franz-go-manual":
         app.reach(100)
-    time.sleep(3)
+    sleep_at_least(3, "the handler gets time for new records, which must not come")
     assert app.handlers.got(paused) == list(range(71, 100))
     pause.process.terminate()
     pause.end().ok()

@@ -18,7 +18,7 @@ from harness import batches, wire, wire_admin
 from harness.application import guarded_kafka
 from harness.live import PER_PARTITION, LiveGroup, wait_for_note
 from harness.member import Refused
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.record_check import UpTo, said
 from harness.trips import Distance
 
@@ -26,6 +26,8 @@ pytestmark = pytest.mark.own_binary
 
 CLIENTS = ["java", "librdkafka"]
 BAD = [3, 4, 5, 9, 14, 15, 22, 27, 31, 32, 40, 44, 48]
+# The limit of a wait that must run out. The story or a request must come within it, so it cannot be short.
+EXPIRING = "20s"
 SETTINGS = {
     "log.cleaner.backoff.ms": "500",
     "transaction.state.log.num.partitions": "1",
@@ -66,7 +68,7 @@ def run_client(clients):
                 for _, offset, _ in member.poll(1, seconds=0.3):
                     if offset in group.blocked:
                         member.ask("seek", topic=group.name, partition=0, offset=offset)
-                        time.sleep(0.1)
+                        sleep_at_least(0.1, "the consumer backs off before a retry")
                         continue
                     group.check.processed([offset])
                     if (offset + 1) % interval == 0 or offset + 1 == group.ends[0]:
@@ -258,7 +260,7 @@ def test_thirteen_bad_records_among_fifty_take_the_one_command_of_peek(new_group
     assert said("skips", group.cli.run(*command, "--dry-run").ok()) == 13
     begun = time.monotonic()
     skip = group.cli.start(*command, "--yes", "--format", "json")
-    skip.process.wait(240)
+    skip.process.wait(2 * PATIENCE_SECONDS)
     skipped = skip.rest()
     print(f"{time.monotonic() - begun:.1f} s", skipped)
 
@@ -319,7 +321,7 @@ def test_an_overwritten_skip_of_a_series_is_no_success(new_group):
     group = new_group()
     group.write(30)
     stopped_at(group, 3)
-    skip = group.cli.start("group", "skip", group.name, "--topic", group.name, "--offset", "3,9", "--watch", "10s", "--yes")
+    skip = group.cli.start("group", "skip", group.name, "--topic", group.name, "--offset", "3,9", "--watch", EXPIRING, "--yes")
     wait_for_note(skip, "next is 9")
     group.ask(wire.commit, {(group.name, 0): (3, "")})
     ended = skip.rest()
@@ -436,7 +438,7 @@ def test_a_wait_ends_at_the_ends_of_its_start_apart_from_markers(new_group, run_
     run_client(group, program)
     group.reach(10)
 
-    late = group.run("wait", "--timeout", "1s", "--format", "json")
+    late = group.run("wait", "--timeout", EXPIRING, "--format", "json")
     assert late.code == 1 and json.loads(late.out)["result"] == "behind" and "is at 10 of 21" in late.err, late
     wait = group.cli.start("group", "wait", group.name)
     wait_for_note(wait, "waiting up to 10m for 10 records")
@@ -541,7 +543,7 @@ def test_a_wait_follows_a_job_into_a_partition_without_an_offset(new_group, earl
         group.ask(wire.produce, index, batches.batch([b"late"] * 3))
     wait = group.cli.start("group", "wait", group.name)
     assert "for 6 records" in wait.process.stderr.readline()
-    assert "3 records left in 1 partition" in group.run("wait", "--topic", f"{group.name}:0", "--timeout", "1s").err
+    assert "3 records left in 1 partition" in group.run("wait", "--topic", f"{group.name}:0", "--timeout", EXPIRING).err
     assert run_job(6) == [b"late"] * 6
     wait.rest().ok()
 
@@ -575,7 +577,7 @@ def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafk
     group = new_group()
     group.write(30)
     stopped_at(group, 10)
-    wait = group.cli.start("group", "wait", group.name, "--timeout", "8s")
+    wait = group.cli.start("group", "wait", group.name, "--timeout", EXPIRING)
     wait_for_note(wait, "waiting up to")
     kafka.server.process.send_signal(signal.SIGSTOP)
     try:
@@ -608,7 +610,7 @@ def test_a_wait_covers_a_new_group_and_its_partitions_without_an_offset(new_grou
     wait = group.cli.start("group", "wait", group.name, "--topic", group.name)
     wait_for_note(wait, "for 20 records")
     group.ask(wire.commit, {(group.name, 0): (0, "")})
-    late = group.run("wait", "--timeout", "1s")
+    late = group.run("wait", "--timeout", EXPIRING)
     assert late.code == 1 and "20 records left in 2 partitions" in late.err, late
     interrupted = group.cli.start("group", "wait", group.name)
     wait_for_note(interrupted, "waiting up to")

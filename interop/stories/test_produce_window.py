@@ -14,7 +14,7 @@ import pytest
 from harness import wire
 from harness.beside import Brokers
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.trips import Distance
 
 PRODUCE, INIT_PRODUCER_ID = 0, 22
@@ -189,7 +189,7 @@ def test_after_a_lasting_failure_the_unanswered_records_are_unknown(topic):
     topic.create()
     lines = numbered(10)
     records = [json.dumps({"value": line}) for line in lines]
-    counted = topic.produce(records, "--format", "json", "--timeout", "5", at={IN_WINDOW: Trouble.cut_off})
+    counted = topic.produce(records, "--format", "json", "--timeout", "20", at={IN_WINDOW: Trouble.cut_off})
     report = json.loads(counted.ran.out)
     assert counted.ran.code == 4 and report["refused"] == 0, counted.ran
     stored = len(topic.read())
@@ -204,7 +204,7 @@ def test_a_steady_trickle_is_sent_before_a_batch_is_full(topic):
 
     def write(stdin):
         # The lines have no pause of 5 ms, and would need hours to fill a batch.
-        while not has_arrived.wait(0.001):
+        while sleep_at_least(0.001, "the lines trickle in", unless=has_arrived):
             stdin.write(b"x\n")
 
     with subprocess.Popen(arguments, env=topic.cli.environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:

@@ -106,9 +106,11 @@ def test_our_server_says_who_left_and_why(ours, clients, protocol):
 
 def test_a_member_that_does_not_rejoin_is_named_after_a_restart(ours):
     server, cli = ours
+    # This is also the session timeout, within which the first heartbeat must follow the restart.
+    timeout_ms = 30_000
     with server.connect(client_id="slow") as slow:
         wire.find_coordinator(slow, "g")
-        member, generation = wire.joined_member(slow, "g", 6000)
+        member, generation = wire.joined_member(slow, "g", timeout_ms)
     server.stop()
     server.start()
 
@@ -117,12 +119,12 @@ def test_a_member_that_does_not_rejoin_is_named_after_a_restart(ours):
         wire.find_coordinator(new, "g")
         assert wire.heartbeat(slow, "g", member, generation) == wire.NO_ERROR
         began = time.monotonic()
-        joining = pool.submit(wire.joined_member, new, "g", 6000)
+        joining = pool.submit(wire.joined_member, new, "g", timeout_ms)
         wait_until(lambda: wire.heartbeat(slow, "g", member, generation) != wire.NO_ERROR and joining.done())
         joining.result()
         waited_ms = (time.monotonic() - began) * 1000
 
-    assert 6000 <= steps(cli, "g")[1]["duration_ms"] <= waited_ms
+    assert timeout_ms <= steps(cli, "g")[1]["duration_ms"] <= waited_ms
     assert "slow on 127.0.0.1 left (did not rejoin in time)" in rebalance_lines(cli, "g", *WHOLE)[0]
 
 
