@@ -7,6 +7,7 @@ import subprocess
 from playwright.sync_api import Page, expect
 
 from harness.browser import chromium, looks, tab
+from harness.patience import sleep_at_least
 
 # After this time, the warning about the hot partition has its rates.
 WARM_UP_MS = 150_000
@@ -43,7 +44,7 @@ def main() -> None:
             with chromium() as browser, tab(browser, scale=1 if arguments.path.is_dir() else 2) as page:
                 page.goto(url)
                 expect(page.get_by_text("records skipped")).to_be_visible()
-                page.wait_for_timeout(WARM_UP_MS)
+                sleep_at_least(WARM_UP_MS / 1000, "the charts need a past")
                 if arguments.path.is_dir():
                     each_view(page, arguments.path)
                 else:

@@ -13,7 +13,7 @@ from faults import requests
 from faults.history import NEVER, Committed, EndRead, History, OffsetRead, Produced, Transaction
 from harness import batches, wire
 from harness import wire_transactions as txn
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 
 GROUP = TOPIC = "load"
 PARTITIONS = range(4)
@@ -71,11 +71,11 @@ class Client:
 
     def insist(self, request, accepted=()):
         """The answer, after any number of failures. A fault may last as long as a story waits, so this waits longer."""
-        deadline = time.monotonic() + 3 * PATIENCE_SECONDS
-        while not (answer := self.attempt(request, accepted)):
-            assert time.monotonic() < deadline, f"no server answers: {self.last_failure}"
-            time.sleep(PAUSE_SECONDS)
-        return answer
+        try:
+            return wait_until(lambda: self.attempt(request, accepted), "no server answered", PAUSE_SECONDS, 3 * PATIENCE_SECONDS)
+        except AssertionError as error:
+            error.add_note(f"the last failure: {self.last_failure}")
+            raise
 
     def close(self):
         if self.connection:
@@ -169,7 +169,7 @@ class Worker(threading.Thread):
         self.prepare()
         for number in itertools.takewhile(lambda _: not self.load.stops, itertools.count()):
             self.successes += bool(self.step(number))
-            time.sleep(PAUSE_SECONDS)
+            sleep_at_least(PAUSE_SECONDS, "the load must leave processor time to the servers")
 
 
 class Writer(Worker):

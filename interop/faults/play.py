@@ -27,7 +27,7 @@ from faults.plan import LOSSES, plan
 from faults.stores import STORES
 from harness import wire
 from harness.cluster import NAMES
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.server import Milepost
 
 # An owner verifies its store every two seconds.
@@ -185,7 +185,7 @@ class Play:
                     self.store.go_back()
                     self.losses["steps back of the store"] += 1
                     # If no request has met the stopped store, only the owner's timer notices, and it commits until then.
-                    time.sleep(VERIFICATION_SECONDS)
+                    sleep_at_least(VERIFICATION_SECONDS, "the owner verifies the store on a timer")
                     wait_until(lambda: self.load.commit(client.attempt), "the owner does not repair the store")
 
     @contextlib.contextmanager
@@ -251,7 +251,7 @@ class Play:
             waited = time.monotonic() - began
             assert waited < PATIENCE_SECONDS, "no other server answers"
             started(probe, server)
-            time.sleep(max(PROBE_SECONDS, waited / 50))
+            sleep_at_least(max(PROBE_SECONDS, waited / 50), "the probes overlap, and must not flood the servers")
         return min(answered)
 
     def witness(self, server, request, now):
@@ -289,9 +289,9 @@ class Play:
                         wait_until(lambda: load.commit(client.attempt), "no other server accepts commits")
                 if len(faults) == 1 and fault.kind == "store_denies_writes":
                     wait_until(lambda: self.store.denied > denied, "no write reached the store")
-                time.sleep(max(0, began + fault.seconds / len(faults) - time.monotonic()))
+                sleep_at_least(began + fault.seconds / len(faults) - time.monotonic(), "the fault lasts as long as planned")
             ends.set()
-            time.sleep(PROBE_SECONDS)
+            sleep_at_least(PROBE_SECONDS, "the witnesses ask before the fault ends")
         say("  over")
         self.wait_for_recovery()
 

@@ -6,9 +6,8 @@ import re
 import signal
 import subprocess
 import tempfile
-import time
 
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, sleep_at_least
 from harness.screen import Screen
 
 
@@ -100,7 +99,7 @@ class Cli:
         wait = re.search(r"or only (\d+)(s|m) if it has stopped already", ran.err)
         if ran.code == 0 or not wait:
             return ran
-        time.sleep(int(wait[1]) * (60 if wait[2] == "m" else 1) + 1)
+        sleep_at_least(int(wait[1]) * (60 if wait[2] == "m" else 1) + 1, "milepost takes only this much silence for a stop")
         ran = self.run(*arguments)
         return ran
 

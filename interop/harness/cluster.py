@@ -7,7 +7,6 @@ import re
 import signal
 import socket
 import subprocess
-import time
 from types import SimpleNamespace
 
 from harness import wire
@@ -38,13 +37,13 @@ class Store:
         with open(self.log_path, "ab") as log:
             command = [self.program, *flags, "posix", self.folder]
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while time.monotonic() < deadline:
+
+        def is_listening():
             with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", self.port)) == 0:
-                    return self
-            time.sleep(0.02)
-        raise AssertionError("the store did not start")
+                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+        wait_until(is_listening, "the store did not start", 0.02)
+        return self
 
     def end(self):
         if self.process is not None:

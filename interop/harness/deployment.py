@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from harness import batches, wire
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.record_check import RecordCheck
 from harness.server import Server
 
@@ -243,7 +243,7 @@ class Deployment:
         self.work_until(first, 10)
         first.hangs = True
         wait_until(first.has_hung.is_set)
-        time.sleep(COMMIT_SECONDS)
+        sleep_at_least(COMMIT_SECONDS, "a timer may commit the record at which the consumer hangs")
         first.end(signal.SIGKILL)
         third = self.start()
         self.catch_up()
@@ -263,10 +263,15 @@ class Deployment:
     def reads_to_the_end(self) -> bool:
         """Unlike `catch_up`, this writes nothing, and gives up on a consumer that stalls."""
         deadline = time.monotonic() + STALL_SECONDS
-        while self.backlog() > 0 and time.monotonic() < deadline:
+
+        def has_finished_or_stalled() -> bool:
+            if self.backlog() == 0 or time.monotonic() >= deadline:
+                return True
             self.look_after()
-            time.sleep(0.2)
-        time.sleep(COMMIT_SECONDS)
+            return False
+
+        wait_until(has_finished_or_stalled, pause_seconds=0.2)
+        sleep_at_least(COMMIT_SECONDS, "a timer may commit the last records")
         return self.backlog() == 0
 
     def restart_broker(self) -> None:
@@ -300,7 +305,7 @@ class Deployment:
         self.connect_producer()
         self.write(PARTITIONS[1:])
         self.reads_to_the_end()
-        time.sleep(SHORT_LOG_SECONDS)
+        sleep_at_least(SHORT_LOG_SECONDS, "the consumer gets time to notice the shorter log")
         self.write()
         self.write()
         assert self.written[0][-2 * BURST_RECORDS] == lost[0], "the new records must get the lost offsets"

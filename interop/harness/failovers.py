@@ -7,12 +7,11 @@ import pathlib
 import random
 import shutil
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 
 from harness.cluster import NAMES, Operator
 from harness.database import Database, programs
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.server import Milepost
 
 # Methods of `Failovers`. In this order, the two kills leave only the server that was absent before.
@@ -106,7 +105,7 @@ class Failovers:
     def two_kills(self) -> Iterator[None]:
         owner, successor, _ = self.line()
         owner.kill()
-        time.sleep(self.dice.uniform(0, 1))
+        sleep_at_least(self.dice.uniform(0, 1), "the second kill strikes at a random moment of the takeover")
         successor.kill()
         yield
         self.restore()

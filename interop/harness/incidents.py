@@ -11,7 +11,7 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from harness import wire
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, sleep_at_least
 
 ALTER_CLIENT_QUOTAS = 49
 TICK_SECONDS = 0.2
@@ -64,7 +64,7 @@ class Stage:
 
     def produce(self) -> None:
         second = time.monotonic()
-        while not self.ended.wait(max(0, second - time.monotonic())):
+        while sleep_at_least(second - time.monotonic(), "the rates are per second", unless=self.ended):
             second += 1
             for load in list(self.loads.values()):
                 for partition, rate in enumerate(load.rates):
@@ -102,7 +102,7 @@ class Stage:
                     consumer.store_offsets(record)
                 except Retry:
                     consumer.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
-                    self.ended.wait(1)
+                    sleep_at_least(1, "the application backs off before a retry", unless=self.ended)
                 except KafkaException:
                     # The member has lost the partition, and its next owner gets the record again.
                     continue
@@ -114,9 +114,9 @@ class Stage:
                 try:
                     live(consumer)
                 except Crash:
-                    self.ended.wait(3)
+                    sleep_at_least(3, "a crashed application takes time to end", unless=self.ended)
                 consumer.close()
-                self.ended.wait(5)
+                sleep_at_least(5, "a supervisor backs off before a restart", unless=self.ended)
 
         self.spawn(run)
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 
 from harness import batches, wire
 from harness.member import Member, Refused
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.proxy import Proxy
 from harness.wire import array, blob, i16, i32, text
 
@@ -100,7 +100,7 @@ class Leader:
 
     def _stay(self) -> None:
         with self.connection:
-            while not self.stopping.wait(0.05):
+            while sleep_at_least(0.05, "this is the heartbeat interval", unless=self.stopping):
                 if wire.heartbeat(self.connection, self.name, self.id, self.generation) != wire.NO_ERROR:
                     self._join()
 

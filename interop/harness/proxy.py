@@ -3,7 +3,8 @@
 import contextlib
 import socket
 import threading
-import time
+
+from harness.patience import sleep_at_least
 
 CHUNK_BYTES = 1 << 16
 
@@ -47,7 +48,7 @@ class Proxy:
                 else:
                     self.answer_sizes.append(len(data))
                     if self.delay_seconds:
-                        time.sleep(self.delay_seconds)
+                        sleep_at_least(self.delay_seconds, "the proxy plays a slow network")
                 sink.sendall(data)
         except OSError:
             pass

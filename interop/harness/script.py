@@ -6,11 +6,10 @@ it has arrived (`answered new` for a member that gets its id with this answer).
 """
 
 import re
-import time
 from pathlib import Path
 
 from harness import batches, wire, wire_consumer
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.wire import array, blob, i8, i16, i32, i64, text
 from harness.wire_consumer import NO_TAGS
 
@@ -178,7 +177,8 @@ class Teller:
     def say_tick(self, words):
         wanted = milliseconds(words.plain[0])
         if wanted:
-            return time.sleep(wanted / 1000)
+            sleep_at_least(wanted / 1000, "the script lets this time pass")
+            return
         # Nothing passes but what the server does by itself: the topics of a regular expression are found.
         group = self.groups[-1]
         regexes = lambda: [key for key, _ in dump(self.connection(), [group])[group] if key[:2] == b"\0\x10"]

@@ -6,7 +6,6 @@ import re
 import signal
 import socket
 import subprocess
-import time
 
 from harness import asked, wire
 from harness.patience import PATIENCE_SECONDS, wait_until
@@ -191,17 +190,20 @@ class Kafka(Server):
         if self.port == 0:
             self.port = free_port()
         self.spawn()
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while time.monotonic() < deadline and self.process.poll() is None:
-            try:
-                with self.connect(timeout=5) as connection:
-                    error, _ = wire.api_versions(connection)
-                    if error == wire.NO_ERROR and self.knows_itself(connection):
-                        return self
-            except (OSError, wire.Closed):
-                pass
-            time.sleep(0.1)
-        raise DidNotStart(self.process.poll(), self.log_tail())
+        try:
+            wait_until(self.is_ready, "Kafka did not start", 0.1)
+        except AssertionError as error:
+            raise DidNotStart(self.process.poll(), self.log_tail()) from error
+        return self
+
+    def is_ready(self) -> bool:
+        assert self.running(), "Kafka has ended"
+        try:
+            with self.connect(timeout=5) as connection:
+                error, _ = wire.api_versions(connection)
+                return error == wire.NO_ERROR and self.knows_itself(connection)
+        except (OSError, wire.Closed):
+            return False
 
     @staticmethod
     def knows_itself(connection):

@@ -2,11 +2,11 @@
 
 import dataclasses
 import time
-from collections.abc import Iterator
+from collections.abc import Callable
 
 from harness import batches, wire
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import wait_until
 from harness.server import Server
 
 RECORDS = 20
@@ -52,25 +52,26 @@ def fill(cli: Cli, brokers: list[Server], shape: Shape, values: list[bytes] | No
     cli.run("group", "create", "first", "earliest", "--topic", f"{shape.topic_names[0]}:0", "--yes", "--no-snapshot").ok()
     cli.run("group", "delete", "first", "--yes", "--no-snapshot").ok()
     pending = list(enumerate(shape.group_names))
-    for connection in connections(brokers):
-        pending = [(number, group) for number, group in pending if not commit(connection, shape, group, COMMITTED - number % 3)]
-        if not pending:
-            break
+
+    def commit_pending(connection: wire.Connection) -> bool:
+        pending[:] = [(number, group) for number, group in pending if not commit(connection, shape, group, COMMITTED - number % 3)]
+        return not pending
+
+    ask_brokers_until_done(brokers, commit_pending)
 
 
-def connections(brokers: list[Server]) -> Iterator[wire.Connection]:
-    """Goes round the brokers until the caller has what it wants, or its patience ends."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < deadline:
-        for broker in brokers:
-            with broker.connect() as connection:
-                yield connection
-        time.sleep(0.1)
-    raise AssertionError("no broker has taken the request")
+def ask_brokers_until_done(brokers: list[Server], ask: Callable[[wire.Connection], bool]) -> None:
+    """Goes round the brokers until `ask` says that nothing is left."""
+
+    def is_done_at(broker: Server) -> bool:
+        with broker.connect() as connection:
+            return ask(connection)
+
+    wait_until(lambda: any(is_done_at(broker) for broker in brokers), "no broker took the request", 0.1)
 
 
 def produce(brokers: list[Server], topic: str, pending: set[int], batch: bytes) -> None:
-    for connection in connections(brokers):
+    def produce_pending(connection: wire.Connection) -> bool:
         data = wire.text(topic) + wire.array([wire.i32(partition) + wire.blob(batch) for partition in sorted(pending)])
         reader = connection.ask(wire.PRODUCE, 5, wire.text(None) + wire.i16(-1) + wire.i32(wire.DISK_WAIT_MS) + wire.array([data]))
         reader.i32()
@@ -80,8 +81,9 @@ def produce(brokers: list[Server], topic: str, pending: set[int], batch: bytes) 
             if reader.i16() == wire.NO_ERROR:
                 pending.remove(partition)
             reader.take(24)
-        if not pending:
-            return
+        return not pending
+
+    ask_brokers_until_done(brokers, produce_pending)
 
 
 def commit(connection: wire.Connection, shape: Shape, group: str, offset: int) -> bool:

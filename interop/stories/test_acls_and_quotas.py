@@ -11,7 +11,7 @@ from harness import wire
 from harness.application import guarded_kafka
 from harness.cli import Cli
 from harness.incidents import Stage, limit_reads
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 
 pytestmark = pytest.mark.own_binary
 
@@ -161,7 +161,11 @@ def test_the_quota_of_a_user_is_not_blamed_because_the_members_may_be_another_us
         limit_reads(connection, {"user": "application"}, 50 << 20)
         limit_reads(connection, {"user": "logreader"}, 2048)
     applications.create_acls(rule("GROUP", "limited", "logreader"), rule("TOPIC", "limited", "logreader"))
-    applications.start("slow", rates=(16,), size=1000, in_trouble=lambda _: applications.stage.ended.wait(0.25))
+
+    def work_slowly(_):
+        sleep_at_least(0.25, "the handler is slower than the producer", unless=applications.stage.ended)
+
+    applications.start("slow", rates=(16,), size=1000, in_trouble=work_slowly)
     applications.start("limited", "logreader", rates=(8,), size=1000)
     applications.begin_trouble()
 

@@ -16,7 +16,7 @@ from harness import batches, wire, wire_admin
 from harness.cli import Cli
 from harness.live import PER_PARTITION, QUICK_SERVER
 from harness.member import Refused
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.record_check import RecordCheck
 from harness.server import NO_STARTS
 from harness.tools import Shell
@@ -56,7 +56,7 @@ class Topic:
     def produce(self):
         ends = {}
         with self.server.connect() as connection:
-            while not self.ended.wait(WRITE_INTERVAL_SECONDS):
+            while sleep_at_least(WRITE_INTERVAL_SECONDS, "the consumers must keep up", unless=self.ended):
                 for partition in {0, wire_admin.partition_count(connection, self.name)[1] - 1}:
                     number = ends.get(partition, partition * PER_PARTITION)
                     if wire.produce(connection, self.name, partition, batches.batch([str(number).encode()]))[0] == wire.NO_ERROR:

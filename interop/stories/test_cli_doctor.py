@@ -2,14 +2,13 @@
 
 import json
 import re
-import time
 
 import pytest
 
 from harness import batches, wire, wire_admin, wire_consumer
 from harness.cli import Cli
 from harness.member import OUTLASTS_THE_STORY_MS
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import wait_until
 from harness.tools import Shell
 from harness.wire import array, i32, i64, text
 
@@ -104,16 +103,16 @@ def test_a_member_that_does_not_follow_its_group(cli, server, shell, name):
 def join(connection, group, member, topic):
     """Heartbeats until the member is in the group's epoch."""
     epoch = 0
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < deadline:
+
+    def has_joined():
+        nonlocal epoch
         topics = [topic] if epoch == 0 else None
         error, epoch, _ = wire_consumer.heartbeat(connection, group, member, epoch, topics=topics)
         assert error == wire.NO_ERROR
         _, _, epoch_of_group, target, _ = wire_consumer.describe(connection, group)
-        if epoch == epoch_of_group == target:
-            return
-        time.sleep(0.05)
-    raise AssertionError(f"{member} does not get into {group}")
+        return epoch == epoch_of_group == target
+
+    wait_until(has_joined, f"{member} did not get into {group}")
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import wire
 from harness.asked import BESIDE
 from harness.cli import Cli, Ran
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, sleep_at_least
 from harness.record_check import RecordCheck, said
 from harness.server import Server
 
@@ -252,7 +252,7 @@ def test_a_move_under_a_committing_consumer_is_not_verified(cli, server, name):
     consumer = consumer_of(server, name, name)
 
     def commit() -> None:
-        time.sleep(0.02)
+        sleep_at_least(0.02, "each commit needs a time of its own")
         consumer.commit(offsets=[TopicPartition(name, 0, 20)], asynchronous=False)
 
     check.processed(read_until(consumer, 19))
@@ -313,7 +313,7 @@ def test_a_move_after_the_members_have_left_is_verified(cli, server, name, proto
     member.subscribe([name])
     for last in range(3, 20, 4):
         check.processed(read_until(member, last))
-        time.sleep(0.02)
+        sleep_at_least(0.02, "each commit needs a time of its own")
     member.close()
     ran = cli.run("group", "reset", name, "15", "--topic", name, "--yes")
     assert "15, verified" in ran.ok(), ran

@@ -2,12 +2,11 @@
 
 import pathlib
 import shutil
-import time
 
 import pytest
 
 from harness import batches, wire
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from stories.test_cluster_moving import stores  # noqa: F401
 
 pytestmark = pytest.mark.own_binary
@@ -101,8 +100,7 @@ def test_one_lost_round_is_refused_and_costs_only_its_own_record(scene, tmp_path
 def test_no_loss_is_accepted_while_an_owner_can_still_save_the_data(scene):
     values = [f"value-{number:02}" for number in range(20)]
     scene.produce("orders", values)
-    # The owner verifies every 2 s, and does not look at an object twice.
-    time.sleep(5)
+    sleep_at_least(5, "the owner verifies every 2 s, and does not look at an object twice")
     scene.objects("journal", b"value-05")[0].unlink()
     refused = scene.accept_loss("--yes")
     if "has all acknowledged data again" not in scene.server.whole_log():

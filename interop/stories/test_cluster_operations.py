@@ -18,7 +18,7 @@ import pytest
 from harness import batches, secured, wire
 from harness.cluster import NAMES, Cluster, Operator
 from harness.member import ANSWER_SECONDS, OUTLASTS_THE_STORY_MS, Refused
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.proxy import Proxy
 from harness.server import DidNotStart, free_port
 
@@ -75,7 +75,7 @@ class Load(threading.Thread):
                 # The first step includes the start of the client.
                 self.longest = max(self.longest, time.monotonic() - begun) if self.done else 0
                 self.done += 1
-                time.sleep(self.pause_seconds)
+                sleep_at_least(self.pause_seconds, "the load must leave processor time to the servers")
         except Exception as error:
             self.error = error
 
@@ -385,7 +385,7 @@ class Application:
                 return call()
             except Refused as refused:
                 self.errors.append(refused.name)
-                time.sleep(0.5)
+                sleep_at_least(0.5, "the application backs off before a retry")
 
     def step(self, number):
         offset = self.insist(lambda: self.member.produce(self.name, 0, first=number, count=1))[0]
@@ -467,7 +467,7 @@ def test_a_store_that_is_down_rebalances_no_group(start, clients, name):
     wait_until(lambda: not operator.status()["store_reachable"])
     with cluster.servers["b"].connect() as connection:
         assert wire.commit(connection, name, {(name, 0): (1, "")}) == {(name, 0): wire.COORDINATOR_LOAD_IN_PROGRESS}
-    time.sleep(OUTAGE_SECONDS)
+    sleep_at_least(OUTAGE_SECONDS, "the clients must outlast an outage of this length")
     cluster.store.start()
     for application, load in loads.items():
         load.step = application.step

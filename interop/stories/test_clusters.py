@@ -10,7 +10,7 @@ import pytest
 from harness import wire
 from harness.cluster import Cluster
 from harness.member import Refused
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 
 pytestmark = pytest.mark.own_binary
 
@@ -61,7 +61,7 @@ class Committer(threading.Thread):
                             if found is None or found < self.acknowledged:
                                 self.faults.append((found, self.acknowledged))
                 except (OSError, wire.Closed):
-                    time.sleep(0.01)
+                    sleep_at_least(0.01, "the client backs off before it connects again")
 
     def wait_for_more(self):
         before = self.acknowledged

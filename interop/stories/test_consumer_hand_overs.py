@@ -5,7 +5,6 @@ import pathlib
 import random
 import re
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -14,7 +13,7 @@ from confluent_kafka import Producer
 
 from harness import wire
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.record_check import RecordCheck, UpTo
 from harness.server import Server
 
@@ -114,7 +113,7 @@ def test_rolling_restarts_lose_and_repeat_nothing(assignor: str, kafka: Server, 
             output = group.start(*settings, order=ORDERS[number % 3])
             # Each fourth stop falls into the rebalance that the start has caused.
             if number % 4 == 3:
-                time.sleep(random.Random(number).uniform(0.1, 1))
+                sleep_at_least(random.Random(number).uniform(0.1, 1), "the stop comes at a random moment")
             else:
                 group.keep_busy_until_it_works(output)
             if number >= 2:
@@ -127,7 +126,7 @@ def test_kills_lose_nothing(kafka: Server, request: pytest.FixtureRequest) -> No
     with billing(request, kafka, 4) as group, kafka.connect() as connection:
         for number in range(2 + 100):
             if number >= 2:
-                time.sleep(choices.uniform(0, 1))
+                sleep_at_least(choices.uniform(0, 1), "the kill strikes at a random moment")
                 group.workers[0].kill()
                 group.workers.pop(0).wait()
                 with_map += "milepost:done" in str(wire.fetch_offsets(connection, "billing", [("orders", index) for index in range(4)]))

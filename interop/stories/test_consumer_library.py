@@ -21,7 +21,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import database, wire
 from harness.cli import Cli
 from harness.page import BLOCK, DOCS
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.record_check import RecordCheck
 from harness.server import Server
 
@@ -33,7 +33,7 @@ SESSION_SECONDS = 2
 SETTINGS = ("heartbeat.interval.ms=100", f"session.timeout.ms={SESSION_SECONDS * 1000}", "max.poll.interval.ms=3000")
 
 # An argument is the pause in seconds after each ten records.
-PRODUCE = """
+PRODUCER_PROGRAM = """
 import os, sys, time, confluent_kafka
 producer = confluent_kafka.Producer({"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]})
 for number in range(60):
@@ -100,7 +100,7 @@ def test_the_sweep_finds_no_mistake_in_an_example(
     script = f"{prepare}; exec {shlex.join([str(examples / f'consumer_{example}'), *SETTINGS])}"
     flags = ("--each-fault", "--jobs", "7", "--consumer", shlex.join(["sh", "-c", script]))
     # With pauses there are several commits, which the sweep needs to judge their order.
-    said = cli.run("test", *flags, "--also=new-leader,truncated-log", "--", sys.executable, "-c", PRODUCE, "0.8")
+    said = cli.run("test", *flags, "--also=new-leader,truncated-log", "--", sys.executable, "-c", PRODUCER_PROGRAM, "0.8")
     print(said)
     said.ok()
     assert "truncated-log: the consumer stopped" in said.out
@@ -154,9 +154,9 @@ def cause_faults(faults: int, workers: list[Worker], server: Server, postgres: P
             victim.kill()
             continue
         # The victim may get to the end of its transaction first. Most freezes outlast its session, and make it a zombie.
-        time.sleep(choices.choice([0, 0.2, 0.4]))
+        sleep_at_least(choices.choice([0, 0.2, 0.4]), "the freeze strikes at a random moment")
         victim.process.send_signal(signal.SIGSTOP)
-        time.sleep(SESSION_SECONDS * choices.choice([0.5, 1.5, 2]))
+        sleep_at_least(SESSION_SECONDS * choices.choice([0.5, 1.5, 2]), "the freeze has a random length")
         victim.process.send_signal(signal.SIGCONT)
     return in_transaction
 
@@ -206,7 +206,7 @@ def test_postgres_fences_a_worker_whose_row_has_changed(
     worker = Worker(examples / example, own_server, postgres, tmp_path / "worker.log", settings=())
 
     def produce_and_expect(rows: int) -> None:
-        subprocess.run([sys.executable, "-c", PRODUCE], env=worker.environment, check=True)
+        subprocess.run([sys.executable, "-c", PRODUCER_PROGRAM], env=worker.environment, check=True)
         wait_until(lambda: postgres.ask("SELECT count(*) FROM orders") == str(rows))
 
     try:
@@ -233,13 +233,13 @@ def test_postgres_gets_the_last_record_and_works_without_its_table(
     worker = Worker(examples / example, own_server, postgres, tmp_path / "worker.log", settings=())
 
     try:
-        subprocess.run([sys.executable, "-c", PRODUCE], env=worker.environment, check=True)
+        subprocess.run([sys.executable, "-c", PRODUCER_PROGRAM], env=worker.environment, check=True)
         wait_until(lambda: postgres.ask("SELECT count(*) FROM orders") == "60")
         assert postgres.ask("SELECT max(record_offset) FROM milepost_last_records") == "59"
 
         # The example has created both tables. Without the second, the database is that of 0.1.7 at the worker's next claim.
         postgres.ask("DROP TABLE milepost_last_records; UPDATE milepost_offsets SET claim = claim + 1 RETURNING 1")
-        subprocess.run([sys.executable, "-c", PRODUCE], env=worker.environment, check=True)
+        subprocess.run([sys.executable, "-c", PRODUCER_PROGRAM], env=worker.environment, check=True)
         wait_until(lambda: postgres.ask("SELECT count(*) FROM orders") == "120")
     finally:
         worker.kill()
@@ -250,7 +250,7 @@ def test_a_consumer_at_the_end_of_its_log_commits_the_leader_epoch(
     examples: pathlib.Path, own_server: Server, pytestconfig: pytest.Config
 ) -> None:
     environment = {**os.environ, "KAFKA_BOOTSTRAP_SERVERS": own_server.bootstrap}
-    subprocess.run([sys.executable, "-c", PRODUCE], env=environment, check=True)
+    subprocess.run([sys.executable, "-c", PRODUCER_PROGRAM], env=environment, check=True)
     consumer = subprocess.Popen([examples / "consumer_threads"], env=environment, stdout=subprocess.DEVNULL)
     with consumer, own_server.connect() as connection:
         try:
@@ -383,7 +383,7 @@ def test_an_outage_makes_no_dead_letter_and_the_letter_of_a_bad_record_can_be_se
             while time.monotonic() < outage_ends + 1 or len(check.written) <= BAD_OFFSET:
                 producer.produce("orders", b"\xff" if len(check.written) == BAD_OFFSET else b"an order", key=b"a customer")
                 check.wrote([len(check.written)])
-                time.sleep(0.01)
+                sleep_at_least(0.01, "the producer writes throughout the outage, at a modest rate")
             assert producer.flush(PATIENCE_SECONDS) == 0
             wait_until(lambda: check.skipped() == [BAD_OFFSET] or worker.poll() is not None)
         finally:

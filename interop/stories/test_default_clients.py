@@ -20,7 +20,7 @@ import pytest
 
 from harness import database
 from harness.failovers import KINDS, Databases, Failovers, plan
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.server import Milepost
 from harness.steady import Steady
 
@@ -82,10 +82,16 @@ def has_topic(cluster: Failovers, topic: str) -> bool:
 
 def go_on(programs: list[Steady], after: str) -> None:
     """Waits until every client has handled a record that is not written yet."""
-    since, deadline = time.time(), time.monotonic() + STALL_SECONDS_MAX
-    while behind := [one for program in programs for one in program.behind(since)]:
-        assert time.monotonic() < deadline, f"{behind} stalled for {STALL_SECONDS_MAX} s after {after}"
-        time.sleep(0.05)
+    since = time.time()
+
+    def behind() -> list[str]:
+        return [client for program in programs for client in program.behind(since)]
+
+    try:
+        wait_until(lambda: not behind(), f"the clients did not go on after {after}", limit_seconds=STALL_SECONDS_MAX)
+    except AssertionError as error:
+        error.add_note(f"stalled: {behind()}")
+        raise
 
 
 def play(cluster: Failovers, programs: list[Steady], kinds: list[str], pauses: Pauses) -> None:
@@ -94,7 +100,7 @@ def play(cluster: Failovers, programs: list[Steady], kinds: list[str], pauses: P
         with getattr(cluster, kind)():
             back = time.monotonic() + AWAY_SECONDS
             go_on(programs, fault)
-            time.sleep(max(0, back - time.monotonic()))
+            sleep_at_least(back - time.monotonic(), "the fault lasts as long as planned")
         go_on(programs, f"the end of {fault}")
         end = time.monotonic()
         found = {f"{one.name} {event}": one.pause(event, begin, end) for one in programs for event in one.successes}

@@ -18,7 +18,7 @@ from harness.application import GuardedKafka
 from harness.beside import Brokers
 from harness.cli import Cli, unwrapped
 from harness.incidents import Crash, Retry, Stage
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.team import Receiver, Ui
 
 pytestmark = pytest.mark.own_binary
@@ -64,7 +64,7 @@ class Incidents:
         stage = self.stage
 
         def takes(seconds: float) -> Any:
-            return lambda _: stage.ended.wait(seconds)
+            return lambda _: sleep_at_least(seconds, "the handler is slow", unless=stage.ended)
 
         def fail(error: type[Exception]) -> Any:
             def handle(_: Any) -> None:
@@ -73,7 +73,7 @@ class Incidents:
             return handle
 
         def overrun(_: Any) -> None:
-            stage.ended.wait(13)
+            sleep_at_least(13, "the handler exceeds max.poll.interval.ms", unless=stage.ended)
 
         for number in range(3):
             stage.member("app-range", RANGE_TOPICS, takes(0.25), {"partition.assignment.strategy": "range"})
@@ -317,7 +317,7 @@ def test_incidents_that_look_like_others_are_told_apart(pytestconfig, request, t
             replicas[-1].subscribe(["stock"])
             if (record := replicas[-1].poll(10)) and not record.error():
                 replicas[-1].commit(record, asynchronous=False)
-            stage.ended.wait(8)
+            sleep_at_least(8, "each replica lives until the next one fences it", unless=stage.ended)
         for replica in replicas:
             with contextlib.suppress(KafkaException):
                 replica.close()

@@ -14,7 +14,7 @@ from harness import answers, batches, team, wire
 from harness.asked import BESIDE
 from harness.cli import Cli
 from harness.groups import member_at, move_from_outside, stop_at
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.team import Receiver, Ui
 
 pytestmark = pytest.mark.own_binary
@@ -137,11 +137,11 @@ def run_until_poison(server, processed, count, after_commit=lambda: None):
     while len(processed) < count:
         record = consumer.poll(PATIENCE_SECONDS)
         if record.value() == b"poison":
-            time.sleep(2)
+            sleep_at_least(2, "the consumer takes time to crash")
             break
         processed.append(record.offset())
         consumer.commit(record, asynchronous=False)
-        time.sleep(1)
+        sleep_at_least(1, "the consumer has a steady pace")
         after_commit()
     consumer.close()
 
@@ -163,7 +163,7 @@ def test_a_crash_loop_is_announced_across_a_restart_and_a_skip_passes_only_the_b
         if life == 1:
             ui.end()
             ui.start()
-        time.sleep(8)
+        sleep_at_least(8, "a supervisor backs off before a restart")
 
     [alert] = receiver.alerts("/all", "stuck")
     assert "orders:0 has been stuck at offset 20" in alert["cost"] and "poison" in cli.run(*shlex.split(alert["read"])[1:]).ok()
@@ -245,14 +245,14 @@ def test_batches_that_exceed_the_poll_interval_are_named(pytestconfig, request, 
             continue
         if record.offset() < 30:
             consumer.commit(record, asynchronous=False)
-            time.sleep(1)
+            sleep_at_least(1, "the consumer has a steady pace")
             # A baseline learns only from records that milepost has seen arrive.
             write_order(kafka, [b"good", b"good"] if record.offset() == 29 else [b"good"])
         elif protocol == "classic":
-            time.sleep(14)
+            sleep_at_least(14, "the handler exceeds max.poll.interval.ms")
         else:
             # This plays a client that leaves when the interval ends. With KIP-848, this one would be away too briefly to be seen.
-            time.sleep(14)
+            sleep_at_least(14, "the handler exceeds max.poll.interval.ms")
             consumer.unsubscribe()
             assert consumer.poll(4.5) is None
             consumer.subscribe(["orders"])
@@ -298,7 +298,7 @@ def test_at_a_first_contact_a_group_that_falls_further_back_is_too_slow_and_one_
             for group, consumer in consumers.items():
                 read = consumer.consume(reads_per_round[group], PATIENCE_SECONDS)
                 consumer.commit(read[-1], asynchronous=False)
-            time.sleep(0.25)
+            sleep_at_least(0.25, "the rounds must leave processor time to doctor")
 
     def result(group):
         ran = doctors[group].rest()

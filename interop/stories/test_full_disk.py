@@ -5,13 +5,12 @@ import os
 import shutil
 import subprocess
 import tempfile
-import time
 
 import pytest
 
 from harness import batches, database, wire
 from harness.member import OUTLASTS_THE_STORY_MS
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 
 pytestmark = [
     pytest.mark.own_binary,
@@ -207,7 +206,7 @@ def test_an_owner_evicts_from_its_cache_and_then_hands_over(small_disk, store, n
         # An accepted request might wait for space, so this one does not wait for its answer.
         with owner.connect() as connection:
             connection.send(wire.PRODUCE, 5, wire.produce_body(name, 0, batches.batch([os.urandom(500_000)])))
-            time.sleep(0.2)
+            sleep_at_least(0.2, "the server gets time to read the request; otherwise the next attempt follows")
         return "the disk is full" in owner.whole_log()
 
     wait_until(is_refused, "the owner does not say that its disk is full")

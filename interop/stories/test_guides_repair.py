@@ -17,7 +17,7 @@ from harness.cli import Cli
 from harness.groups import move_from_outside, stop_at
 from harness.live import MODES, QUICK_SERVER
 from harness.page import DOCS, Reader
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 
 pytestmark = pytest.mark.own_binary
 
@@ -105,7 +105,7 @@ def running_consumer(reader: Reader) -> Iterator[list[str]]:
                         consumer.commit(message, asynchronous=False)
                     else:
                         consumer.seek(TopicPartition("orders", 0, message.offset()))
-                        stopped.wait(0.1)
+                        sleep_at_least(0.1, "the consumer backs off before a retry", unless=stopped)
 
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(loop)

@@ -11,7 +11,7 @@ import pytest
 from harness import batches, wire, wire_admin
 from harness.cli import Cli
 from harness.metered import Metered
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 
 TOPIC, OFFSETS = "orders", "__consumer_offsets"
 SETTINGS = {
@@ -238,7 +238,7 @@ def test_the_bill_of_six_minutes(scene, command, load):
     begin = time.monotonic()
     minutes = []
     for tick in range(1, 73):
-        time.sleep(max(0, begin + 5 * tick - time.monotonic()))
+        sleep_at_least(begin + 5 * tick - time.monotonic(), "the load keeps its rate")
         scene.write(step, time.time())
         for group, offset in positions.items():
             scene.commit(group, offset + tick * (4 if load == "near-loss" else step))

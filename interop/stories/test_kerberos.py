@@ -10,7 +10,7 @@ from harness import kerberos
 from harness.cli import Cli
 from harness.kerberos import REALM, Kdc
 from harness.live import QUICK_SERVER, LiveGroup
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.secured import AUTHORITY, FIXTURES
 from harness.server import Kafka, free_port
 from harness.tools import JAVA, PACKAGE, TOOLS
@@ -274,7 +274,7 @@ def test_a_stale_keytab_is_tried_once_until_it_changes(user, kdc, group, stopped
     failures = kdc.log.read_text().count("PREAUTH_FAILED")
     kdc.run("kadmin.local", "cpw", "-randkey", "exporter")
     wait_until(lambda: Page(url).value("milepost_exporter_up") == 0, "the exporter works with an old key", 0.5)
-    time.sleep(5)
+    sleep_at_least(5, "the exporter gets time for a second login, which must not come")
     assert kdc.log.read_text().count("PREAUTH_FAILED") == failures + 1
 
     kdc.run("kadmin.local", "ktadd", "-k", kdc.keytab("exporter"), "exporter")

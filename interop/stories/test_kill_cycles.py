@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, KafkaException, Producer
 
 from harness import wire
 from harness.asked import BESIDE
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 
 QUICK = {**BESIDE, "reconnect.backoff.ms": 10, "reconnect.backoff.max.ms": 100, "socket.timeout.ms": 10_000, "log_level": 2}
 
@@ -116,9 +116,9 @@ def test_kill_at_random_moments(own_server, name, long_run, against_kafka):
         if cycle % 3 != 2:
             before = reader.commits
             wait_until(lambda: reader.commits > before, "the load does not go on", pause_seconds=0.01)
-            time.sleep(moments.uniform(0, 0.5))
+            sleep_at_least(moments.uniform(0, 0.5), "the kill strikes at a random moment of the work")
         else:
-            time.sleep(moments.uniform(0, 0.05))
+            sleep_at_least(moments.uniform(0, 0.05), "the kill strikes at a random moment of the start")
         own_server.kill()
         # Read after the kill: nothing can be acknowledged any more.
         acknowledged, attempted = reader.acknowledged, reader.attempted

@@ -1,7 +1,6 @@
 """Live moves on three Kafka brokers with ACLs, while coordinators change and the command is killed. LIVE_MOVES sets their number."""
 
 import collections
-import contextlib
 import itertools
 import json
 import os
@@ -16,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from harness.beside import Brokers, asks_for_passwords
 from harness.cli import Cli
 from harness.live import MODES
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.server import free_port
 
 GROUPS, PARTITIONS, RECORDS = 20, 2, 50_000
@@ -30,7 +29,7 @@ SETTINGS = {
     "min.insync.replicas": "2",
     "leader.imbalance.check.interval.seconds": "5",
 }
-CONSUMER = """
+CONSUMER_PROGRAM = """
 import json, sys, time
 from confluent_kafka import Consumer
 consumer = Consumer(json.loads(sys.argv[1]))
@@ -57,7 +56,7 @@ class Group:
         settings |= {"group.instance.id": f"instance-{number}"} if self.mode == "static" else {}
         settings |= {"queued.min.messages": 100, "max.partition.fetch.bytes": 1}
         while not stopped.is_set():
-            with subprocess.Popen([sys.executable, "-c", CONSUMER, json.dumps(settings)], stdout=subprocess.PIPE) as process:
+            with subprocess.Popen([sys.executable, "-c", CONSUMER_PROGRAM, json.dumps(settings)], stdout=subprocess.PIPE) as process:
                 for line in process.stdout:
                     if stopped.is_set():
                         process.kill()
@@ -82,8 +81,7 @@ class Group:
             marks = [len(one) - 1 for one in self.read]
             command = self.cli.start("group", "reset", self.name, str(target), "-t", "orders", "--live", "--yes", "--format", "json")
             if self.random.random() < 0.3:
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    command.process.wait(self.random.uniform(0, 10))
+                sleep_at_least(self.random.uniform(0, 10), "the kill strikes at a random moment")
                 command.process.kill()
             ran = command.rest()
             self.reads_on()
@@ -111,7 +109,7 @@ def disturb(brokers, stopped):
     """Restarts the brokers beside the controller in turn. Each then gets its groups back."""
     count = 0
     for broker in itertools.cycle(brokers[1:]):
-        if stopped.wait(30):
+        if not sleep_at_least(30, "the cluster recovers between two restarts", unless=stopped):
             break
         count += 1
         (broker.stop if count % 3 else broker.kill)()

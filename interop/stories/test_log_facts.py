@@ -12,7 +12,7 @@ import pytest
 from harness import batches, wire, wire_admin
 from harness.cli import Cli
 from harness.live import QUICK_SERVER, LiveGroup
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.service import PARTITIONS, Service
 from stories.test_expiry import play
 
@@ -122,7 +122,7 @@ def outlasted_retention(machine: Machine, kind: str) -> None:
     service = stopped_service(machine, f"lake-{kind}", kind)
     service.write(10)
     deleted = frozenset(service.check.written[10:])
-    time.sleep(LONG_STOP_SECONDS)
+    sleep_at_least(LONG_STOP_SECONDS, "the stop must not count as a restart")
     wait_for_log_starts(service, 15)
     service.write(10)
     keep_present_records(service)
@@ -152,7 +152,7 @@ def outlasted_retention_without_offset(machine: Machine) -> None:
     assert not service.ask(wire_admin.change_topic, ("retention.ms", wire_admin.SET, str(RETENTION_SECONDS * 1000)))
     service.write(10, (0,))
     deleted = frozenset(service.check.written[5:])
-    time.sleep(LONG_STOP_SECONDS)
+    sleep_at_least(LONG_STOP_SECONDS, "the stop must not count as a restart")
     wait_until(lambda: service.ask(wire_admin.list_offset, 0, wire_admin.EARLIEST)[2] == 15, "retention deleted nothing", 1)
     service.write(10)
     keep_present_records(service)
@@ -169,7 +169,7 @@ def outlasted_retention_without_offset(machine: Machine) -> None:
 def quiet_weekend(machine: Machine) -> None:
     """Nothing arrives during the stop. Retention deletes what the group reads after its return."""
     service = stopped_service(machine, "weekend", "classic")
-    time.sleep(LONG_STOP_SECONDS)
+    sleep_at_least(LONG_STOP_SECONDS, "the stop must not count as a restart")
     service.run("latest")
     wait_for_log_starts(service, 6)
     assert losses(machine(), service.name) == []
@@ -183,7 +183,7 @@ def restart(machine: Machine) -> None:
     """The stop is shorter than the retention. Later the log starts with a record that the group has read at its return."""
     service = Service(machine.server, machine(), "restart")
     service.stop_with_backlog()
-    time.sleep(LONG_STOP_SECONDS)
+    sleep_at_least(LONG_STOP_SECONDS, "the stop must not count as a restart")
     service.run("latest")
     for partition in PARTITIONS:
         assert service.ask(wire_admin.delete_records, partition, 10)[0] == wire.NO_ERROR

@@ -4,7 +4,6 @@ import json
 import pathlib
 import shutil
 import subprocess
-import time
 import urllib.parse
 import urllib.request
 
@@ -118,10 +117,10 @@ def test_prometheus_reads_the_lag_and_the_dashboard_and_alerts_find_their_series
     [target] = prometheus.get("targets")["activeTargets"]
     assert (target["health"], target["lastError"]) == ("up", "")
 
-    # A rate needs two values.
-    time.sleep(2)
     for expression in queries():
-        assert prometheus.query(expression) or any(seldom in expression for seldom in SELDOM + OF_EXPORTER), expression
+        may_be_empty = any(seldom in expression for seldom in SELDOM + OF_EXPORTER)
+        # A rate needs two scrapes.
+        wait_until(lambda: prometheus.query(expression) or may_be_empty, f"{expression} had no result")
 
     def evaluated():
         rules = [rule for group in prometheus.get("rules")["groups"] for rule in group["rules"]]

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from harness import batches, wire, wire_admin
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 
 UNKNOWN_SERVER_ERROR, INVALID_TIMESTAMP, INVALID_RECORD = -1, 32, 87
 EARLIEST, LARGEST_TIMESTAMP = -2, -3
@@ -45,7 +45,7 @@ def test_the_records_are_kept_for_their_time(new_server, against_kafka, name):
         assert wire.produce(connection, old, 0, aged) == (wire.NO_ERROR, 0)
         # Both segments are past half a second when the old one has gone.
         wait_until(lambda: wire_admin.list_offset(connection, old, 0, EARLIEST)[2] > 0, "the old records stay")
-        time.sleep(1)
+        sleep_at_least(1, "retention gets time to delete the young record, which must stay")
         assert wire_admin.list_offset(connection, new, 0, EARLIEST)[2] == 0
     server.end()
 

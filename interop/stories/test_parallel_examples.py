@@ -16,7 +16,7 @@ import pytest
 
 from harness import batches, recipes, wire
 from harness.page import BLOCK, DOCS
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.proxy import Proxy
 from harness.server import Server
 from harness.tested import ControlledServer
@@ -148,8 +148,8 @@ def test_a_failing_record_bounds_the_work_and_the_final_commit(install: Install,
 
         # Record 250 finishes during the shutdown, so only the final commit can cover it.
         consumer.terminate()
-        with pytest.raises(subprocess.TimeoutExpired):
-            consumer.wait(1)
+        sleep_at_least(1, "the consumer gets time to end, which it must not do with work in hand")
+        assert consumer.poll() is None
         bills.held.clear()
         consumer.wait(PATIENCE_SECONDS)
 

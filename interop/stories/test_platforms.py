@@ -80,8 +80,8 @@ def running(pattern):
 @pytest.mark.parametrize("killed", ["parent", "command"])
 def test_the_watcher_of_macos_ends_a_command_with_its_parent_and_then_itself(killed):
     """The parent stands for `milepost test`. Nobody waits for it until the command has ended, as in a test that first reads the output."""
-    script = 'sh -c \'trap "echo terminated; exit" TERM; echo $$; while :; do sleep 0.1; done\' & wait'
-    with subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE, text=True) as parent:
+    parent_program = 'sh -c \'trap "echo terminated; exit" TERM; echo $$; while :; do sleep 0.1; done\' & wait'
+    with subprocess.Popen(["sh", "-c", parent_program], stdout=subprocess.PIPE, text=True) as parent:
         command = int(parent.stdout.readline())
         subprocess.run(["sh", WATCHER, str(command), str(parent.pid)], check=True)
         watcher = f"{WATCHER.name} {command} {parent.pid}"

@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from harness import wire
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.service import Service
 from harness.streams import Counted, WordCount
 from harness.team import Ui
@@ -59,7 +59,7 @@ def records_expire_with_offsets(kafka):
     service = stopped(kafka, "short-records")
     change(service, f"topic config NAME --set retention.ms={RETENTION_SECONDS * 1000}")
     keep(service)
-    time.sleep(BEYOND_EXPIRY_SECONDS)
+    sleep_at_least(BEYOND_EXPIRY_SECONDS, "the offsets must outlast their retention")
     service.check.judge(service.run)
 
 
@@ -73,7 +73,7 @@ def partly_committed(kafka, name, line, wait_seconds=0, replays=0):
     assert "no-offset" in codes(refused(service, line))
     result = change(service, line)
     follow(service, result)
-    time.sleep(wait_seconds)
+    sleep_at_least(wait_seconds, "some scenes outlast the retention")
     service.run()
     follow(service, result)
     service.check.judge(service.run, replays=replays)
@@ -98,7 +98,7 @@ def kept_group_is_deleted(kafka, way_back):
     }[way_back]
     restored = service.cli.run(*words(service, line), "--strict", stdin=backup)
     assert restored.code == 0 and "check its name" not in restored.err, restored
-    time.sleep(BEYOND_EXPIRY_SECONDS)
+    sleep_at_least(BEYOND_EXPIRY_SECONDS, "the offsets must outlast their retention")
     service.check.judge(service.run)
 
 
@@ -179,16 +179,16 @@ def short_stop_after_a_renewal(kafka, name):
     if name == "renewed":
         change(service, f"{RENEW} --strict")
     else:
-        time.sleep(RETENTION_SECONDS * 2 / 3)
+        sleep_at_least(RETENTION_SECONDS * 2 / 3, "no renewal is due earlier")
         wait_until(lambda: "--keep-offsets" in service.cli.run("group", "operations", name).out, "no renewal came", 2)
 
     with service.running() as step:
         until = time.monotonic() + BEYOND_EXPIRY_SECONDS
         while time.monotonic() < until:
             service.read_on(step, (0,))
-            time.sleep(5)
+            sleep_at_least(5, "the consumer reads seldom")
     service.write(10)
-    time.sleep(8)
+    sleep_at_least(8, "Kafka gets time to remove offsets, which must stay")
     assert "expiry" not in service.cli.run("group", "history", name).ok()
     service.check.judge(service.run)
 
@@ -231,7 +231,7 @@ def test_people_who_follow_a_plan_lose_no_record(kafka_server, pytestconfig, tmp
 
     def later(kafka, scene, *arguments):
         """The short scenes play while the long ones wait."""
-        time.sleep(RETENTION_SECONDS / 2)
+        sleep_at_least(RETENTION_SECONDS / 2, "the long scenes start alone")
         scene(kafka, *arguments)
 
     scenes = {

@@ -15,7 +15,7 @@ from harness.application import guarded_kafka
 from harness.cli import Cli
 from harness.groups import move_from_outside, stop_at
 from harness.live import QUICK_SERVER, LiveGroup, wait_for_note
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.service import Service
 from harness.ways import visible
 from harness.web import Web
@@ -182,7 +182,7 @@ def test_a_target_that_passes_unread_records_needs_consent(service, target, tmp_
 def test_a_target_that_names_its_loss_needs_no_consent(service, target, skipped):
     service.write(10)
     stop_after(service, [4, 10])
-    time.sleep(0.01)
+    sleep_at_least(0.01, "@now must be later than the last record")
     run(service, f"group reset NAME {target} --topic NAME:0 --yes").ok()
     service.check.judge(service.run, skips=skipped)
 
@@ -381,7 +381,7 @@ def test_a_rewind_is_refused_while_a_consumer_with_assign_commits(kafka, cli, na
         accepting(refused, "may-be-overwritten")
     wait = re.search(r"stop it and wait (\d+)m,", refused.err)
 
-    time.sleep(int(wait[1]) * 60 + 1)
+    sleep_at_least(int(wait[1]) * 60 + 1, "milepost takes only this much silence for a stop")
     run(service, "group reset NAME earliest --all-topics --yes").ok()
     service.check.judge(service.run, replays=12)
 
@@ -392,7 +392,8 @@ def test_a_retention_that_deletes_unread_records_needs_consent(service):
         accepting(run(service, f"topic config NAME --set {setting} --yes"), "retention")
     for setting in ("retention.ms=3600000", "retention.bytes=1000000000"):
         run(service, undo_line(service, f"topic config NAME --set {setting}") + " --yes").ok()
-    service.check.judge(lambda: time.sleep(2) or service.run())
+    sleep_at_least(2, "retention gets time to delete records, which must stay")
+    service.check.judge(service.run)
 
 
 def test_produce_writes_no_record_that_retention_has_passed(service):
@@ -403,7 +404,8 @@ def test_produce_writes_no_record_that_retention_has_passed(service):
 
     run(service, "produce NAME --format json --new-timestamps", old).ok()
     service.check.wrote([0])
-    service.check.judge(lambda: time.sleep(2) or service.run())
+    sleep_at_least(2, "retention gets time to delete records, which must stay")
+    service.check.judge(service.run)
 
 
 def test_a_copy_of_records_has_only_committed_ones(kafka, cli, name):

@@ -339,7 +339,8 @@ def test_the_report_has_the_output_of_a_consumer_that_hangs(command: Sweep) -> N
     consumer = "echo waiting for a lock; " + shlex.join([*BILLING, "never-commits", "--alone"])
     ran = command("--consumer", consumer, "--", *BILLING, "produce")
     assert ran.returncode == 5 and "| waiting for a lock" in ran.stdout
-    ran = command("--consumer", "echo compiling; sleep 1000", "--", *BILLING, "produce")
+    hanging_program = "echo compiling; sleep 1000"
+    ran = command("--consumer", hanging_program, "--", *BILLING, "produce")
     assert "did not reach a group" in ran.stdout and "| compiling" in ran.stdout and "group id" not in ran.stdout
 
 
@@ -526,8 +527,8 @@ def test_only_a_writer_is_told_of_refused_produce_and_the_test_is_never_refused(
 
     # Each round has a new producer, and the later ones write while the consumer works.
     cli = pytestconfig.getoption("--cli")
-    script = f"{cli} topic create orders; for round in 1 2 3 4; do seq 30 | {cli} produce orders; sleep 1; done"
-    test = ["--consumer", shlex.join([*BILLING, "synchronous", "--alone"]), "--", "sh", "-ec", script]
+    test_program = f"{cli} topic create orders; for round in 1 2 3 4; do seq 30 | {cli} produce orders; sleep 1; done"
+    test = with_script("synchronous", test_program)
     ran = command(*REFUSED_PRODUCE, *test)
     assert ran.returncode == 0 and "not judged: the server saw no write of the consumer" in ran.stdout
     ran = command("--scenario=no-fault", *test)
@@ -555,10 +556,10 @@ def test_a_record_is_reported_once_it_is_in_a_retry_topic(scenario: str, command
 )
 def test_a_late_write_of_the_test_fails_no_consumer(name: str, why: str, command: Sweep, pytestconfig: pytest.Config) -> None:
     cli = pytestconfig.getoption("--cli")
-    script = f"""{cli} topic create orders; seq 100 | {cli} produce orders
+    test_program = f"""{cli} topic create orders; seq 100 | {cli} produce orders
         until {cli} control verdict 2>&1 | grep -q 'delivered, .* processed'; do sleep 0.2; done
         {cli} topic create orders-late; echo late | {cli} produce orders-late"""
-    ran = command("--scenario=refused-produce", "--allow=unreported_topic", *with_script(name, script))
+    ran = command("--scenario=refused-produce", "--allow=unreported_topic", *with_script(name, test_program))
     assert ran.returncode == 0 and f"not judged: {why}" in ran.stdout
 
 

@@ -5,13 +5,13 @@ import pathlib
 import re
 import shlex
 import time
-from concurrent.futures import ThreadPoolExecutor, wait
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.systems.conformance import conform
 from harness.systems.kinesis import CERTIFICATES, REGION, Application, Moto, running_moto, shard
 
@@ -93,7 +93,8 @@ def a_worker_renews_its_lease_and_never_checkpoints(cli: Cli, moto: Moto) -> Non
     renewal = {"UpdateExpression": "ADD leaseCounter :one", "ExpressionAttributeValues": {":one": {"N": "1"}}}
     with ThreadPoolExecutor() as pool:
         doctor = pool.submit(cli.run, "doctor", app.address, "--for", "2s")
-        while wait([doctor], 0.1).not_done:
+        while not doctor.done():
+            sleep_at_least(0.1, "the worker renews its lease at this interval")
             moto.call("dynamodb", "UpdateItem", TableName=app.name, Key={"leaseKey": {"S": shard(0)}}, **renewal)
     assert "unmoved-between-looks" in doctor.result().out
 

@@ -16,7 +16,7 @@ import nkeys
 import pytest
 
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.secured import AUTHORITY, FIXTURES
 from harness.server import free_port
 from harness.systems.conformance import Suite, conform
@@ -88,7 +88,7 @@ def test_targets_count_the_messages_of_a_filter(cli: Cli, js: Client) -> None:
     js.stream("ORDERS")
     consumer = Consumer(js, "ORDERS", filter_subjects=["ORDERS.a", "ORDERS.b"])
     consumer.produce(8, "axbx")
-    time.sleep(0.01)
+    sleep_at_least(0.01, "the time must be later than the first messages")
     between = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
     consumer.produce(8, "axbx")
     # The consumer has the odd numbers.

@@ -16,7 +16,7 @@ from playwright.sync_api import expect
 from harness import team, wire
 from harness.browser import CHROMIUM, barriers, chromium, looks, tab
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.server import free_port
 from harness.team import BIG, BIG_TOPICS, URGENT, Receiver, Ui, long_name, quoted
 
@@ -249,14 +249,14 @@ def test_fifty_viewers(pytestconfig, new_server, tmp_path, minutes):
         person = {"X-Forwarded-Email": f"user-{number}", "X-Forwarded-Groups": ("staff", "payments", "platform")[number % 3]}
         reader = f"reader?name={BIG}&cluster=eu" if number == 4 else f"reader?name={long_name(number)}&cluster=us"
         path, pause = ("", "?show=at-risk", "?sort=lag", f"?q={quoted(team.DOMAINS[number // 10])}", reader)[number % 5], number / 50
-        while not done.wait(pause):
+        while sleep_at_least(pause, "the page refreshes at this interval", unless=done):
             status, text = world.ui.request(f"GET /{path}", person, source=team.PROXY_ADDRESS)
             assert status == 200, text
             pause = int(re.search(r'data-refresh-ms="(\d+)"', text)[1]) / 1000
             views.append(pause)
 
     def scrape():
-        while not done.wait(15):
+        while sleep_at_least(15, "Prometheus scrapes at this interval", unless=done):
             assert world.ui.request("GET /metrics", port="metrics")[0] == 200
 
     def commit():
@@ -268,7 +268,7 @@ def test_fifty_viewers(pytestconfig, new_server, tmp_path, minutes):
                     if number % 100 < 50:
                         wire.produce(connection, topic, 0, team.batches.batch([b"more"]))
                     team.commit(connection, long_name(number), {(topic, 0): 100 + step})
-                if done.wait(1):
+                if not sleep_at_least(1, "the commits keep their rate", unless=done):
                     return
 
     done, views = threading.Event(), []
@@ -280,7 +280,7 @@ def test_fifty_viewers(pytestconfig, new_server, tmp_path, minutes):
         begun, sizes = time.monotonic(), []
         for minute in range(1, minutes + 1):
             for _ in range(12):
-                time.sleep(5)
+                sleep_at_least(5, "the memory is sampled at this interval")
                 seconds, size, peak = usage(world.ui.process)
                 sizes.append(size)
             share = seconds / (time.monotonic() - begun)

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from harness.member import Refused
+from harness.patience import sleep_at_least
 from harness.server import free_port
 
 FIXTURES = pathlib.Path(__file__).parents[2] / "crates" / "common" / "login" / "tests" / "fixtures"
@@ -134,7 +135,7 @@ def test_a_login_is_renewed_on_its_connection(with_tokens, provider, clients, fa
     while time.monotonic() < end:
         member.commit()
         assert member.committed(name) == {0: (1, "")}
-        time.sleep(0.1)
+        sleep_at_least(0.1, "the requests must leave processor time to the server")
     log = with_tokens.server.whole_log()
     assert "renewed the login" in log
     assert "the SASL session has expired" not in log, "the server closes such a connection"

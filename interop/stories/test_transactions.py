@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from harness import wire
 from harness.asked import BESIDE
 from harness.member import Refused
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from stories.test_kill_cycles import Writer
 
 pytestmark = pytest.mark.parametrize("client", ["librdkafka", "java", "franz-go"], indirect=True)
@@ -145,7 +145,7 @@ def test_every_record_comes_out_once_through_crashes(own_server, clients, client
     worker = Worker(clients, client, own_server, name)
     for _ in range(cycles):
         worker.begin(2)
-        time.sleep(moments.uniform(0.2, 1.8))
+        sleep_at_least(moments.uniform(0.2, 1.8), "the kill strikes at a random moment")
         own_server.kill()
         own_server.start()
         worker.end()

@@ -22,7 +22,7 @@ from harness import batches, wire, wire_admin
 from harness.beside import Brokers
 from harness.browser import CHROMIUM, barriers, chromium, looks, tab
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.secured import AUTHORITY, FIXTURES, PLAIN_PASSWORD, Secured
 from harness.server import Server, free_port
 from harness.systems import nats
@@ -115,7 +115,7 @@ def link_back_to(page: Page, key: str) -> Locator:
 
     def is_offered() -> bool:
         page.locator("#plot").press(key)
-        page.wait_for_timeout(1000)
+        sleep_at_least(1, "the chart gets time to take the key; otherwise the next attempt follows")
         page.keyboard.press("Enter")
         return link.is_visible()
 
@@ -630,7 +630,7 @@ def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
     def polls_in(seconds: int) -> int:
         count = lambda: len(re.findall(r'api=ListGroups .*client_id="milepost-ui"', own_server.whole_log()))  # noqa: E731
         before = count()
-        pages[0].wait_for_timeout(seconds * 1000)
+        sleep_at_least(seconds, "the polls are counted over this time")
         return count() - before
 
     fill(own_server, "orders", 100)
@@ -644,7 +644,7 @@ def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
         views = []
         for _ in range(5):
             pages[0].goto("about:blank")
-            pages[0].wait_for_timeout(5000)
+            sleep_at_least(5, "each first view meets an idle server")
             pages[0].goto(url)
             expect(pages[0].locator("tbody tr")).to_have_count(100)
             size = "(sum, one) => sum + (one.initiatorType === 'fetch' ? 0 : one.transferSize)"
@@ -656,7 +656,7 @@ def test_ten_thousand_groups(own: Cli, own_server: Server) -> None:
         of_ten = polls_in(30)
         for one in pages:
             one.goto("about:blank")
-        pages[0].wait_for_timeout(10_000)
+        sleep_at_least(10, "the server polls on for a while after the last visit")
         of_none = polls_in(10)
     print(f"first views (ms, bytes): {views}; polls in 30 s: one page {of_one}, ten pages {of_ten}; without a page {of_none}")
     assert max(size for _, size in views) < 500_000

@@ -14,7 +14,7 @@ from playwright.sync_api import expect
 from harness import batches, team, wire
 from harness.browser import CHROMIUM, barriers, chromium, tab
 from harness.cli import Cli
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from stories.test_ui import HOSTILE, apply, committed, fill, link_back_to, serve
 
 pytestmark = [pytest.mark.skipif(not CHROMIUM, reason="no Chromium on this machine"), pytest.mark.own_binary]
@@ -53,7 +53,7 @@ def run_load(server, seconds, committed_partitions=None):
         ends = [0] * len(WRITTEN)
         began = time.time()
         while time.time() < began + seconds:
-            time.sleep(0.2)
+            sleep_at_least(0.2, "the load writes in rounds")
             now = time.time()
             for partition, rate in enumerate(WRITTEN):
                 due = int(rate * (now - began))
@@ -392,15 +392,15 @@ def test_an_outage_is_a_gap_and_an_alert_is_marked(page, cli, server):
     url = serve(cli, "--metrics", "127.0.0.1:0", "--lag-limit", "*=2s", "--timeout", "2").split()[0]
     page.goto(f"{url}/reader?name=billing")
     expect(page.locator("#summary")).to_contain_text("Behind limit")
-    page.wait_for_timeout(3000)
+    sleep_at_least(3, "the chart needs a stretch before the outage")
     killed = time.time()
     server.kill()
     expect(page.locator("main .grey").first).to_be_attached()
-    page.wait_for_timeout(6000)
+    sleep_at_least(6, "the outage must be long enough for a gap")
     server.start()
     expect(page.locator("main .grey")).to_have_count(0)
     back = time.time()
-    page.wait_for_timeout(4000)
+    sleep_at_least(4, "the chart needs a stretch after the outage")
     open_range(page, url, killed - 60, back + 4)
     assert [drawn(page, "lag", second) for second in (killed - 2, killed + 3, back + 1)] == [pytest.approx(60), None, pytest.approx(60)]
     expect(page.locator("#plot .warning")).to_have_text("warning")

@@ -8,7 +8,6 @@ import os
 import pathlib
 import re
 import signal
-import time
 import urllib.error
 import urllib.request
 
@@ -17,7 +16,7 @@ from confluent_kafka.admin import AclBinding, AclBindingFilter
 
 from harness.application import guarded_kafka
 from harness.cli import Cli
-from harness.patience import PATIENCE_SECONDS, wait_until
+from harness.patience import PATIENCE_SECONDS, sleep_at_least, wait_until
 from harness.service import Service
 from harness.team import Ui
 from stories.test_expiry import play
@@ -186,8 +185,7 @@ def test_a_page_without_visitors_polls_only_once_if_the_server_keeps_the_history
     try:
         Ui(cli, "--listen=0", "--interval=0.1")
         wait_until(polls, "the page has not polled at its start")
-        # A page that records would poll after every eight intervals.
-        time.sleep(3)
+        sleep_at_least(3, "a page that records would poll after every eight intervals")
         assert polls() == 1
     finally:
         cli.end()

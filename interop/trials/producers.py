@@ -6,7 +6,7 @@ import time
 from confluent_kafka import Producer
 
 from harness import pairs
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, sleep_at_least
 from trials.subject import Subject, scrape, show
 
 RECORDS_PER_SECOND = 300
@@ -42,7 +42,7 @@ def measure(subject: Subject, partitions: int, settings: dict[str, int]) -> dict
     for number in range(RECORDS_PER_SECOND * SECONDS):
         producer.produce(topic, b"x" * 100, partition=number % partitions, on_delivery=lambda _, record: delivered.append(record))
         producer.poll(0)
-        time.sleep(max(0.0, began + number / RECORDS_PER_SECOND - time.monotonic()))
+        sleep_at_least(began + number / RECORDS_PER_SECOND - time.monotonic(), "the producer keeps its rate")
     assert producer.flush(PATIENCE_SECONDS) == 0
     assert not any(record.error() for record in delivered)
 

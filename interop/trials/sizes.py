@@ -6,7 +6,7 @@ import time
 
 from faults.load import Client
 from harness import batches, pairs, wire
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from trials.subject import MB, Commits, Subject, commit, memory_mb, node_seconds, process_figure, scrape, show
 
 PARTITIONS = 1000
@@ -30,7 +30,7 @@ def produce_evenly(client: Client, topic: str, megabytes: float, rate: float = L
     while produced < megabytes:
         client.insist(lambda line: pairs.produce_to_all(line, topic, LOAD_PARTITIONS, batch))
         produced += len(batch) * LOAD_PARTITIONS / MB
-        time.sleep(max(0.0, began + produced / rate - time.monotonic()))
+        sleep_at_least(began + produced / rate - time.monotonic(), "the load keeps its rate")
     return produced
 
 
@@ -61,8 +61,7 @@ def commit_until_checkpoint(subject: Subject) -> int:
         for _ in range(100):
             commits += 1
             commit(client, "alone", commits)
-    # The table of tasks is renewed once a second.
-    time.sleep(2)
+    sleep_at_least(2, "the table of tasks is renewed once a second")
     wait_until(lambda: scrape(owner)['milepost_task_backlog{task="checkpoint"}'] == 0, "the checkpoint did not end")
     return commits
 

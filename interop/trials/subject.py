@@ -15,6 +15,7 @@ from harness import wire
 from harness.cluster import CREDENTIALS, Store
 from harness.database import Database
 from harness.failovers import query
+from harness.patience import sleep_at_least
 from harness.server import Milepost, free_port
 
 MB = 1e6
@@ -173,7 +174,7 @@ class Commits:
         self.client.close()
 
     def run(self) -> None:
-        while not self.is_over.wait(self.pause_seconds):
+        while sleep_at_least(self.pause_seconds, "the measured commits must be no load", unless=self.is_over):
             began = time.monotonic()
             commit(self.client, "measured", len(self.latencies_ms))
             self.latencies_ms.append((time.monotonic() - began) * 1000)

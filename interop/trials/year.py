@@ -7,6 +7,7 @@ from collections import deque
 from faults.load import Client
 from harness import batches, pairs, wire, wire_admin
 from harness import wire_transactions as txn
+from harness.patience import sleep_at_least
 from trials.subject import MB, Subject, commit, folder_size, memory_mb, scrape, show
 
 DAYS = 365
@@ -135,7 +136,7 @@ def run(subject: Subject, minutes: float) -> None:
         life.begin_day(day)
         for _ in range(STEPS_PER_DAY):
             life.step()
-            time.sleep(max(0.0, began + life.steps * minutes * 60 / (DAYS * STEPS_PER_DAY) - time.monotonic()))
+            sleep_at_least(began + life.steps * minutes * 60 / (DAYS * STEPS_PER_DAY) - time.monotonic(), "the year keeps its pace")
         if day % SHOWN_EVERY_DAYS == 0:
             found = {"day": day, "minute": (time.monotonic() - began) / 60, **figures(subject, life.produced_bytes)}
             if day in KILL_DAYS:

@@ -11,7 +11,7 @@ from typing import Any
 
 from confluent_kafka.admin import AdminClient
 
-from harness.patience import PATIENCE_SECONDS
+from harness.patience import PATIENCE_SECONDS, sleep_at_least
 from trials.on_call import plan
 
 TICKS_PER_MINUTE = 12
@@ -42,7 +42,7 @@ class World:
         return self.minute_at(time.time())
 
     def sleep_until(self, minute: float) -> None:
-        self.ended.wait(max(0, minute - self.minute()) * self.seconds_per_minute)
+        sleep_at_least((minute - self.minute()) * self.seconds_per_minute, "the trial follows its timetable", unless=self.ended)
 
     def ticks(self) -> Iterator[float]:
         """Yields the minute every five seconds. All actors wake together, so that the brokers replicate in few requests."""
