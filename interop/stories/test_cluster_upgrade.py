@@ -71,7 +71,7 @@ def previous(pytestconfig):
     return pytestconfig.getoption("--previous-release")
 
 
-@pytest.mark.parametrize("level", [1, 5, 7])
+@pytest.mark.parametrize("level", [7, 8])
 def test_a_rolling_upgrade_and_a_way_back_lose_no_record(pytestconfig, new_server, previous, tmp_path, name, level):
     today = pytestconfig.getoption("--milepost")
 
@@ -109,7 +109,7 @@ def test_a_rolling_upgrade_and_a_way_back_lose_no_record(pytestconfig, new_serve
         restart("b", today)
         assert versions_and_level() == (2, level)
         hand_over("b")
-        assert versions_and_level() == (2, 7)
+        assert versions_and_level() == (2, level)
 
         # The previous release takes over from a checkpoint of this one, and this one from a killed owner.
         restart("b", today)
@@ -121,8 +121,9 @@ def test_a_rolling_upgrade_and_a_way_back_lose_no_record(pytestconfig, new_serve
         cluster.servers["a"].join()
         operator.wait_for_warm()
         orders.go_on()
-        assert versions_and_level() == (1, 7)
-        operator.run("upgrade", "--yes").ok()
+        assert versions_and_level() == (1, level)
+        if level < 8:
+            operator.run("upgrade", "--yes").ok()
         assert versions_and_level() == (1, 8)
         hand_over("b")
 

@@ -9,7 +9,7 @@ import subprocess
 import tarfile
 
 import pytest
-from confluent_kafka.admin import AdminClient
+from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
 from harness import wire
 from harness.database import programs
@@ -88,12 +88,22 @@ def test_a_store_of_0_1_4_opens_whole(stores: Stores, monkeypatch: pytest.Monkey
 
 @pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
 @pytest.mark.parametrize("stores", ["postgres"], indirect=True)
-@pytest.mark.parametrize("release", ["0.1.6", "0.1.7"])
+@pytest.mark.parametrize("release", ["0.1.6", "0.1.7", "0.2.0"])
 def test_a_store_of_level_7_opens_whole(stores, release):  # noqa: F811
     with restored_dump(release, 7) as address:
         keeps_the_content_of_level_7(stores, address)
         keeps_the_content_of_level_5(stores, address)
         opens_whole(stores, address)
+
+
+@pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
+@pytest.mark.parametrize("stores", ["postgres"], indirect=True)
+def test_a_store_of_level_8_opens_whole(stores):  # noqa: F811
+    with restored_dump("0.2.0", 8) as address:
+        keeps_the_content_of_level_8(stores, address)
+        keeps_the_content_of_level_7(stores, address)
+        keeps_the_content_of_level_5(stores, address)
+        opens_whole(stores, address, level=8)
 
 
 @pytest.mark.skipif(programs() is None, reason="no PostgreSQL on this machine")
@@ -106,6 +116,22 @@ def test_a_store_that_0_1_7_has_kept_at_a_low_level_opens_whole(stores, level, m
         if level == 5:
             keeps_the_content_of_level_5(stores, address)
         opens_whole(stores, address)
+
+
+def keeps_the_content_of_level_8(stores, address):  # noqa: F811
+    """The released owners had no retention by time, and the user `bob` was deleted."""
+    new_users = [f"--add-scram=SCRAM-SHA-256=[name={name},password=secret]" for name in ("bob", "carol")]
+    server = stores.single("--store", address, "--node", "a", *new_users)
+    server.settings |= {"offsets.topic.num.partitions": 1, "log.retention.check.interval.ms": 86_400_000, **NOTHING_EXPIRES}
+    del server.settings["log.retention.ms"]
+    server.join()
+
+    flags = ["--format", "csv", "--no-headers", "--columns", "USER", "--bootstrap", server.bootstrap, "--timeout", "60s"]
+    assert set(stores.run("user", "list", *flags).lines()) == {"alice", "carol"}
+    admin = AdminClient({"bootstrap.servers": server.bootstrap, "log_level": 2})
+    [settings] = admin.describe_configs([ConfigResource(ResourceType.TOPIC, "single")]).values()
+    assert settings.result(PATIENCE_SECONDS)["retention.ms"].value == "-1"
+    assert server.stop() == 0
 
 
 def keeps_the_content_of_level_7(stores, address):  # noqa: F811
@@ -164,7 +190,7 @@ def keeps_the_content_of_level_5(stores, address):  # noqa: F811
     server.kill()
 
 
-def opens_whole(stores, address):  # noqa: F811
+def opens_whole(stores, address, level=7):  # noqa: F811
     assert stores.run("check", "--store", address).code == 0
     server = stores.single("--store", address, "--node", "a")
     server.settings["offsets.topic.num.partitions"] = 1
@@ -176,7 +202,7 @@ def opens_whole(stores, address):  # noqa: F811
     def check(offset):
         assert run("consume", "orders", "--until-end").lines() == [f"order-{number}" for number in range(20)]
         assert run("group", "export", "billing", "--as", "csv").lines() == [f"orders,0,{offset}"]
-        assert run("cluster", "status", "--format", "json").json()["format_level"] == 7
+        assert run("cluster", "status", "--format", "json").json()["format_level"] == level
 
     check(17)
     asked(server, lambda line: wire.commit(line, "billing", {("orders", 0): (18, "")})["orders", 0])

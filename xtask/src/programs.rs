@@ -66,7 +66,7 @@ pub(crate) fn build_rust(workspace: &Workspace) -> Result<PathBuf, TaskError> {
 }
 
 /// The commit of the release from which a rolling upgrade must work.
-const PREVIOUS_RELEASE: &str = "a701ea6c";
+const PREVIOUS_RELEASE: &str = "1c9a3ba1";
 
 /// Builds the program of the previous release once, and returns its path. The clone must have that commit.
 pub(crate) fn build_previous_release(workspace: &Workspace) -> Result<PathBuf, TaskError> {
