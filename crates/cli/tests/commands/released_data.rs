@@ -279,6 +279,37 @@ fn folders_and_backups_of_0_1_7_open_whole() {
     }
 }
 
+#[test]
+fn folders_and_backups_of_0_2_0_open_whole() {
+    for archive in ["folder", "folder-killed", "backup"] {
+        check_protection(opens_whole("0.2.0", archive));
+    }
+}
+
+/// `tests/released/make_team_data.py` says what this folder contains.
+#[test]
+fn a_folder_of_level_8_keeps_its_retention_and_the_name_of_a_deleted_user() {
+    let mut folder = tempfile::tempdir().unwrap();
+    unpack("0.2.0", "folder-level-8", &folder.path().join("data"));
+    run_alone(&["check", "data"], folder.path()).ok();
+    let new_users = [
+        "--add-scram=SCRAM-SHA-256=[name=bob,password=secret]",
+        "--add-scram=SCRAM-SHA-256=[name=carol,password=secret]",
+    ];
+
+    // The second start reads the checkpoint that this version has written.
+    for _ in 0..2 {
+        let mut server = Server::start_with(folder, &new_users);
+        assert_eq!(setting(&server, BROKER, "1", "log.retention.ms"), "7776000000");
+        let mut users = rows(&server, "user list", "USER");
+        users.dedup();
+        assert_eq!(users, ["alice", "carol"]);
+
+        server.stop();
+        folder = std::mem::replace(&mut server.folder, tempfile::tempdir().unwrap());
+    }
+}
+
 /// The history has all events of the deleted group `retired`, and brings it back.
 fn check_history(server: &Server, flags: &str) {
     let events =
@@ -331,6 +362,11 @@ fn histories_of_0_1_7_open_whole() {
     check_histories("0.1.7");
 }
 
+#[test]
+fn histories_of_0_2_0_open_whole() {
+    check_histories("0.2.0");
+}
+
 fn restore_snapshot_of_address(release: &str) {
     let server = open(release, "folder");
     let saved = std::fs::read_to_string(releases().join(release).join("snapshot-kafka.jsonl")).unwrap();
@@ -351,11 +387,12 @@ fn a_snapshot_of_an_address_is_restored() {
     restore_snapshot_of_address("0.1.5");
     restore_snapshot_of_address("0.1.6");
     restore_snapshot_of_address("0.1.7");
+    restore_snapshot_of_address("0.2.0");
 }
 
 #[test]
 fn snapshots_and_exports_are_restored() {
-    for release in ["28f9633", "34f7b88d", "66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"] {
+    for release in ["28f9633", "34f7b88d", "66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"] {
         let server = open(release, "folder");
         let (files, snapshots) = (releases().join(release), server.folder.path().join("snapshots"));
         std::fs::create_dir(&snapshots).unwrap();

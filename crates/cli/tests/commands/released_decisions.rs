@@ -9,7 +9,7 @@ use milepost_ops::log::{Kind, Log, State};
 use crate::commands::released_data::{open, releases, restart, rows, unpack};
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 5] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"];
+const RELEASES: [&str; 6] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"];
 const FOLDER: &str = "folder-level-5";
 /// A time before all releases, so that commands show their events at any age.
 const SINCE: &str = "--since 2020-01-01T00:00:00Z";
@@ -156,9 +156,16 @@ fn operations_of_version_2_keep_their_deadlines_and_known_results() {
 /// `tests/released/make_history_data.py` says what this operation did.
 #[test]
 fn an_operation_that_added_partitions_keeps_its_topic_and_offsets() {
+    // The first release has a file `ID.growth`, and the second one a file `ID.operation`.
+    for release in ["0.1.6", "0.2.0"] {
+        check_growth(release);
+    }
+}
+
+fn check_growth(release: &str) {
     let folder = tempfile::tempdir().unwrap();
     let operations = folder.path().join("operations");
-    unpack("0.1.6", "operations-growth", &operations);
+    unpack(release, "operations-growth", &operations);
     let log = Log::read_folder(&Store::at(operations), None).unwrap();
     assert!(log.unreadable.is_empty(), "{log:?}");
     let [growth] = &log.operations[..] else { panic!("{log:?}") };

@@ -30,18 +30,21 @@ type EventCount = (&'static str, usize);
 /// and then what the commands use beside it: the folder of a recorder, and a log of operations. The killed
 /// folder and the backup have the same events as `folder`.
 const SOURCES: &[(&[&str], &[EventCount])] = &[
-    (&["66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"], &[("folder", 7), ("folder recorded", 7)]),
     (
-        &["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"],
+        &["66985419", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"],
+        &[("folder", 7), ("folder recorded", 7)],
+    ),
+    (
+        &["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"],
         &[
             ("folder-level-5", 10),
             ("folder-level-5 operations", 10),
             ("folder-level-5 recorded-acknowledged", 7),
         ],
     ),
-    (&["0.1.4", "0.1.5", "0.1.6", "0.1.7"], &[("folder-monitored", 6), ("folder-expired", 12)]),
+    (&["0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"], &[("folder-monitored", 6), ("folder-expired", 12)]),
     (
-        &["0.1.6", "0.1.7"],
+        &["0.1.6", "0.1.7", "0.2.0"],
         &[
             ("folder-polled", 33),
             ("folder-polled recorded-polled", 33),
@@ -168,7 +171,7 @@ fn member_changes(source: &OpenSource, group: &str) -> Vec<String> {
 
 #[test]
 fn stored_rebalances_name_their_members() {
-    for release in ["0.1.6", "0.1.7"] {
+    for release in ["0.1.6", "0.1.7", "0.2.0"] {
         check_rebalances(release);
     }
 }

@@ -14,7 +14,7 @@ use crate::commands::released_data::{open, restart, rows, unpack};
 use crate::commands::released_page::{Page, request};
 use crate::commands::support::{Server, eventually};
 
-const RELEASES: [&str; 4] = ["0.1.4", "0.1.5", "0.1.6", "0.1.7"];
+const RELEASES: [&str; 5] = ["0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"];
 /// The releases whose baselines have version 1.
 const RELEASES_WITHOUT_CLOCKS: [&str; 3] = ["0.1.4", "0.1.5", "0.1.6"];
 const DAY_MS: i64 = 86_400_000;
@@ -146,6 +146,18 @@ fn baselines_of_version_2_need_not_be_learned_again() {
 
     let _page = start_page(&server, &[]);
     assert_keeps_baselines(&saved_baselines(&server, &released), &released["content"], "0.1.7");
+}
+
+#[test]
+fn baselines_in_the_folder_of_a_cluster_need_not_be_learned_again() {
+    let server = monitored_server("0.2.0");
+    let clusters = server.folder.path().join("milepost/clusters");
+    unpack("0.2.0", "clusters-monitored", &clusters);
+    let cluster_folder = fs::read_dir(clusters).unwrap().next().unwrap().unwrap().path();
+    let released = read_json(&cluster_folder.join("all.behaviour"));
+
+    let _page = start_page(&server, &[]);
+    assert_keeps_baselines(&saved_baselines(&server, &released), &released["content"], "0.2.0");
 }
 
 /// After the expiry, only the file of the release names the group, and shows that its topic is still the

@@ -1,8 +1,10 @@
 //! The page of a team continues with the state of a release, and its routes and the JSON for webhooks match
 //! the record of interfaces.
 //!
-//! The tests repeat the steps of `page` in `tests/released/make_team_data.py`.
+//! The tests repeat the steps of `page` in `tests/released/make_team_data.py`. Its function `results` says
+//! which changes the released page has made.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -12,16 +14,18 @@ use std::sync::mpsc::{Receiver, channel};
 use milepost_client::groups::{self, Committed};
 use milepost_client::{Cluster, Options, TopicPartition};
 use milepost_model::{Offset, PartitionIndex};
+use regex::Regex;
 use serde_json::Value;
 
 use crate::commands::doctor_history::ago;
 use crate::commands::exporter::series;
 use crate::commands::interface_record::{self, Facts};
 use crate::commands::interfaces::{add_fields, word};
-use crate::commands::released_data::{releases, unpack};
+use crate::commands::quiet_partitions::offsets_of;
+use crate::commands::released_data::{open, releases, unpack};
 use crate::commands::support::{PATIENCE, Running, Server, eventually};
 
-const RELEASES: [&str; 5] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"];
+const RELEASES: [&str; 6] = ["0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.2.0"];
 /// An offset beyond the end of `orders`. A group that commits it has the finding `beyond-log-end`.
 pub(crate) const BEYOND_END: i64 = 99;
 /// The fields of a message or alert whose values depend on the time, a port or the wording.
@@ -272,6 +276,67 @@ fn continue_with_state(release: &str) {
     assert_eq!(ended["since_ms"], begun["since_ms"]);
     // Without the stored position of the group, the outcome would be `unknown`.
     assert_eq!(ended["outcome"], "cleared");
+}
+
+/// A result names the address of its cluster, so it gets this server's address. Returns the id of each
+/// reader's result.
+fn move_results_to_server(folder: &Path, server: &Server) -> BTreeMap<String, String> {
+    let mut ids = BTreeMap::new();
+    for entry in fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        let mut file: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        file["content"]["changed"]["address"] = server.bootstrap.as_str().into();
+        fs::write(&path, file.to_string()).unwrap();
+
+        let reader = file["content"]["changed"]["reader"].as_str().unwrap();
+        ids.insert(reader.to_owned(), path.file_stem().unwrap().display().to_string());
+    }
+    ids
+}
+
+/// The words of a view, without its tags.
+fn visible_text(view: &str) -> String {
+    let text = Regex::new("<[^>]*>").unwrap().replace_all(view, " ");
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+/// Follows the button "Undo" in the view of a result, and applies that plan.
+fn undo_on_page(page: &Page, result_view: &str) {
+    let link = Regex::new(r#"href="plan\?([^"]*)">Undo<"#).unwrap().captures(result_view);
+    let query = link.unwrap_or_else(|| panic!("{result_view}"))[1].replace("&amp;", "&");
+    let plan_view = request(&page.address, &format!("GET /plan?{query}"), "");
+    let form = Regex::new(r#"name="plan" value="(\w+)""#).unwrap().captures(&plan_view);
+    let id = &form.unwrap_or_else(|| panic!("{plan_view}"))[1];
+
+    assert_eq!(status(&page.address, &format!("POST /apply?{query}"), &format!("plan={id}")), "303");
+    eventually("the undo is applied", || {
+        request(&page.address, &format!("GET /operation?id={id}"), "").contains("The plan was applied")
+    });
+}
+
+#[test]
+fn the_results_of_a_released_page_are_shown_and_can_be_undone() {
+    let server = open("0.2.0", "folder-changed");
+    let snapshots = server.folder.path().join("snapshots");
+    unpack("0.2.0", "results", &snapshots);
+    let ids = move_results_to_server(&snapshots.join("page"), &server);
+    let webhook = Webhook::start();
+    let page = Page::start(&server, &webhook);
+
+    for (reader, reason, effect) in [
+        ("billing", "bill again", "orders:0 4 1 replays 3 verified"),
+        ("search", "test records", "orders:0 4 6 skips 2 verified"),
+        ("retired", "not needed", "deletes retired with 1 committed offset"),
+    ] {
+        let view = request(&page.address, &format!("GET /operation?id={}", ids[reader]), "");
+        let text = visible_text(&view);
+        for words in ["The plan was applied", "by ann", reason, effect] {
+            assert!(text.contains(words), "the result of {reader} lacks {words:?}: {text}");
+        }
+
+        undo_on_page(&page, &view);
+        assert_eq!(offsets_of(&server, reader), ["orders:0 at 4"], "{reader}");
+    }
 }
 
 #[test]
