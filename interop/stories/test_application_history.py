@@ -53,7 +53,7 @@ def reset_during_a_stop(service, stop_seconds):
     read(service, 20)
     sleep_at_least(stop_seconds, "the stop has its planned length")
     move_from_outside(service.server, service.name, service.name, 4000)
-    sleep_at_least(3, "a poll of stopped groups gets time to see the reset")
+    sleep_at_least(8, "the stop goes on for half an ordinary poll interval")
     read(service, 15)
 
 

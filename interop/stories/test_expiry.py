@@ -94,9 +94,10 @@ LONG_RETENTION = {"offsets.retention.minutes": str(PATIENCE_SECONDS // 60), "off
 @pytest.mark.parametrize("kafka", [LONG_RETENTION | NO_CHECKS], indirect=True, ids=["kafka"])
 def test_an_expiry_is_prevented(kafka):
     server, cli = kafka
-    kept, retained, renewed, unprotected = (
-        [stopped(kafka, f"{protection}-{kind}", kind) for kind in KINDS] for protection in ("kept", "retained", "renewed", "unprotected")
-    )
+    kept = [stopped(kafka, f"kept-{kind}", kind) for kind in KINDS]
+    retained = [stopped(kafka, f"retained-{kind}", kind) for kind in KINDS]
+    renewed = [stopped(kafka, f"renewed-{kind}", kind) for kind in KINDS]
+    unprotected = [stopped(kafka, f"unprotected-{kind}", kind) for kind in KINDS]
     deleted = stopped(kafka, "kept-deleted")
 
     for service in retained:
@@ -239,6 +240,7 @@ def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka
 
     def restarting(name, kind):
         service = stopped(kafka, name, kind)
+        wait_for_renewals(ui, service)
         for turn in range(3):
             wait_for_renewal(f"{name} {turn}")
             service.run()
@@ -247,6 +249,7 @@ def test_kept_offsets_survive_kills_and_consumers_and_resets_at_any_moment(kafka
 
     def rewinding(name, kind):
         service = stopped(kafka, name, kind)
+        wait_for_renewals(ui, service)
         wait_for_renewal(name)
         assert service.ask(wire.commit, {(name, 0): (2, "")}) == {(name, 0): wire.NO_ERROR}
         sleep_at_least(RETENTION_SECONDS * 1.5, "renewals get time to overwrite the rewind")

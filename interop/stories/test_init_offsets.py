@@ -64,9 +64,9 @@ class Scene:
         subscription = wire.i16(0) + wire.array([wire.text("t")]) + wire.i32(-1)
         return self.ask(wire.joined_member, name, 300_000, ("consumer", "range", subscription), b"")[0]
 
-    def start_slowly(self):
+    def start_slowly(self, delay_ms=3000):
         """Returns a command that has added the partition, and waits for its first commit."""
-        self.server.fault("delay-commits", group="a", ms=3000)
+        self.server.fault("delay-commits", group="a", ms=delay_ms)
         running = self.cli.start("topic", "alter", "t", "-p", "2", "--init-offsets", "--yes")
         wait_until(lambda: self.count() == 2, pause_seconds=0.02)
         return running
@@ -207,7 +207,7 @@ def test_ctrl_c_after_the_addition_lets_the_commits_finish(scene):
 
 
 def test_a_group_that_appears_during_the_change_gets_a_warning(scene):
-    running = scene.start_slowly()
+    running = scene.start_slowly(15_000)
     running.process.send_signal(signal.SIGSTOP)
     scene.ask(commit, "c", {("t", 0): 0})
     running.process.send_signal(signal.SIGCONT)

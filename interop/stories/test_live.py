@@ -255,6 +255,7 @@ while True:
         consumer.commit(message, asynchronous=False)
 """
 
+
 def test_one_skip_ends_a_crash_loop(group):
     group.write(29)
     command = [sys.executable, "-c", CRASHES, group.server.bootstrap, group.name]
