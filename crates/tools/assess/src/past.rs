@@ -153,6 +153,12 @@ impl LanePast {
         Some(PastAdvance { time_ms: later.time_ms, step: later.offset - earlier.offset })
     }
 
+    /// The offset to which the last recorded commit has gone back, if it was a rewind.
+    pub(super) fn rewound_to(&self) -> Option<u64> {
+        let [.., earlier, last] = self.positions[..] else { return None };
+        (last.offset < earlier.offset).then_some(last.offset)
+    }
+
     /// The last time at which the log is known to have ended at or before the last position.
     pub(super) fn last_time_without_lag_ms(&self) -> Option<i64> {
         let position = self.positions.last()?.offset;

@@ -187,6 +187,12 @@ impl<'a> Scene<'a> {
         watched_ms.max(self.past(lane).and_then(|past| past.reached_ms))
     }
 
+    /// Whether a lane is still where a rewind has put it. That commit shows no consumer at work.
+    pub(super) fn is_at_rewind(&self, lane: Lane<'_>) -> bool {
+        let target = self.past(lane).and_then(LanePast::rewound_to);
+        target.is_some() && target == lane.number()
+    }
+
     /// Returns for how long a lane is known to have stood before a record.
     pub(super) fn stood_ms(&self, lane: Lane<'_>) -> i64 {
         let Some(waiting) = self.waiting(lane) else { return 0 };

@@ -19,7 +19,8 @@ impl<'a> Split<'a> {
         let half_ms = (stood_ms / 2).max(STANDSTILL_MIN_MS.min(stood_ms - SECOND_MS)).max(1);
         let stands = |other: &Lane<'_>| std::ptr::eq(*other, lane) || scene.stood_ms(other) >= half_ms;
         let has_moved = |other: &Lane<'_>| {
-            !stands(other) && scene.moved_ms(other).is_some_and(|moved_ms| scene.now_ms - moved_ms < half_ms)
+            let is_recent = scene.moved_ms(other).is_some_and(|moved_ms| scene.now_ms - moved_ms < half_ms);
+            is_recent && !stands(other) && !scene.is_at_rewind(other)
         };
         Self {
             standing: scene.lanes().filter(stands).collect(),

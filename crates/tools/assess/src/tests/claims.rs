@@ -113,6 +113,21 @@ fn a_partition_without_a_commit_is_named_beside_the_lag() {
 }
 
 #[test]
+fn a_rewind_does_not_show_that_the_group_still_commits() {
+    let mut service = ten_minutes_at(2, 10, 40);
+    service.set_all(10, 0);
+    service.run(10 * MINUTE_MS);
+    service.partitions[0].position = 7;
+    let now_ms = service.now_ms;
+    let statement = service.state_afresh(|around| {
+        let rewound = &mut around.past.lanes[0];
+        rewound.positions.push(PastPosition { time_ms: now_ms, offset: 7, is_next_commit: true });
+        rewound.reached_ms = Some(now_ms);
+    });
+    assert!(!format!("{statement:?}").contains("commits in"), "{statement:#?}");
+}
+
+#[test]
 fn one_step_tells_a_pause_from_a_bad_record() {
     let mut service = Service::new(2, 1);
     service.partitions[1].capacity = 0;
