@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use milepost_client::{Address, Connection, Deadline, Options};
+use milepost_client::{Address, Clock, Connection, Deadline, Options};
 use milepost_config::Loader;
 use milepost_config::log_settings;
 use milepost_engine::{MemoryDisk, MemoryEngine};
@@ -86,7 +86,8 @@ fn commit(connection: &mut Connection, offset: i64) {
     };
     let request =
         OffsetCommitRequest { group_id: "bil\"ling", topics: vec![topic], ..OffsetCommitRequest::default() };
-    let answer = connection.call(&request, 8, Deadline::after(TIMEOUT)).expect("an answer");
+    let answer =
+        connection.call(&request, 8, Deadline::after(&Clock::default(), TIMEOUT)).expect("an answer");
     let response: OffsetCommitResponse<'_> = answer.decode().expect("codes");
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::None);
 }
@@ -104,12 +105,13 @@ fn a_server_shows_its_state_and_groups_also_beside_clients_that_do_not_go_on() {
     assert_eq!(get(server.metrics, "/livez"), (200, "alive\n".to_owned()));
 
     let address = Address { host: "127.0.0.1".to_owned(), port: server.port };
-    let mut connection = Connection::open(&address, &Options::default(), Deadline::after(TIMEOUT))
-        .expect("the server listens");
+    let mut connection =
+        Connection::open(&address, &Options::default(), Deadline::after(&Clock::default(), TIMEOUT))
+            .expect("the server listens");
     let topic =
         CreatableTopic { name: "t", num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
     let create = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = connection.call(&create, 5, Deadline::after(TIMEOUT)).expect("an answer");
+    let answer = connection.call(&create, 5, Deadline::after(&Clock::default(), TIMEOUT)).expect("an answer");
     let response: CreateTopicsResponse<'_> = answer.decode().expect("topics");
     assert_eq!(response.topics[0].error_code, ErrorCode::None);
 

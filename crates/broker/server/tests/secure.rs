@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use milepost_batch::{BatchBuilder, BatchOptions};
 use milepost_client::{
-    Address, ClientError, Connection, Deadline, Hash, Lease, Login, Options, Renewed, Roots, Security, Tls,
-    TlsOptions, User,
+    Address, ClientError, Clock, Connection, Deadline, Hash, Lease, Login, Options, Renewed, Roots, Security,
+    Tls, TlsOptions, User,
 };
 use milepost_config::Loader;
 use milepost_config::log_settings;
@@ -115,7 +115,11 @@ fn tls(identity: Option<(&str, &str)>) -> Tls {
 
 fn connect(port: u16, security: Security) -> Result<Connection, ClientError> {
     let address = Address { host: "localhost".to_owned(), port };
-    Connection::open(&address, &Options { security, ..Options::default() }, Deadline::after(TIMEOUT))
+    Connection::open(
+        &address,
+        &Options { security, ..Options::default() },
+        Deadline::after(&Clock::default(), TIMEOUT),
+    )
 }
 
 fn log_in(port: u16, hash: Hash, password: &str) -> Result<Connection, ClientError> {
@@ -124,8 +128,9 @@ fn log_in(port: u16, hash: Hash, password: &str) -> Result<Connection, ClientErr
 }
 
 fn topics(connection: &mut Connection) -> usize {
-    let answer =
-        connection.call(&MetadataRequest::default(), 9, Deadline::after(TIMEOUT)).expect("an answer");
+    let answer = connection
+        .call(&MetadataRequest::default(), 9, Deadline::after(&Clock::default(), TIMEOUT))
+        .expect("an answer");
     answer.decode::<MetadataResponse<'_>>().expect("metadata").topics.len()
 }
 
@@ -261,7 +266,7 @@ fn large_responses_are_encrypted_whole(port: u16) {
     let topic =
         CreatableTopic { name: "t", num_partitions: 1, replication_factor: 1, ..CreatableTopic::default() };
     let create = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-    let answer = connection.call(&create, 5, Deadline::after(TIMEOUT)).expect("an answer");
+    let answer = connection.call(&create, 5, Deadline::after(&Clock::default(), TIMEOUT)).expect("an answer");
     assert_eq!(
         answer.decode::<CreateTopicsResponse<'_>>().expect("topics").topics[0].error_code,
         ErrorCode::None
@@ -276,14 +281,15 @@ fn large_responses_are_encrypted_whole(port: u16) {
             vec![TopicProduceData { name: "t", partition_data: vec![data], ..Default::default() }];
         let request =
             ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() };
-        let answer = connection.call(&request, 7, Deadline::after(TIMEOUT)).expect("an answer");
+        let answer =
+            connection.call(&request, 7, Deadline::after(&Clock::default(), TIMEOUT)).expect("an answer");
         let response: ProduceResponse<'_> = answer.decode().expect("produced");
         response.for_each_error(&mut |code| panic!("{code}"));
     }
     let partition = FetchPartition { partition_max_bytes: i32::MAX, ..FetchPartition::default() };
     let topics = vec![FetchTopic { topic: "t", partitions: vec![partition], ..FetchTopic::default() }];
     let fetch = FetchRequest { max_bytes: i32::MAX, min_bytes: 1, topics, ..FetchRequest::default() };
-    let answer = connection.call(&fetch, 11, Deadline::after(TIMEOUT)).expect("an answer");
+    let answer = connection.call(&fetch, 11, Deadline::after(&Clock::default(), TIMEOUT)).expect("an answer");
     let response: FetchResponse<'_> = answer.decode().expect("records");
     let records = response.responses[0].partitions[0].records.expect("never null");
     assert_eq!(records.len(), BATCHES * batch.len());
