@@ -187,10 +187,11 @@ impl<'a> Scene<'a> {
         watched_ms.max(self.past(lane).and_then(|past| past.reached_ms))
     }
 
-    /// Whether a lane is still where a rewind has put it. That commit shows no consumer at work.
-    pub(super) fn is_at_rewind(&self, lane: Lane<'_>) -> bool {
-        let target = self.past(lane).and_then(LanePast::rewound_to);
-        target.is_some() && target == lane.number()
+    /// Whether a lane is still where a rewind or milepost has put it. That commit shows no consumer at work.
+    pub(super) fn is_at_target_of_move(&self, lane: Lane<'_>) -> bool {
+        let Some(position) = lane.number() else { return false };
+        let own_target = self.observation.own_moves_in(lane).last().and_then(|own| own.to);
+        own_target == Some(position) || self.past(lane).and_then(LanePast::rewound_to) == Some(position)
     }
 
     /// Returns for how long a lane is known to have stood before a record.

@@ -20,7 +20,7 @@ impl<'a> Split<'a> {
         let stands = |other: &Lane<'_>| std::ptr::eq(*other, lane) || scene.stood_ms(other) >= half_ms;
         let has_moved = |other: &Lane<'_>| {
             let is_recent = scene.moved_ms(other).is_some_and(|moved_ms| scene.now_ms - moved_ms < half_ms);
-            is_recent && !stands(other) && !scene.is_at_rewind(other)
+            is_recent && !stands(other) && !scene.is_at_target_of_move(other)
         };
         Self {
             standing: scene.lanes().filter(stands).collect(),

@@ -113,18 +113,25 @@ fn a_partition_without_a_commit_is_named_beside_the_lag() {
 }
 
 #[test]
-fn a_rewind_does_not_show_that_the_group_still_commits() {
-    let mut service = ten_minutes_at(2, 10, 40);
-    service.set_all(10, 0);
-    service.run(10 * MINUTE_MS);
-    service.partitions[0].position = 7;
-    let now_ms = service.now_ms;
-    let statement = service.state_afresh(|around| {
-        let rewound = &mut around.past.lanes[0];
-        rewound.positions.push(PastPosition { time_ms: now_ms, offset: 7, is_next_commit: true });
-        rewound.reached_ms = Some(now_ms);
-    });
-    assert!(!format!("{statement:?}").contains("commits in"), "{statement:#?}");
+fn neither_a_rewind_nor_an_own_move_shows_a_consumer_at_work() {
+    let says_that_it_works = |shift: i64, is_own: bool| {
+        let mut service = ten_minutes_at(2, 10, 40);
+        service.partitions[1].capacity = 0;
+        service.run(2 * MINUTE_MS);
+        service.partitions[0].capacity = 0;
+        service.run(10 * MINUTE_MS);
+        let offset = service.partitions[0].position.strict_add_signed(shift);
+        if is_own {
+            service.reset(offset);
+        }
+        service.partitions[0].position = offset;
+        service.run(MINUTE_MS);
+        let statement = service.state_afresh(|_| {});
+        format!("{statement:?}").contains("works on a backlog in orders:0")
+    };
+    assert!(says_that_it_works(50, false));
+    assert!(!says_that_it_works(50, true));
+    assert!(!says_that_it_works(-50, false));
 }
 
 #[test]
