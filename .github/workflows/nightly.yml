@@ -56,6 +56,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The suite `clusters` builds the previous release from its commit.
+          fetch-depth: 0
       - uses: ./.github/actions/toolchains
       - if: matrix.suite == 'platforms'
         run: rustup target add aarch64-apple-darwin aarch64-unknown-linux-gnu x86_64-pc-windows-msvc
@@ -68,17 +70,19 @@ jobs:
       # Some stories mount file systems and create networks, so they need root.
       - run: sudo --preserve-env env "PATH=$PATH" cargo xtask test ${{ matrix.suite }} --length long
 
-  # A fresh seed can find a rare fault of any age. This job reports it, and does not fail the workflow.
+  # A fresh seed can find a rare fault of any age. Its output has the variables that play it again.
   fresh-seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    continue-on-error: true
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - uses: ./.github/actions/toolchains
       - run: SIM_SEEDS=fresh cargo test --locked -p milepost-tools-sim seeds -- --nocapture
+      - name: Find the planted bugs
+        if: ${{ !cancelled() }}
+        run: SIM_SEEDS=fresh cargo test --locked -p milepost-tools-sim planted -- --nocapture
       - name: Draw new cases in the property tests
         if: ${{ !cancelled() }}
         run: cargo test --locked --no-fail-fast

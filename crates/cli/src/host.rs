@@ -7,7 +7,8 @@ use std::io::{self, IsTerminal, Read, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use milepost_client::Clock;
-use milepost_model::Timestamp;
+use milepost_model::{Planted, Timestamp};
+use milepost_ops::PlantedBug;
 use milepost_ops::environment::Environment;
 
 /// The surroundings that replace those of the process. They have no terminal and no signals.
@@ -23,6 +24,8 @@ pub struct Host {
     pub errors: Arc<Mutex<Vec<u8>>>,
     /// The clock of all judgements and waits.
     pub clock: Clock,
+    /// The bug that the simulation has planted.
+    pub planted: Planted<PlantedBug>,
 }
 
 /// A command line that runs in a [`Host`].
@@ -63,6 +66,10 @@ pub(crate) fn environment() -> Environment {
 
 pub(crate) fn clock() -> Clock {
     current().map(|invocation| invocation.host.clock.clone()).unwrap_or_default()
+}
+
+pub(crate) fn planted() -> Planted<PlantedBug> {
+    current().map(|invocation| invocation.host.planted).unwrap_or_default()
 }
 
 pub(crate) fn now() -> Timestamp {

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Parser as _;
+pub use milepost_ops::PlantedBug;
 
 pub use crate::commands::ui::SteppedUi;
 use crate::failure::{self, Failure};

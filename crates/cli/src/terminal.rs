@@ -53,6 +53,7 @@ pub(crate) fn session() -> Session {
     let terminal = Terminal { invocation: host::current(), ..Terminal::default() };
     Session {
         clock: host::clock(),
+        planted: host::planted(),
         last_cluster: LAST_CLUSTER.with(Clone::clone),
         #[cfg(feature = "kerberos")]
         kerberos: Some(crate::kerberos::KERBEROS.clone()),

@@ -8,14 +8,13 @@
 mod application;
 mod case;
 mod cluster;
-
 mod operator;
 mod oracle;
 mod scheduler;
 mod search;
 mod setup;
 mod stories;
-mod tally;
+mod summary;
 mod time;
 mod watcher;
 mod webhook;
@@ -24,4 +23,5 @@ mod world;
 #[cfg(test)]
 mod tests;
 
-pub use search::{Search, Summary};
+pub use search::Search;
+pub use summary::Summary;

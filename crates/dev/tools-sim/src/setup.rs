@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use fastrand::Rng;
+use milepost_cli::hosted::PlantedBug;
 
 use crate::time::{MINUTE, SECOND};
 
@@ -65,10 +66,11 @@ pub(crate) struct Setup {
     pub(crate) is_watcher_killed: bool,
     /// The team's profile states the retention of offsets, which the cluster hides.
     pub(crate) states_retention: bool,
+    pub(crate) bug: Option<PlantedBug>,
 }
 
 impl Setup {
-    pub(crate) fn draw(seed: u64) -> Self {
+    pub(crate) fn draw(seed: u64, bug: Option<PlantedBug>) -> Self {
         let mut rng = random_stream(seed, "setup");
         // The outages never overlap, because a recorder does not start without its cluster.
         let mut begins_ms = [rng.i64(5..28) * MINUTE, rng.i64(33..55) * MINUTE];
@@ -80,7 +82,7 @@ impl Setup {
         let is_watcher_killed = rng.u8(..4) > 0;
         let cluster = ClusterKind::for_seed(seed);
         let states_retention = cluster.is_restricted() && rng.u8(..4) > 0;
-        Self { seed, cluster, broker_outage, watcher_outage, is_watcher_killed, states_retention }
+        Self { seed, cluster, broker_outage, watcher_outage, is_watcher_killed, states_retention, bug }
     }
 
     /// For how much of this period the broker or the watcher is down.

@@ -1,7 +1,9 @@
 use std::collections::BTreeSet;
+use std::env;
 
 use crate::Search;
-use crate::search::{play_until, shrink};
+use crate::oracle::Symptom;
+use crate::search::shrink;
 use crate::stories::ACTIONS;
 
 fn search(line: &str) -> Search {
@@ -19,7 +21,7 @@ fn assert_passes(search: &Search) {
 }
 
 #[test]
-fn seeds_have_no_failures() {
+fn seeds_do_no_harm_and_stay_below_the_ceilings() {
     assert_passes(&Search::from_environment().unwrap());
 }
 
@@ -31,11 +33,36 @@ fn the_pinned_stories_of_the_gate_pass() {
     }
 }
 
+/// With `SIM_SEEDS`, each bug gets ten whole seeds. The gate plays one story for each.
+#[test]
+fn each_planted_bug_does_its_harm() {
+    let bugs = [
+        ("loss", Symptom::Missed, "SIM_SEEDS=5 SIM_GROUP=15 SIM_ACTIONS=own_reset:1"),
+        ("repeat", Symptom::Repeated, "SIM_SEEDS=1 SIM_GROUP=6 SIM_ACTIONS=renew:0"),
+        ("claim", Symptom::FalseClaim, "SIM_SEEDS=1 SIM_GROUP=23 SIM_ACTIONS=foreign_reset:0"),
+    ];
+    for (bug, harm, story) in bugs {
+        let mut lines = vec![story.to_owned()];
+        if env::var_os("SIM_SEEDS").is_some() {
+            let seeds = Search::from_environment().unwrap().seeds.take(10);
+            lines = seeds.map(|seed| format!("SIM_SEEDS={seed}")).collect();
+        }
+        let shows_harm = |line: &str| {
+            let search = search(&format!("{line} SIM_ON_HARM=count"));
+            search.run(&|text| println!("{text}")).count(harm) > 0
+        };
+        let index = lines.iter().position(|line| shows_harm(&format!("{line} SIM_BUG={bug}")));
+        let index = index.unwrap_or_else(|| panic!("the bug {bug} has caused no {harm:?} in {lines:?}"));
+        assert!(!shows_harm(&lines[index]), "{} has that harm without the bug too", lines[index]);
+        println!("FOUND: the bug {bug} causes {harm:?} at try {}, {}", index + 1, lines[index]);
+    }
+}
+
 #[test]
 fn a_seed_plays_the_same_way_again() {
     for seed in [1, 2] {
         let stories = search("SIM_ACTIONS=bad_record,foreign_reset,replay_skipped").stories(seed);
-        let play = || play_until(seed, &stories[..2], |play| !play.has_stalled).unwrap();
+        let play = || search("").play(seed, &stories[..2]).unwrap();
         let reports = play();
         assert_eq!(reports, play());
         // A skip is a live move, which has a thread of its own.

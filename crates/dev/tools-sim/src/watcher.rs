@@ -14,9 +14,6 @@ use crate::world::World;
 const POLL_INTERVAL_MS: i64 = 15 * SECOND;
 /// A poll must be due in each turn, also if the recorder has delayed the poll before by some seconds.
 const INTERVAL_FLAG_SECONDS: i64 = 11;
-/// Sockets keep real time, and a slow machine can exceed the short default of a poll. The timeout also limits
-/// retries on the virtual clock, so a far longer one would hide the broker's outages.
-const TIMEOUT_SECONDS: i64 = 30;
 /// The watcher acts in the middle of a second, after the applications and the commands.
 const PHASE_MS: i64 = SECOND / 2;
 
@@ -26,7 +23,7 @@ fn arguments(world: &World, webhook: SocketAddr) -> Vec<String> {
     std::fs::write(&file, settings).expect("the folder is writable");
 
     let mut line = format!("milepost ui --record --notify '{file}' {}", lag_limit_flag());
-    line += &format!(" --interval {INTERVAL_FLAG_SECONDS} --timeout {TIMEOUT_SECONDS}");
+    line += &format!(" --interval {INTERVAL_FLAG_SECONDS}");
     line += &format!(" --keep-offsets '*{KEPT_SUFFIX}'");
     if world.setup.cluster.is_restricted() {
         line += " --risk-overwriting-moves";

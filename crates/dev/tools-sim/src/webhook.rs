@@ -5,8 +5,9 @@ use std::net::TcpListener;
 
 use serde_json::Value;
 
-use crate::oracle::alerts::Alert;
+use crate::oracle::alerts::{Alert, DELIVERY_MS_MAX};
 use crate::oracle::{list, text};
+use crate::setup::CHECK_INTERVAL_MS;
 
 /// Accepts one message, and returns its alerts.
 pub(crate) fn receive(listener: &TcpListener, now_ms: i64) -> io::Result<Vec<Alert>> {
@@ -31,10 +32,10 @@ pub(crate) fn receive(listener: &TcpListener, now_ms: i64) -> io::Result<Vec<Ale
         let field = |name: &str| text(&alert[name]).to_owned();
         let alert = Alert {
             time_ms: now_ms,
+            checked_since_ms: now_ms - CHECK_INTERVAL_MS - DELIVERY_MS_MAX,
             reader: field("reader"),
             rule: field("rule"),
             status: field("status"),
-
             cost: field("cost"),
             fix: field("fix"),
             read: field("read"),

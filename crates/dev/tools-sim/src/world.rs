@@ -6,8 +6,8 @@ use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::{Duration, Instant};
 
+use milepost_cli::hosted::PlantedBug;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tempfile::TempDir;
 
@@ -15,7 +15,7 @@ use crate::case::Report;
 use crate::cluster::{Broker, Connection, Port};
 use crate::oracle::alerts::{self, Alert};
 use crate::scheduler::Scheduler;
-use crate::setup::Setup;
+use crate::setup::{COMPACTION_LAG_MS, Setup};
 use crate::stories::{GROUPS_PER_SEED, Story};
 use crate::time::{MINUTE, SECOND, Time};
 use crate::{watcher, webhook};
@@ -24,17 +24,8 @@ use crate::{watcher, webhook};
 const SEED_MS_MAX: i64 = 360 * MINUTE;
 /// A thread of the tools that is silent for this much real time waits for something that is not simulated.
 const SILENCE_MAX: Timespec = Timespec { tv_sec: 120, tv_nsec: 0 };
-/// The tools cut some work short after this much real time, so a longer turn may change their answers.
-const TURN_MAX: Duration = Duration::from_secs(3);
 /// Tools that send this many requests without a sleep are in an endless loop.
 const TURN_REQUESTS_MAX: usize = 100_000;
-
-pub(crate) struct Play {
-    /// A report for each story, and one for the cluster.
-    pub(crate) reports: Vec<Report>,
-    /// Whether a turn has outlasted [`TURN_MAX`].
-    pub(crate) has_stalled: bool,
-}
 
 /// What the stories of a seed share.
 pub(crate) struct World {
@@ -69,8 +60,9 @@ fn listen() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-pub(crate) fn play(seed: u64, stories: &[Story]) -> Play {
-    let setup = Setup::draw(seed);
+/// Returns a report for each story, and one for the cluster.
+pub(crate) fn play(seed: u64, bug: Option<PlantedBug>, stories: &[Story]) -> Vec<Report> {
+    let setup = Setup::draw(seed, bug);
     let time = Time::default();
     let (listener, address) = listen();
     let broker = Rc::new(Broker::new(setup.cluster, address, time.clone()));
@@ -90,7 +82,6 @@ pub(crate) fn play(seed: u64, stories: &[Story]) -> Play {
 
     let mut scripts: Vec<_> = stories.iter().map(|story| Box::pin(story.play(Rc::clone(&world)))).collect();
     let mut reports = Vec::new();
-    let mut has_stalled = false;
     while !scripts.is_empty() {
         assert!(world.now_ms() < SEED_MS_MAX, "a story does not end");
         assert!(!watcher.is_finished(), "the watcher has ended");
@@ -109,16 +100,14 @@ pub(crate) fn play(seed: u64, stories: &[Story]) -> Play {
                 }
             });
         }
-        let mut turn_begin = Instant::now();
         while port.send_late_answer() || world.scheduler.wake_next(next_second_ms) {
             serve_turn(&world, &mut port, &webhook);
-            has_stalled |= turn_begin.elapsed() >= TURN_MAX;
-            turn_begin = Instant::now();
         }
         time.advance_to(next_second_ms);
     }
 
-    if stories.len() == GROUPS_PER_SEED && world.broker.is_up() {
+    let has_lasted = stories.len() == GROUPS_PER_SEED && world.now_ms() > 4 * COMPACTION_LAG_MS;
+    if has_lasted && world.broker.is_up() {
         assert!(Connection::open(&world.broker, "admin").has_compacted_offsets(), "the cleaner has not run");
     }
     drop(port);
@@ -127,7 +116,7 @@ pub(crate) fn play(seed: u64, stories: &[Story]) -> Play {
     let unclaimed = world.alerts.take();
     let failures = alerts::judge_unclaimed(&unclaimed, &world.setup, world.now_ms());
     reports.push(Report::new(&world, Vec::new(), &unclaimed, failures));
-    Play { reports, has_stalled }
+    reports
 }
 
 fn step_broker(world: &World, port: &mut Port) {

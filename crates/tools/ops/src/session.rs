@@ -10,6 +10,7 @@ use std::time::Duration;
 use milepost_client::{Address, ClientError, Clock, Cluster, Login, Options, Stated, Stop};
 use milepost_kafka_admin::history::kept::{DEFAULT_TOPIC, Location};
 use milepost_kafka_admin::snapshot::Store;
+use milepost_model::Planted;
 use milepost_systems::{Context, Opened, System};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -23,7 +24,7 @@ use crate::log_readers::LogReaders;
 use crate::registries::Registries;
 use crate::reporter::{Notes, Reporter};
 use crate::settings::{self, ADDRESSES, ClientSettings, INCLUDE, LAG_LIMITS, Properties};
-use crate::{Code, Error, Remark, pattern, quote};
+use crate::{Code, Error, PlantedBug, Remark, pattern, quote};
 use milepost_assess::{LagLimit, LagLimits};
 
 /// The brokers if nothing names any.
@@ -106,6 +107,8 @@ pub struct Session {
     pub reporter: Arc<dyn Reporter>,
     /// The function that opens a connection to the system at an address.
     pub adapters: Arc<OpenAdapter>,
+    /// The bug that a simulation has planted.
+    pub planted: Planted<PlantedBug>,
 }
 
 impl Session {
@@ -136,6 +139,7 @@ impl Session {
             clock: Clock::default(),
             reporter,
             adapters: Arc::new(|address, context| (System::for_address(address)?.open)(address, context)),
+            planted: Planted::default(),
         }
     }
 

@@ -124,9 +124,8 @@ impl Topic {
         for partition in self.partitions() {
             let position = self.connection.committed(group, &self.ledger.topic, partition);
             let offset = position.map(|position| position.offset);
-            let has_epoch = position.is_some_and(|position| position.leader_epoch >= 0);
             let last = self.ledger.commits.iter().rfind(|commit| commit.partition == partition);
-            if last.map_or((None, false), |last| (last.offset, last.has_epoch)) == (offset, has_epoch) {
+            if last.and_then(|last| last.offset) == offset {
                 continue;
             }
 
@@ -134,7 +133,7 @@ impl Topic {
             if !self.is_purged {
                 log.start = self.connection.log_edge(&self.ledger.topic, partition, LogEdge::Earliest).offset;
             }
-            self.ledger.commits.push(Commit { time_ms, partition, offset, has_epoch, author, log });
+            self.ledger.commits.push(Commit { time_ms, partition, offset, author, log });
         }
     }
 

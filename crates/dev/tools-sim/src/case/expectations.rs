@@ -1,16 +1,11 @@
 //! What must follow a trouble: its alerts and findings, and after the repair all records and no alert.
 
-use std::ops::Range;
-
-use serde_json::Value;
-
 use super::{CATCH_UP_MS, Case, Report};
 use crate::operator::{Machine, Risk};
-use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, ENDING_MS, Harm, LIMIT_ANNOUNCEMENT_MS};
+use crate::oracle::alerts::{self, ANNOUNCEMENT_MS, Alert, Claim, Danger, ENDING_MS, LIMIT_ANNOUNCEMENT_MS};
 use crate::oracle::evidence::Evidence;
 use crate::oracle::mishap;
-use crate::oracle::table::Claim;
-use crate::oracle::{Symptom, list, records, text};
+use crate::oracle::{Symptom, records};
 use crate::setup::CHECK_INTERVAL_MS;
 use crate::time::{MINUTE, SECOND};
 
@@ -19,47 +14,47 @@ impl Case {
         self.world.alerts_about(&self.app.group)
     }
 
-    fn is_announced(&self, harm: Harm) -> bool {
-        let rules = harm.rules(self.app.has_membership());
+    fn is_announced(&self, danger: Danger) -> bool {
+        let rules = danger.rules(self.app.has_membership());
         alerts::open(&self.alerts()).iter().any(|alert| rules.contains(&alert.rule.as_str()))
     }
 
-    /// Waits for the alert about records that have just begun to wait. Returns the harm that it must name,
+    /// Waits for the alert about records that have just begun to wait. Returns the danger that it must name,
     /// which for a team with a lag limit is only that the limit is passed.
-    pub(crate) async fn expect_waiting(&mut self, cause: Harm) -> Harm {
-        let harm = if self.profile.lag_limit_ms.is_some() { Harm::BeyondLimit } else { cause };
+    pub(crate) async fn expect_waiting(&mut self, cause: Danger) -> Danger {
+        let danger = if self.profile.lag_limit_ms.is_some() { Danger::BeyondLimit } else { cause };
         let limit_ms = self.profile.lag_limit_ms.unwrap_or_else(|| self.habit.limit_ms());
         self.wait_until(CATCH_UP_MS, |case| case.topic().ledger.oldest_waiting_ms().is_some()).await;
         let is_due = |case: &mut Self| {
             let oldest_ms = case.topic().ledger.oldest_waiting_ms().unwrap_or(case.now_ms());
-            case.is_announced(harm) || case.watched_ms(oldest_ms) > limit_ms + LIMIT_ANNOUNCEMENT_MS
+            case.is_announced(danger) || case.watched_ms(oldest_ms) > limit_ms + LIMIT_ANNOUNCEMENT_MS
         };
         self.wait_until(2 * limit_ms + CATCH_UP_MS, is_due).await;
-        self.expect_alert_within(harm, 0).await;
-        harm
+        self.expect_alert_within(danger, 0).await;
+        danger
     }
 
-    pub(crate) async fn expect_alert(&mut self, harm: Harm) {
-        self.expect_alert_within(harm, ANNOUNCEMENT_MS).await;
+    pub(crate) async fn expect_alert(&mut self, danger: Danger) {
+        self.expect_alert_within(danger, ANNOUNCEMENT_MS).await;
     }
 
     /// Returns whether the alert has come in time. Otherwise its check must be hidden, and said to be.
-    pub(crate) async fn expect_alert_within(&mut self, harm: Harm, limit_ms: i64) -> bool {
-        if self.wait_until(limit_ms, |case| case.is_announced(harm)).await {
-            self.announced = Some(harm);
+    pub(crate) async fn expect_alert_within(&mut self, danger: Danger, limit_ms: i64) -> bool {
+        if self.wait_until(limit_ms, |case| case.is_announced(danger)).await {
+            self.announced = Some(danger);
             return true;
         }
         let setup = &self.world.setup;
-        let is_explained = if let Some(rule) = harm.hidden_check(setup.cluster) {
+        let is_explained = if let Some(rule) = danger.hidden_check(setup.cluster) {
             alerts::checks_off(&self.doctor().await).contains(&rule)
-        } else if harm == Harm::ComingExpiry && setup.cluster.is_restricted() && !setup.states_retention {
+        } else if danger == Danger::ComingExpiry && setup.cluster.is_restricted() && !setup.states_retention {
             self.machine = Machine::Team;
             self.doctor().await["assumed_offsets_retention_ms"].is_number()
         } else {
             false
         };
         if !is_explained {
-            self.fail(Symptom::Unannounced, &format!("{harm:?}"), "no alert has come in time");
+            self.fail(Symptom::LateAlert, &format!("{danger:?}"), "no alert has come in time");
         }
         false
     }
@@ -72,17 +67,14 @@ impl Case {
         let is_beyond_end = first.committed.is_some_and(|offset| offset > first.log.end);
         let removed = removal.and_then(|change| first.row(&change.moves)?.old);
         // Either the group has no offset, or it has begun a needless replay.
-        let view = self.view(Machine::Team);
-        let is_needless = |mut replay: Range<i64>| {
-            replay.start + 3 < replay.end && replay.all(|offset| first.is_surely_read(&view, offset))
-        };
         let has_lost_place = removed.is_some_and(|old| {
-            old < first.log.end && first.committed.is_none_or(|offset| is_needless(offset..old))
+            old < first.log.end
+                && first.committed.is_none_or(|offset| offset + 3 < old && first.has_finished(offset..old))
         });
         if is_beyond_end && !self.app.is_running() {
-            self.expect_alert(Harm::BeyondEnd).await;
+            self.expect_alert(Danger::BeyondEnd).await;
         } else if has_lost_place && !self.app.is_running() {
-            self.expect_alert(Harm::LostOffsets).await;
+            self.expect_alert(Danger::LostOffsets).await;
         }
         self.announced = None;
         self.expect_skips().await;
@@ -93,7 +85,7 @@ impl Case {
         if !self.has_had_mishap {
             return;
         }
-        let mut skipped = mishap::skipped(&self.places(), &self.changes);
+        let mut skipped = mishap::skipped_by_others(&self.places(), &self.changes);
         skipped.retain(|record| !self.known_skips.contains(record));
         if skipped.is_empty() {
             return;
@@ -107,73 +99,36 @@ impl Case {
         self.machine = Machine::Team;
         let document = self.doctor().await;
         let findings = alerts::from_doctor(&document, &self.app.group, self.now_ms());
-        let has_line = self.has_unchecked_range(&document);
 
-        let mut unrepaired = Vec::new();
-        let mut best = Claim::Read;
+        let mut unrepairable = Vec::new();
+        let mut is_reported = false;
         for record in skipped {
-            let allowed = record.claims(&self.view(Machine::Team));
-            let finding = findings.iter().find(|finding| record.is_named_by(finding));
-            // `doctor` names only the newest range that is not checked.
-            let claim = match finding.and_then(Alert::claim) {
-                Some(claim) => claim,
-                None if has_line && allowed.contains(&Claim::NotChecked) => Claim::NotChecked,
-                None if allowed.contains(&Claim::Acknowledged) => Claim::Acknowledged,
-                None => Claim::Read,
+            let Some(finding) = findings.iter().find(|finding| record.is_named_by(finding)) else {
+                let symptom = record.symptom_of_silence(&self.view(Machine::Team));
+                self.fail(symptom, "doctor", record.partition_name());
+                unrepairable.push(record);
+                continue;
             };
-            if !allowed.contains(&claim) {
-                let subject = format!("{claim:?} instead of {allowed:?}");
-                return self.fail(Symptom::Unannounced, &subject, format!("{record:?}"));
-            }
-            if finding.is_none_or(Alert::is_about_one_record) {
-                unrepaired.push(record);
-            }
-            if claim != Claim::Acknowledged {
-                best = best.max(claim);
+            is_reported = true;
+            if finding.is_about_one_record() {
+                unrepairable.push(record);
             }
         }
         for listener in &mut self.app.listeners {
-            mishap::write_off(&mut listener.topic.ledger, &unrepaired);
+            mishap::write_off(&mut listener.topic.ledger, &unrepairable);
         }
 
-        self.count(match best {
-            Claim::Skipped => "skips found",
-            Claim::MayHave => "skips found as \"may have\"",
-            Claim::NotChecked => "skips not checked",
-            _ => "skips unnoticed",
-        });
         // The operator may also be quicker than the next check of the watcher.
-        if best >= Claim::MayHave && self.rng.bool() {
-            self.expect_alert(Harm::Skip).await;
+        if is_reported && self.rng.bool() {
+            self.expect_alert(Danger::Skip).await;
             self.announced = None;
         }
-    }
-
-    /// The team has followed `doctor` twice. A record that exists and is still missing must now be in its
-    /// verdict, unless the table calls that skip invisible.
-    pub(crate) async fn expect_no_silent_loss(&mut self) {
-        let places = self.places();
-        let mut missing = mishap::missing(&places, &self.changes, &self.known_skips);
-        missing.retain(|record| !record.may_be_unnoticed(&self.view(Machine::Team)));
-        let Some(first) = missing.first().map(|record| format!("{record:?}")) else { return };
-
-        let document = self.doctor().await;
-        let findings = alerts::from_doctor(&document, &self.app.group, self.now_ms());
-        let has_finding = findings.iter().any(|finding| alerts::claims_loss(&finding.rule));
-        if !has_finding && !self.has_unchecked_range(&document) {
-            self.fail(Symptom::Unannounced, "a record is missing after the fixes", first);
-        }
-    }
-
-    fn has_unchecked_range(&self, doctor: &Value) -> bool {
-        let line = format!("whether {} has read the offsets", self.app.group);
-        list(&doctor["unseen"]).iter().any(|entry| text(&entry["error"]).contains(&line))
     }
 
     /// Ends all trouble: the team follows the remaining advice, the oracle counts, and all alerts must end.
     pub(crate) async fn settle(&mut self) {
         self.app.behaviour.recover(&self.profile.behaviour);
-        if self.is_healthy() || !self.failures.is_empty() {
+        if self.is_healthy() || self.has_harm() {
             return;
         }
         self.note("== the trouble ends");
@@ -187,11 +142,11 @@ impl Case {
         }
         // The second run of a fix could bring back what the first has lost.
         self.count_records().await;
-        if !self.fixes_to_repeat.is_empty() && self.failures.is_empty() {
+        if !self.fixes_to_repeat.is_empty() && !self.has_harm() {
             self.repeat_fixes().await;
             self.count_records().await;
         }
-        if self.failures.is_empty() {
+        if !self.has_harm() {
             self.expect_end_of_alerts().await;
         }
 
@@ -208,15 +163,15 @@ impl Case {
     pub(crate) async fn count_records(&mut self) {
         let until_ms = self.now_ms();
         self.catch_up().await;
-        if !self.failures.is_empty() {
+        if self.has_harm() {
             return;
         }
-        let view = self.view(Machine::Team);
-        let failures =
-            view.ledgers.iter().flat_map(|ledger| records::judge(&view, ledger, until_ms)).collect();
+        let mut failures = Vec::new();
         let mut missed = 0;
         for listener in &mut self.app.listeners {
-            missed += listener.topic.ledger.close(until_ms);
+            let ledger = &mut listener.topic.ledger;
+            failures.extend(records::judge(ledger, &self.changes, self.care, until_ms));
+            missed += ledger.close(until_ms);
         }
         self.note(format!("caught up; {missed} records were never processed"));
         self.needs_acknowledgement |= missed > 0;
@@ -238,7 +193,7 @@ impl Case {
             self.wait_for_end_of_alerts().await;
         }
         for alert in alerts::open(&self.alerts()) {
-            self.fail(Symptom::NeverEnded, &alert.rule, alert.cost);
+            self.fail(Symptom::AlertNeverEnded, &alert.rule, alert.cost);
         }
     }
 
@@ -269,37 +224,22 @@ impl Case {
     pub(crate) fn judge_alerts(&mut self) {
         let alerts = self.alerts();
         self.world.alerts.borrow_mut().retain(|alert| alert.reader != self.app.group);
-        self.judge_warnings(&alerts, Machine::Team);
-        if self.failures.is_empty() {
+        self.fail_all(self.evidence().false_warnings(&alerts));
+        if !self.has_harm() {
             self.fail_all(self.evidence().early_ends(&alerts));
             self.fail_all(self.evidence().second_beginnings(&alerts));
         }
         self.judged_alerts.extend(alerts);
     }
 
-    pub(crate) fn judge_warnings(&mut self, warnings: &[Alert], machine: Machine) {
-        self.fail_all(self.evidence().false_alarms(warnings));
-        self.fail_all(self.evidence().false_skips(warnings, &self.view(machine)));
-        for warning in warnings.iter().filter(|warning| warning.status != "ends") {
-            self.has_false_doubt |= warning.claim().is_some() && !self.evidence().has_skipped(warning);
-        }
-    }
-
     pub(crate) async fn finish(mut self) -> Report {
         self.settle().await;
-        if self.failures.is_empty() {
+        if !self.has_harm() {
             self.plan_trace();
             self.plan_trace();
             self.count_records().await;
         }
         self.judge_alerts();
-        self.count("groups");
-        if self.failures.iter().any(|failure| failure.symptom == Symptom::Accused) {
-            self.count("groups with a false warning");
-        }
-        if self.has_false_doubt {
-            self.count("groups with a false \"may have\"");
-        }
 
         // The offsets go with their topics, so the watcher spends no more time on this group.
         self.traces.cancel();
@@ -314,6 +254,6 @@ impl Case {
         self.wait(CHECK_INTERVAL_MS).await;
         self.judge_alerts();
         let report = Report::new(&self.world, self.events, &self.judged_alerts, self.failures);
-        Report { group: Some(self.number), tally: self.tally, ..report }
+        Report { group: Some(self.number), ..report }
     }
 }

@@ -14,17 +14,17 @@ use crate::application::{Application, Topic};
 use crate::cluster::Connection;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine};
-use crate::oracle::alerts::{Alert, Harm, Trouble};
+use crate::oracle::alerts::{Alert, Danger, Trouble};
 use crate::oracle::change::Change;
 use crate::oracle::habit::Habit;
 use crate::oracle::ledger::Author;
 use crate::oracle::mishap::{Mishap, SkippedRecord};
 use crate::oracle::plan::Place;
-use crate::oracle::table::View;
+use crate::oracle::records::Care;
+use crate::oracle::view::View;
 use crate::oracle::{Failure, Symptom};
 use crate::setup::{KEPT_SUFFIX, pick, random_stream};
 use crate::stories::Profile;
-use crate::tally::Tally;
 use crate::time::{MINUTE, SECOND, minutes_and_seconds};
 use crate::world::World;
 use traces::Traces;
@@ -47,7 +47,6 @@ pub(crate) fn offset_text(offset: Option<i64>) -> String {
 pub(crate) struct Report {
     /// `None` for the report about the cluster.
     pub(crate) group: Option<usize>,
-    pub(crate) tally: Tally,
     pub(crate) timeline: Vec<String>,
     pub(crate) failures: Vec<Failure>,
 }
@@ -86,7 +85,7 @@ impl Report {
         let lines = events
             .iter()
             .map(|(time_ms, event)| format!("{} {}", minutes_and_seconds(*time_ms), shorten(event)));
-        Self { group: None, tally: Tally::default(), timeline: lines.collect(), failures }
+        Self { group: None, timeline: lines.collect(), failures }
     }
 }
 
@@ -105,22 +104,21 @@ pub(crate) struct Case {
     pub(crate) changes: Vec<Change>,
     /// The fixes that a second person on call will run again.
     pub(crate) fixes_to_repeat: Vec<Fix>,
-    pub(crate) failures: Vec<Failure>,
+    failures: Vec<Failure>,
     /// When the story has last started the consumers. Advice from before then may no longer apply.
     pub(crate) started_ms: i64,
     /// The watcher has reason to suspect a loss, and rightly keeps its finding until somebody accepts it.
     pub(crate) needs_acknowledgement: bool,
-    /// The harm of which the webhook has just told, and which `doctor` must find too.
-    pub(crate) announced: Option<Harm>,
+    /// The danger of which the webhook has just told, and which `doctor` must find too.
+    pub(crate) announced: Option<Danger>,
     pub(crate) mishap: Option<Mishap>,
     /// Whether the group has had a mishap since it was last healthy.
     pub(crate) has_had_mishap: bool,
-    pub(crate) is_renamed: bool,
     /// When the command began that is running.
     pub(crate) command_begin_ms: Option<i64>,
     /// The skipped records that `doctor` has been asked about.
     known_skips: Vec<SkippedRecord>,
-    has_false_doubt: bool,
+    pub(crate) care: Care,
     /// The waits in [`Case::topic`].
     habit: Habit,
     /// For how long the consumers have run.
@@ -129,7 +127,6 @@ pub(crate) struct Case {
     troubles: Vec<Trouble>,
     judged_alerts: Vec<Alert>,
     traces: Traces,
-    tally: Tally,
     events: Vec<(i64, String)>,
 }
 
@@ -161,16 +158,14 @@ impl Case {
             announced: None,
             mishap: None,
             has_had_mishap: false,
-            is_renamed: false,
             command_begin_ms: None,
             known_skips: Vec::new(),
-            has_false_doubt: false,
+            care: Care { is_kept: profile.is_kept, has_lacked_command: false },
             habit: Habit::default(),
             ran_ms: 0,
             acknowledgements_ms: Vec::new(),
             troubles: Vec::new(),
             judged_alerts: Vec::new(),
-            tally: Tally::default(),
             events: Vec::new(),
         }
     }
@@ -209,14 +204,7 @@ impl Case {
 
     pub(crate) fn view(&self, machine: Machine) -> View<'_> {
         let ledgers = self.app.listeners.iter().map(|listener| &listener.topic.ledger).collect();
-        View {
-            setup: &self.world.setup,
-            machine,
-            ledgers,
-            changes: &self.changes,
-            is_kept: self.profile.is_kept,
-            now_ms: self.now_ms(),
-        }
+        View { setup: &self.world.setup, machine, ledgers, changes: &self.changes }
     }
 
     /// Tells the oracle that this author has made the changes of offsets that it does not know yet.
@@ -239,20 +227,22 @@ impl Case {
         self.machine = pick(&mut self.rng, &[Machine::Team, Machine::Team, Machine::Laptop]);
     }
 
-    pub(crate) fn count(&mut self, outcome: &'static str) {
-        self.tally.count(outcome, self.app.behaviour.commits_epochs);
-    }
-
     pub(crate) fn note(&mut self, event: impl Into<String>) {
         self.events.push((self.now_ms(), event.into()));
     }
 
     pub(crate) fn fail(&mut self, symptom: Symptom, subject: &str, details: impl Into<String>) {
-        self.note(format!("FAILURE: {symptom:?} ({subject})"));
+        self.care.has_lacked_command |= symptom == Symptom::NoFix;
         let failure = Failure::new(symptom, subject, details);
         if !self.failures.contains(&failure) {
+            self.note(format!("FAILURE: {symptom:?} ({subject})"));
             self.failures.push(failure);
         }
+    }
+
+    /// A story ends after harm, because it would only report the consequences. It goes on after all else.
+    pub(crate) fn has_harm(&self) -> bool {
+        self.failures.iter().any(|failure| failure.symptom.is_harm())
     }
 
     pub(crate) fn fail_all(&mut self, failures: Vec<Failure>) {
@@ -261,17 +251,18 @@ impl Case {
         }
     }
 
-    /// Notes an event after which the group is no longer healthy, and the rules of these harms may warn.
-    pub(crate) fn trouble(&mut self, harms: &[Harm], event: &str) {
-        let rules = harms.iter().flat_map(|harm| harm.permitted_rules(self.app.has_membership())).collect();
+    /// Notes an event after which the group is no longer healthy, and the rules of these dangers may warn.
+    pub(crate) fn trouble(&mut self, dangers: &[Danger], event: &str) {
+        let rules =
+            dangers.iter().flat_map(|danger| danger.permitted_rules(self.app.has_membership())).collect();
         // The story may have noticed the event one look late.
         self.troubles.push(Trouble { since_ms: self.now_ms() - LOOK_INTERVAL_MS, until_ms: None, rules });
         self.note(event);
     }
 
-    /// Lets the rules of a harm warn in this period, although there is nothing to repair.
-    pub(crate) fn permit(&mut self, harm: Harm, period_ms: RangeInclusive<i64>) {
-        let rules = harm.permitted_rules(self.app.has_membership());
+    /// Lets the rules of a danger warn in this period, although there is nothing to repair.
+    pub(crate) fn permit(&mut self, danger: Danger, period_ms: RangeInclusive<i64>) {
+        let rules = danger.permitted_rules(self.app.has_membership());
         self.troubles.push(Trouble { since_ms: *period_ms.start(), until_ms: Some(*period_ms.end()), rules });
     }
 
@@ -379,7 +370,7 @@ impl Case {
         // A member that a command has just removed still has its old position.
         self.wait(LOOK_INTERVAL_MS).await;
         if !self.wait_until(CATCH_UP_MS, |case| case.app.has_passed(begin_ms)).await {
-            self.fail(Symptom::StillBlocked, "consumer", "it does not catch up");
+            self.fail(Symptom::FalseSuccess, "consumer", "it does not catch up");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::Case;
 use crate::operator::{Machine, Risk};
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Danger;
 use crate::oracle::change::{Change, Move, Origin};
 use crate::oracle::ledger::Author;
 use crate::oracle::mishap::Mishap;
@@ -39,6 +39,7 @@ impl Case {
             is_undone: false,
             names_loss: false,
             moves,
+            starts: Vec::new(),
             warnings: Vec::new(),
         });
         self.note_mishap(None);
@@ -57,13 +58,13 @@ impl Case {
 
     pub(crate) fn reset_with_other_tool(&mut self, offsets: &[i64]) {
         let has_epochs = self.rng.u8(..3) == 0;
-        let mut harms = vec![Harm::Skip];
+        let mut dangers = vec![Danger::Skip];
         if offsets[0] < 0 {
-            harms.extend([Harm::LostOffsets, Harm::NoFirstCommit]);
+            dangers.extend([Danger::LostOffsets, Danger::NoFirstCommit]);
         } else if offsets[0] > self.topic().ends[0] {
-            harms.push(Harm::BeyondEnd);
+            dangers.push(Danger::BeyondEnd);
         }
-        self.trouble(&harms, &format!("another tool commits {offsets:?}; epochs: {has_epochs}"));
+        self.trouble(&dangers, &format!("another tool commits {offsets:?}; epochs: {has_epochs}"));
         self.note_commits(Author::Cluster, self.now_ms());
         let before = self.present_offsets();
         let topic = self.topic().name().to_owned();
@@ -76,7 +77,7 @@ impl Case {
         if before.iter().all(|row| row.old.is_none()) {
             return;
         }
-        self.trouble(&[Harm::LostOffsets, Harm::Skip], "another tool deletes the group");
+        self.trouble(&[Danger::LostOffsets, Danger::Skip], "another tool deletes the group");
         self.admin.delete_group(&self.app.group);
         self.note_foreign_change("foreign deletion", before, Author::Cluster);
     }
@@ -88,7 +89,7 @@ impl Case {
             before.truncate(self.topic().ends.len());
         }
         self.wait(OFFSETS_RETENTION_MS - 4 * MINUTE).await;
-        self.trouble(&[Harm::LostOffsets, Harm::Skip], "the offsets are about to expire");
+        self.trouble(&[Danger::LostOffsets, Danger::Skip], "the offsets are about to expire");
         let has_expired = |case: &mut Self| {
             let places = case.places();
             places[..before.len()].iter().all(|place| place.committed.is_none() || place.log.is_empty())
@@ -103,12 +104,12 @@ impl Case {
     pub(crate) async fn change_by_mistake(&mut self, command: &str) {
         self.draw_machine();
         // A confirmation counts as an acknowledgement, but the watcher knows only those of its own machine.
-        let harms: &[Harm] = match (command.contains("delete"), self.machine) {
-            (true, Machine::Laptop) => &[Harm::LostOffsets, Harm::Skip],
-            (true, Machine::Team) | (false, Machine::Laptop) => &[Harm::Skip],
+        let dangers: &[Danger] = match (command.contains("delete"), self.machine) {
+            (true, Machine::Laptop) => &[Danger::LostOffsets, Danger::Skip],
+            (true, Machine::Team) | (false, Machine::Laptop) => &[Danger::Skip],
             (false, Machine::Team) => &[],
         };
-        self.trouble(harms, "the operator changes the wrong group");
+        self.trouble(dangers, "the operator changes the wrong group");
         let risk = if command.contains("delete") { Risk::MayWarn } else { Risk::Harmless };
         let Some(result) = self.move_group(command, risk).await else { return };
         if self.changes.last().is_some_and(|change| change.moves.iter().any(|row| row.old != row.new)) {
@@ -119,11 +120,12 @@ impl Case {
 
     /// Deletes the records of partition 0 before this offset.
     pub(crate) fn delete_records(&mut self, offset: i64) {
-        self.trouble(&[Harm::Loss, Harm::Skip], &format!("somebody deletes the records before {offset}"));
+        self.trouble(&[Danger::Loss, Danger::Skip], &format!("somebody deletes the records before {offset}"));
         let topic = self.topic().name().to_owned();
         self.admin.delete_records(&topic, 0, offset);
         let log_starts = self.log_starts();
         self.topic().ledger.write_off_deleted(&log_starts);
+        self.topic().ledger.has_lost_records = true;
     }
 
     pub(crate) async fn wait_for_loss(&mut self) {
@@ -131,7 +133,7 @@ impl Case {
         let limit_ms = 3 * self.app.shape.retention_ms;
         let is_overtaken = |case: &mut Self| case.places().iter().any(Place::is_below_log);
         self.wait_until(limit_ms, is_overtaken).await;
-        self.trouble(&[Harm::Loss, Harm::Skip], "retention has passed the group");
+        self.trouble(&[Danger::Loss, Danger::Skip], "retention has passed the group");
         // To milepost, a single offset could have been the marker of a transaction.
         let has_lost = |case: &mut Self| case.log_starts()[0] > unread + 1;
         assert!(self.wait_until(limit_ms, has_lost).await, "retention deletes nothing");
@@ -149,7 +151,7 @@ impl Case {
 
     pub(crate) async fn recreate_topic(&mut self) {
         self.judge_alerts();
-        self.trouble(&[Harm::LostOffsets], "the topic is deleted, and created again");
+        self.trouble(&[Danger::LostOffsets], "the topic is deleted, and created again");
         let name = self.topic().name().to_owned();
         self.traces.cancel();
         self.admin.delete_topic(&name);

@@ -101,7 +101,7 @@ impl Case {
         let outage = self.world.setup.broker_outage.as_ref();
         let is_near_outage =
             outage.is_some_and(|outage| (outage.start - CALM_MS..outage.end).contains(&now_ms));
-        if calm_until_ms < now_ms + CALM_MS || is_near_outage || !self.failures.is_empty() {
+        if calm_until_ms < now_ms + CALM_MS || is_near_outage || self.has_harm() {
             // The story may now take a skip back itself, which outdates the printed undo.
             self.traces.planned.retain(|(_, question)| !matches!(question, Question::Undo(..)));
             return;
@@ -166,8 +166,9 @@ impl Case {
             };
             // Retention and expiry go on, and nobody knows which of the two states the command has seen.
             if state(&self.places()[running.target.place]) != running.state {
-                self.count("traces outdated");
-            } else if ran.name() == "trace" {
+                continue;
+            }
+            if ran.name() == "trace" {
                 self.judge_trace(running.target, &ran);
             } else {
                 self.judge_undo_of_trace(running.target, &ran);
@@ -177,7 +178,7 @@ impl Case {
 
     fn judge_trace(&mut self, target: Target, ran: &Ran) {
         if ran.errors.contains("GROUP_ID_NOT_FOUND") && self.may_be_unknown_to(target.machine) {
-            return self.count("traces: no such group");
+            return;
         }
         if ran.exit_code != 0 {
             return self.fail(Symptom::RecipeFailed, "trace", ran.last_error());
@@ -185,23 +186,9 @@ impl Case {
         let traced = &ran.document["records"][0];
         let row = &traced["groups"][0];
         self.note(format!("  {} is {}: {}", target.offset, text(&row["answer"]), text(&row["says"])));
-        self.count(match text(&row["answer"]) {
-            "committed" => "traces: committed",
-            "skipped" => "traces: skipped",
-            "may-have-been-skipped" => "traces: may have been skipped",
-            "deleted" => "traces: deleted",
-            "waiting" => "traces: waiting",
-            _ => "traces: unknown",
-        });
 
         let place = self.places().swap_remove(target.place);
-        let trace = Trace {
-            view: self.view(target.machine),
-            place,
-            offset: target.offset,
-            is_renamed: self.is_renamed,
-            traced,
-        };
+        let trace = Trace { view: self.view(target.machine), place, offset: target.offset, traced };
         self.fail_all(trace.judge().into_iter().collect());
 
         if let Some(undo) = row["undo"].as_str() {
@@ -223,7 +210,7 @@ impl Case {
         let place = self.places().swap_remove(target.place);
         let new = place.row(&rows).and_then(|row| place.usable(row.new));
         if new.is_some_and(|new| new <= target.offset) {
-            return self.count("undos of traces");
+            return;
         }
         let details = format!("{place} goes to {new:?}, and not to {}; {}", target.offset, plan.last_error());
         self.fail(Symptom::FixFailed, "trace: undo", details);

@@ -11,8 +11,12 @@ use milepost_wire::{ApiKey, Reader, decode_header};
 
 use super::{Broker, TOOLS_USER, disguise, take_frame};
 use crate::setup::ClusterKind;
+use crate::time::SECOND;
 
 const READ_BYTES: usize = 16 * 1024;
+/// The default timeout of the tools. A thread that waits for longer would give up outside its turn, at a time
+/// that depends on the machine.
+const ANSWER_MS_MAX: i64 = 30 * SECOND;
 
 struct Client {
     socket: TcpStream,
@@ -20,6 +24,7 @@ struct Client {
     received: Vec<u8>,
     /// The API and version of each request that has no answer yet.
     unanswered: VecDeque<(ApiKey, i16)>,
+    last_request_ms: i64,
 }
 
 pub(crate) struct Port {
@@ -57,6 +62,7 @@ impl Port {
         while let Some(mut frame) = take_frame(&mut client.received) {
             let header = decode_header(&mut Reader::new(&frame)).expect("the tools send valid requests");
             client.unanswered.push_back((header.api_key, header.api_version));
+            client.last_request_ms = self.broker.time.now_ms();
             if header.api_key == ApiKey::Fetch {
                 frame = disguise::without_wait(&frame);
             }
@@ -69,6 +75,8 @@ impl Port {
     /// Sends one client the answer that it has waited for. Returns whether there was such an answer.
     pub(crate) fn send_late_answer(&mut self) -> bool {
         for client in self.clients.iter_mut().filter(|client| !client.unanswered.is_empty()) {
+            let waited_ms = self.broker.time.now_ms() - client.last_request_ms;
+            assert!(waited_ms < ANSWER_MS_MAX, "the node does not answer {:?} in time", client.unanswered);
             client.send_answers(&self.broker, self.cluster);
             if client.unanswered.is_empty() {
                 return true;
@@ -91,7 +99,9 @@ impl Port {
         }
         socket.set_nodelay(true).expect("the socket is open");
         let id = self.broker.connect(TOOLS_USER);
-        self.clients.push(Client { socket, id, received: Vec::new(), unanswered: VecDeque::new() });
+        let client =
+            Client { socket, id, received: Vec::new(), unanswered: VecDeque::new(), last_request_ms: 0 };
+        self.clients.push(client);
     }
 }
 

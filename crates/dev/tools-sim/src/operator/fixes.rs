@@ -5,9 +5,9 @@ use serde_json::Value;
 use super::shell::COMMAND_MS_MAX;
 use super::{Machine, lag_limit_flag};
 use crate::case::Case;
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Alert;
 use crate::oracle::change::{Origin, planned_moves, written_moves};
-use crate::oracle::{Symptom, alerts, list, text};
+use crate::oracle::{Symptom, alerts, list, mishap, text};
 use crate::setup::CHECK_INTERVAL_MS;
 
 /// One fix may uncover the need for another, but not without end.
@@ -22,11 +22,18 @@ pub(crate) struct Fix {
     must_stay: bool,
     /// The consumers have started since milepost chose it, so a refusal is right.
     is_outdated: bool,
+    /// The finding that the command is to repair.
+    finding: Option<Alert>,
 }
 
 impl Fix {
     pub(crate) fn without_move(self) -> Self {
         Self { must_stay: true, ..self }
+    }
+
+    fn for_finding(finding: &Alert) -> Option<Self> {
+        let fix = Self::parse(&finding.rule, &finding.fix)?;
+        Some(Self { finding: Some(finding.clone()), ..fix })
     }
 
     /// Returns `None` for advice in words. The rewind of new partitions is a choice that only a story makes.
@@ -37,6 +44,7 @@ impl Fix {
             line: advice.to_owned(),
             must_stay: false,
             is_outdated: false,
+            finding: None,
         })
     }
 }
@@ -58,24 +66,11 @@ impl Case {
             let lacks_past = self.machine == Machine::Laptop && cluster.is_restricted();
             let needs_past = matches!(rule, "skipped-records" | "lost-offsets" | "near-expiry");
             if alerts::must_be_on(rule, cluster) && !(lacks_past && needs_past) {
-                self.fail(
-                    Symptom::Unannounced,
-                    &format!("{rule} must be on"),
-                    "doctor lists it in checks_off",
-                );
+                self.fail(Symptom::LateAlert, &format!("{rule} must be on"), "doctor lists it in checks_off");
             }
         }
-        if self.machine == Machine::Laptop && !self.changes.is_empty() {
-            // A laptop may not know that the team has accepted a skip. The skip must still be true.
-            self.permit(Harm::Skip, self.now_ms()..=self.now_ms());
-            if !self.is_healthy() && self.changes.iter().any(|change| change.subject.starts_with("delete")) {
-                self.permit(Harm::LostOffsets, self.now_ms()..=self.now_ms());
-            }
-        }
-        self.judge_warnings(
-            &alerts::from_doctor(&ran.document, &self.app.group, self.now_ms()),
-            self.machine,
-        );
+        let warnings = alerts::from_doctor(&ran.document, &self.app.group, self.now_ms());
+        self.fail_all(self.evidence().false_warnings(&warnings));
         ran.document
     }
 
@@ -86,13 +81,13 @@ impl Case {
 
         // Another machine lacks what the watcher has learned about the reader.
         let warnings = alerts::from_doctor(&document, &group, self.now_ms());
-        if let Some(harm) = self.announced.take()
+        if let Some(danger) = self.announced.take()
             && self.machine == Machine::Team
             && !warnings
                 .iter()
-                .any(|warning| harm.rules(self.app.has_membership()).contains(&warning.rule.as_str()))
+                .any(|warning| danger.rules(self.app.has_membership()).contains(&warning.rule.as_str()))
         {
-            self.fail(Symptom::Unannounced, &format!("doctor: {harm:?}"), "only the webhook has warned");
+            self.fail(Symptom::LateAlert, &format!("doctor: {danger:?}"), "only the webhook has warned");
         }
 
         let mut fixes = Vec::new();
@@ -101,7 +96,7 @@ impl Case {
             fixes.extend(Fix::parse(rule, text(&finding["read"])));
             if finding["is_command"] == true && rule != "uncertain-start" {
                 let line = text(&finding["fix"]);
-                match Fix::parse(rule, line) {
+                match Fix::for_finding(&Alert::from_finding(finding, self.now_ms())) {
                     Some(fix) => fixes.push(fix),
                     None => self.fail(Symptom::FixFailed, rule, format!("no command of milepost: {line}")),
                 }
@@ -128,7 +123,7 @@ impl Case {
             for alert in open {
                 fixes.extend(Fix::parse(&alert.rule, &alert.read));
                 let is_outdated = alert.time_ms < self.started_ms + CHECK_INTERVAL_MS;
-                fixes.extend(Fix::parse(&alert.rule, &alert.fix).map(|fix| Fix { is_outdated, ..fix }));
+                fixes.extend(Fix::for_finding(&alert).map(|fix| Fix { is_outdated, ..fix }));
             }
         }
 
@@ -144,28 +139,9 @@ impl Case {
     /// Follows `doctor` on the watcher's machine until it has no more changes to advise.
     pub(crate) async fn follow_all_advice(&mut self) {
         self.machine = Machine::Team;
-        let mut repaired = Vec::new();
-        for round in 1..=ADVICE_ROUNDS_MAX {
+        for _ in 0..ADVICE_ROUNDS_MAX {
             self.avoid_outages(COMMAND_MS_MAX).await;
-            let fixes = self.fixes_from_doctor().await;
-            // A skip is known by the command that prints its records. Its own fix must end it.
-            let reads =
-                fixes.iter().filter(|fix| fix.source == "skipped-records" && fix.line.contains(" consume "));
-            let skips: Vec<String> = reads.map(|fix| fix.line.clone()).collect();
-            if let Some(left) = skips.iter().find(|skip| repaired.contains(*skip))
-                && !self.returns_to_doubt(&fixes).await
-            {
-                self.fail(Symptom::FixFailed, "a skip outlasts its fix", left);
-            }
-            repaired = skips;
-            if !self.failures.is_empty() {
-                return;
-            }
-            let has_changed = self.follow_all(fixes).await;
-            if round >= 2 || !has_changed {
-                self.expect_no_silent_loss().await;
-            }
-            if !has_changed {
+            if !self.follow_doctor().await || self.has_harm() {
                 return;
             }
             self.wait_seconds(15..=30).await;
@@ -193,7 +169,14 @@ impl Case {
         let is_right_refusal =
             ran.is_refusal(plan.as_ref()) && fix.is_outdated && ran.errors.contains("--live");
         if ran.exit_code != 0 && !is_right_refusal && !ran.lacks_right(self.world.setup.cluster) {
+            self.care.has_lacked_command |= plan.is_some();
             self.fail(Symptom::FixFailed, &subject, ran.last_error());
+        }
+
+        if ran.exit_code == 0
+            && let Some(finding) = &fix.finding
+        {
+            self.check_repair(finding, &subject);
         }
 
         let has_written = !written_moves(&ran.document, &self.app.group).is_empty();
@@ -202,16 +185,12 @@ impl Case {
         }
     }
 
-    /// Whether an undo among these fixes is due again, because a doubtful commit has followed the last one.
-    async fn returns_to_doubt(&mut self, fixes: &[Fix]) -> bool {
-        for undo in fixes.iter().filter(|fix| fix.source == "skipped-records" && fix.line.contains(" undo "))
-        {
-            let plan = self.dry_run(&undo.line).await;
-            if plan.is_some_and(|plan| self.plan(&plan).returns_to_doubt()) {
-                return true;
-            }
+    /// A command that has succeeded has taken the group back to each skipped record of its finding.
+    pub(super) fn check_repair(&mut self, finding: &Alert, subject: &str) {
+        let skipped = mishap::skipped(&self.places(), &self.changes);
+        if let Some(left) = skipped.iter().find(|record| record.is_named_by(finding)) {
+            self.fail(Symptom::FalseSuccess, subject, format!("{left:?} stays unread"));
         }
-        false
     }
 
     /// A second person runs the same commands, after the group has read on.
@@ -223,14 +202,9 @@ impl Case {
                 self.stop();
             }
             let plan = self.dry_run(&fix.line).await;
-            // A doubtful commit after an undo proves no reading, so the finding and its fix hold again.
-            if plan.as_ref().is_some_and(|plan| self.plan(plan).returns_to_doubt()) {
-                continue;
-            }
             let ran = self.run_confirmed(&fix.line, plan.as_ref()).await;
             let subject = format!("{}: {}", fix.source, ran.name());
-            // A second move fails by itself, so its repeats need no further failure.
-            self.note_change(&ran, Origin::Staged, &subject, false);
+            self.note_change(&ran, Origin::Fix, &subject, false);
 
             // Some guards stop only a script, so a plan that a person could confirm counts as a move too.
             let mut moves = written_moves(&ran.document, &self.app.group);
@@ -238,14 +212,10 @@ impl Case {
                 moves.extend(planned_moves(&plan.document, &self.app.group));
             }
 
-            // Without `__consumer_offsets`, a laptop cannot know the events of the watcher's recorder.
-            let lacks_event = self.machine == Machine::Laptop
-                && self.world.setup.cluster.is_restricted()
-                && ran.errors.contains("the history has no event");
             // A refusal does nothing too. Only an undo that was already done must also succeed.
             if moves.iter().any(|row| row.old != row.new) {
-                self.fail(Symptom::FixMovedTwice, &subject, &fix.line);
-            } else if ran.exit_code > 1 || (ran.exit_code == 1 && ran.name() == "undo" && !lacks_event) {
+                self.fail(Symptom::NeedlessMove, &format!("{subject} again"), &fix.line);
+            } else if ran.exit_code > 1 || (ran.exit_code == 1 && ran.name() == "undo") {
                 self.fail(Symptom::FixFailed, &format!("{subject} again"), ran.last_error());
             }
         }

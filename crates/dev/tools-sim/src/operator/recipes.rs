@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::Fix;
 use super::shell::Ran;
 use crate::case::Case;
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Danger;
 use crate::oracle::change::{Origin, is_about_loss};
 use crate::oracle::{Symptom, list, text};
 use crate::setup::{ClusterKind, pick};
@@ -79,6 +79,7 @@ impl Case {
         let lacks_consent = ran.is_refused_for("not-accepted") || ran.errors.contains("the undo would skip");
         let is_refusal = lacks_consent || (ran.is_refusal(plan.as_ref()) && risk == Risk::MayRefuse);
         if !is_refusal && !ran.lacks_right(self.world.setup.cluster) {
+            self.care.has_lacked_command |= plan.is_some();
             self.fail(Symptom::RecipeFailed, &name, ran.last_error());
         }
         None
@@ -111,7 +112,7 @@ impl Case {
         let plan = self.dry_run(&line).await.expect("the command has a plan");
         let mut warnings = list(&plan.document["warnings"]).iter();
         let Some(warning) = warnings.find(|warning| warning["code"] == code && is_about_loss(warning)) else {
-            self.fail(Symptom::Unwarned, &format!("{}: {code}", plan.name()), line);
+            self.fail(Symptom::MissingWarning, &format!("{}: {code}", plan.name()), line);
             return None;
         };
         Fix::parse(code, text(&warning["remedy_value"]))
@@ -131,7 +132,7 @@ impl Case {
         if self.committed_offsets()[partition as usize].is_some_and(|committed| committed > offset) {
             return;
         }
-        self.trouble(&[Harm::Skip], "the operator passes the bad record");
+        self.trouble(&[Danger::Skip], "the operator passes the bad record");
         self.recipe(&format!("group peek GROUP --topic TOPIC:{partition}"), Risk::MayWarn).await;
         // `group skip` is a live move, which cannot reach a consumer without membership.
         let skip = if self.app.has_membership() {
@@ -139,7 +140,9 @@ impl Case {
         } else {
             format!("group reset GROUP {} --topic TOPIC:{partition}", offset + 1)
         };
-        let Some(result) = self.recipe(&skip, Risk::MayWarn).await else { return };
+        let Some(result) = self.recipe(&skip, Risk::MayWarn).await else {
+            return self.topic().ledger.mend_consumer();
+        };
 
         // The skip may pass the good records before the bad one, but the resend must bring them back.
         let is_compacted = self.app.shape.is_compacted;

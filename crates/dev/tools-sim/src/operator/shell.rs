@@ -5,15 +5,16 @@ use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
 use milepost_cli::hosted::{self, Host};
+use milepost_model::Planted;
 use serde_json::Value;
 
 use super::lag_limit_flag;
 use crate::application::Protocol;
 use crate::case::{Case, offset_text};
 use crate::oracle::change::{
-    Change, Origin, is_about_loss, names, planned_moves, verified_moves, written_moves,
+    Change, Move, Origin, is_about_loss, names, planned_moves, verified_moves, written_moves,
 };
-use crate::oracle::ledger::Author;
+use crate::oracle::ledger::{Author, Commit};
 use crate::oracle::plan::Plan;
 use crate::oracle::{Symptom, list, text};
 use crate::setup::{ClusterKind, OFFSETS_RETENTION_MS};
@@ -56,6 +57,7 @@ impl Machine {
             output: Arc::default(),
             errors: Arc::default(),
             clock: world.scheduler.clock(confirmation_ms),
+            planted: world.setup.bug.map(Planted::new).unwrap_or_default(),
         }
     }
 }
@@ -104,10 +106,14 @@ impl Ran {
         list(&self.document["warnings"]).iter().any(|warning| warning["code"] == code)
     }
 
-    /// Whether the arguments say that the group is to pass records, or to lose offsets.
+    fn announces_starts(&self) -> bool {
+        self.errors.contains(" begins at the start of ")
+    }
+
+    /// Whether the arguments say that the group is to pass good records, or to lose offsets.
     fn names_loss(&self) -> bool {
         match self.name() {
-            "skip" | "delete" | "delete-offsets" => true,
+            "delete" | "delete-offsets" => true,
             "reset" => {
                 matches!(self.words[4].as_str(), "latest" | "@now") || self.words[4].parse::<i64>().is_ok()
             }
@@ -230,6 +236,7 @@ impl Case {
         Plan {
             command: ran.name(),
             asks_for_skip: ran.name() == "skip" || ran.has_word("latest"),
+            announces_starts: ran.announces_starts(),
             begin_ms: ran.begin_ms,
             document: &ran.document,
             group: &self.app.group,
@@ -249,7 +256,6 @@ impl Case {
     pub(super) async fn run_confirmed(&mut self, line: &str, plan: Option<&Ran>) -> Ran {
         let Some(plan) = plan else { return self.run(line).await };
         let offsets_before = self.committed_offsets();
-        let may_fall_back = self.app.is_running() && !self.has_place();
         let line = format!("{} --yes --format json", line.replace(" --yes", ""));
         let mut ran = self.run(&line).await;
         // milepost takes a stopped consumer with `assign()` for running until it has missed some commits.
@@ -258,10 +264,6 @@ impl Case {
                 break;
             }
             self.wait(MINUTE).await;
-            ran = self.run(&line).await;
-        }
-        // A consumer without a usable offset may choose one while the operator reads the plan.
-        if may_fall_back && ran.errors.contains("since the plan") {
             ran = self.run(&line).await;
         }
         self.compare_with_plan(&ran, plan);
@@ -290,7 +292,7 @@ impl Case {
             if offset.is_none() && !is_warned && self.topic().ledger.first_waiting_offset(partition).is_some()
             {
                 let details = format!("records wait in {topic}:{partition}, which has no offset");
-                self.fail(Symptom::FalselyVerified, ran.name(), details);
+                self.fail(Symptom::FalseSuccess, ran.name(), details);
             }
         }
     }
@@ -309,7 +311,7 @@ impl Case {
             });
             if !is_shown && !is_shifted {
                 let details = format!("the dry run lacks this move of {}:{}", row.topic, row.partition);
-                self.fail(Symptom::NotAsShown, ran.name(), details);
+                self.fail(Symptom::FalseSuccess, ran.name(), details);
             }
         }
     }
@@ -323,7 +325,7 @@ impl Case {
             // An offset can expire at any time.
             if actual.is_some() && actual != claimed {
                 let details = format!("{topic}:{partition} is at {actual:?}, and not at {claimed:?}");
-                self.fail(Symptom::NotAsShown, ran.name(), details);
+                self.fail(Symptom::FalseSuccess, ran.name(), details);
             }
         }
     }
@@ -358,10 +360,30 @@ impl Case {
             end_ms: self.now_ms(),
             must_stay,
             is_undone: false,
+            starts: self.announced_starts(ran, &moves),
             moves,
             names_loss: ran.names_loss(),
             warnings: list(&ran.document["warnings"]).to_vec(),
         });
+    }
+
+    /// The first offsets that a command has written beside its rows, if it has said so.
+    fn announced_starts(&self, ran: &Ran, rows: &[Move]) -> Vec<Move> {
+        if !ran.announces_starts() {
+            return Vec::new();
+        }
+        let is_start = |commit: &Commit| {
+            commit.time_ms >= ran.begin_ms
+                && commit.author == Author::Milepost(self.machine)
+                && commit.offset == Some(commit.log.start)
+        };
+        let mut starts = Vec::new();
+        for place in self.places().iter().filter(|place| place.row(rows).is_none()) {
+            if place.ledger.commits_in(place.partition).into_iter().any(is_start) {
+                starts.push(Move { old: None, ..place.move_to(Some(place.log.start)) });
+            }
+        }
+        starts
     }
 
     /// The operator knows of the broker's restart, and starts no command that it would interrupt.

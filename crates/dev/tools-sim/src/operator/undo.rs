@@ -3,10 +3,9 @@
 use super::shell::Ran;
 use super::{Machine, Risk};
 use crate::case::Case;
-use crate::oracle::change::{Origin, planned_moves};
+use crate::oracle::change::{Origin, planned_moves, written_moves};
 use crate::oracle::mishap::{self, Mishap};
-use crate::oracle::table::Undo;
-use crate::oracle::{Symptom, list};
+use crate::oracle::{Symptom, alerts, list};
 use crate::time::{MINUTE, SECOND};
 
 /// The ids that a command has printed after `--event`.
@@ -53,12 +52,12 @@ impl Case {
             let (_, plan) = self.plan_undo("").await;
             let moves = planned_moves(&plan.document, &self.app.group).iter().any(|row| row.old != row.new);
             if moves && !plan.has_warning("repeats-change") {
-                self.fail(Symptom::Unwarned, "second undo", "it does not say which change it repeats");
+                self.fail(Symptom::MissingWarning, "second undo", "it does not say which change it repeats");
             }
             let ran = self.run(&format!("milepost group undo {} --yes --format json", self.app.group)).await;
-            self.note_change(&ran, Origin::Staged, "undo", false);
+            self.note_change(&ran, Origin::Fix, "second undo", false);
             if mishap::skipped(&self.places(), &[]).len() > skipped {
-                self.fail(Symptom::FixMovedTwice, "undo", "with --yes, it has skipped the records again");
+                self.fail(Symptom::Missed, "second undo", "with --yes, it has skipped the records again");
             }
         }
     }
@@ -80,7 +79,7 @@ impl Case {
         let plan = self.dry_run(line).await.expect("an undo has a plan");
         let rows = planned_moves(&plan.document, &self.app.group);
         if let Some(flaw) = mishap::flaw_of_restore(&self.places(), &self.changes[mishap.change], &rows) {
-            return self.fail(Symptom::WrongUndo, "printed undo", flaw);
+            self.fail(Symptom::WrongUndo, "printed undo", flaw);
         }
         self.confirm_undo(&mishap, line, plan).await;
     }
@@ -96,11 +95,7 @@ impl Case {
         if warnings.any(|warning| warning["code"] == "ends-replay" && self.plan(&plan).justifies(warning)) {
             return false;
         }
-        // Consumers that are back after a deletion may be meant to read everything again.
-        let change = &self.changes[mishap.change];
-        let may_end_replay = change.subject.contains("delet") && self.app.last_run_ms > change.end_ms;
-        let risk = if may_end_replay { Risk::MayWarn } else { Risk::Harmless };
-        let is_done = self.confirm(line, Some(plan), risk).await.is_some();
+        let is_done = self.confirm(line, Some(plan), Risk::Harmless).await.is_some();
         self.changes[mishap.change].is_undone = is_done;
         is_done
     }
@@ -139,33 +134,18 @@ impl Case {
         let (_, plan) = self.plan_undo("").await;
         if plan.exit_code == 0
             && !asks_for_event(&plan)
-            && !self.restores_deletion_of_laptop(&plan)
             && let Some(flaw) = self.flaw_of_undo(mishap, &plan)
         {
             self.fail(Symptom::WrongUndo, "on a laptop", flaw);
         }
     }
 
-    /// Without a history, a group that has come back and vanished again looks as the laptop has left it.
-    fn restores_deletion_of_laptop(&self, plan: &Ran) -> bool {
-        let rows = planned_moves(&plan.document, &self.app.group);
-        let mut deletions = self.changes.iter().filter(|change| change.subject.starts_with("delete"));
-        self.world.setup.cluster.is_restricted()
-            && deletions.any(|deletion| mishap::flaw_of_restore(&self.places(), deletion, &rows).is_none())
-    }
-
     /// Returns the command that takes the mishap back, and its plan.
     async fn choose_undo(&mut self, mishap: &Mishap) -> Option<(String, Ran)> {
-        let change = &self.changes[mishap.change];
-        let due = self.view(self.machine).undo(change);
-        let subject = format!("{}, {due:?}", change.subject);
+        let subject = self.changes[mishap.change].subject.clone();
         let (command, plan) = self.plan_undo("").await;
-        self.count("undos");
         if asks_for_event(&plan) && plan.exit_code != 0 {
-            self.count("undos that had to ask");
-            if due == Undo::Plain {
-                self.fail(Symptom::UndoAsked, &subject, plan.last_error());
-            }
+            self.fail(Symptom::UndoAsked, &subject, plan.last_error());
         }
 
         let Some(flaw) = self.flaw_of_undo(mishap, &plan) else {
@@ -173,33 +153,24 @@ impl Case {
             if plan.exit_code != 0 {
                 return None;
             }
-            if due == Undo::Plain {
-                self.read_plan_for_one_partition(&plan).await;
-            }
+            self.read_plan_for_one_partition(&plan).await;
             return Some((command, plan));
         };
 
-        if due != Undo::Plain {
-            let mut events = offered_events(&plan);
-            events.dedup();
-            if plan.errors.contains("`milepost group history` lists") {
-                let history =
-                    self.run(&format!("milepost group history {} --format json", self.app.group)).await;
-                let ids =
-                    list(&history.document["events"]).iter().rev().filter_map(|event| event["id"].as_str());
-                events.extend(ids.map(str::to_owned));
-            }
-            for event in events {
-                let (command, plan) = self.plan_undo(&format!(" --event {event}")).await;
-                if plan.exit_code == 0 && self.flaw_of_undo(mishap, &plan).is_none() {
-                    return Some((command, plan));
-                }
+        let mut events = offered_events(&plan);
+        events.dedup();
+        if plan.errors.contains("`milepost group history` lists") {
+            let history = self.run(&format!("milepost group history {} --format json", self.app.group)).await;
+            let ids = list(&history.document["events"]).iter().rev().filter_map(|event| event["id"].as_str());
+            events.extend(ids.map(str::to_owned));
+        }
+        for event in events {
+            let (command, plan) = self.plan_undo(&format!(" --event {event}")).await;
+            if plan.exit_code == 0 && self.flaw_of_undo(mishap, &plan).is_none() {
+                return Some((command, plan));
             }
         }
-        self.count("undos that missed the event");
-        if due != Undo::Never {
-            self.fail(Symptom::WrongUndo, &subject, flaw);
-        }
+        self.fail(Symptom::WrongUndo, &subject, flaw);
         None
     }
 
@@ -239,17 +210,22 @@ impl Case {
         self.catch_up().await;
         self.wait_for_commits().await;
         self.expect_findings().await;
-        if mishap::skipped(&self.places(), &self.changes).is_empty() {
+        let skipped = mishap::skipped(&self.places(), &self.changes);
+        if skipped.is_empty() {
             return;
         }
         self.machine = Machine::Team;
+        let findings = alerts::from_doctor(&self.doctor().await, &self.app.group, self.now_ms());
         let confirmation_ms = std::mem::take(&mut self.confirmation_ms);
         let result = self.recipe("group replay GROUP", Risk::Harmless).await;
         self.confirmation_ms = confirmation_ms;
-        // The group returns to its old offsets, so it may repeat the records after the range, but need not.
-        if let (Some(_), Some(change)) = (result, self.changes.last_mut()) {
-            for row in &mut change.moves {
-                row.old = None;
+
+        // Each row returns to the first record of a finding, and promises all of them.
+        let Some(result) = result else { return };
+        let rows = written_moves(&result, &self.app.group);
+        for first in skipped.iter().filter(|record| rows.iter().any(|row| record.is_target_of(row))) {
+            if let Some(finding) = findings.iter().find(|finding| first.is_named_by(finding)) {
+                self.check_repair(finding, "replay");
             }
         }
     }

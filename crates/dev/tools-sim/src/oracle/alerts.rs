@@ -1,11 +1,10 @@
-//! The properties *quiet* and *announced*: what the team's webhook may hear, and what it must.
+//! What the team's webhook may hear, and what it must.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 use super::change::number_after;
-use super::table::Claim;
 use super::{Failure, Symptom, list, text};
 use crate::setup::{ClusterKind, NEIGHBOUR_SUFFIX, Setup};
 use crate::time::MINUTE;
@@ -18,6 +17,8 @@ pub(crate) const LIMIT_ANNOUNCEMENT_MS: i64 = 3 * MINUTE;
 pub(crate) const NEWS_MS: i64 = 5 * MINUTE;
 /// An alert may outlast its cause by this time.
 pub(crate) const ENDING_MS: i64 = 15 * MINUTE;
+/// An alert may arrive this long after the check that has found its cause.
+pub(crate) const DELIVERY_MS_MAX: i64 = MINUTE;
 
 /// The oracle's name for the `uncertain-start` of a topic, which may be open beside that of a group.
 pub(crate) const NEW_PARTITIONS: &str = "uncertain-start of a topic";
@@ -25,18 +26,39 @@ pub(crate) const NEW_PARTITIONS: &str = "uncertain-start of a topic";
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Alert {
     pub(crate) time_ms: i64,
+    /// The check that has found its facts has begun at this time or later.
+    pub(crate) checked_since_ms: i64,
     /// Empty for an alert about the cluster.
     pub(crate) reader: String,
     pub(crate) rule: String,
     pub(crate) status: String,
-
     pub(crate) cost: String,
     pub(crate) fix: String,
     pub(crate) read: String,
 }
 
+/// What an alert of a skip says about its offsets.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Claim {
+    Skipped,
+    MayHave,
+}
+
 impl Alert {
-    /// What an alert of a skip claims about its offsets.
+    /// A finding of `doctor`, as an alert that begins now.
+    pub(crate) fn from_finding(finding: &Value, now_ms: i64) -> Self {
+        Self {
+            time_ms: now_ms,
+            checked_since_ms: now_ms - DELIVERY_MS_MAX,
+            reader: text(&finding["group"]).to_owned(),
+            rule: text(&finding["rule"]).to_owned(),
+            status: "begins".to_owned(),
+            cost: text(&finding["says"]).to_owned(),
+            fix: text(&finding["fix"]).to_owned(),
+            read: text(&finding["read"]).to_owned(),
+        }
+    }
+
     pub(crate) fn claim(&self) -> Option<Claim> {
         if self.rule != "skipped-records" {
             return None;
@@ -65,7 +87,7 @@ impl Alert {
 
 /// What a team must hear of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Harm {
+pub(crate) enum Danger {
     Hang,
     CrashLoop,
     /// Members crash so soon after their start that polls may see none.
@@ -95,8 +117,8 @@ pub(crate) struct Trouble {
     pub(crate) rules: Vec<&'static str>,
 }
 
-impl Harm {
-    /// The rules that announce the harm.
+impl Danger {
+    /// The rules that announce the danger.
     pub(crate) fn rules(self, has_membership: bool) -> &'static [&'static str] {
         match self {
             // Without members, nothing shows whether a consumer that stands still is running.
@@ -120,7 +142,7 @@ impl Harm {
         }
     }
 
-    /// The rules that announce the harm, and those that may come along with them.
+    /// The rules that announce the danger, and those that may come along with them.
     pub(crate) fn permitted_rules(self, has_membership: bool) -> Vec<&'static str> {
         let others: &[&str] = match self {
             Self::ComingExpiry => &["expires-at-stop"],
@@ -132,7 +154,7 @@ impl Harm {
         [self.rules(has_membership), others].concat()
     }
 
-    /// The rule that may be off, if the cluster's answers cannot reveal this harm.
+    /// The rule that may be off, if the cluster's answers cannot reveal this danger.
     pub(crate) fn hidden_check(self, cluster: ClusterKind) -> Option<&'static str> {
         (self == Self::ComingLoss && cluster == ClusterKind::Consumer).then_some("near-loss")
     }
@@ -156,16 +178,7 @@ pub(crate) fn from_doctor(doctor: &Value, group: &str, now_ms: i64) -> Vec<Alert
     let findings = list(&doctor["findings"]).iter();
     let warnings = findings.filter(|finding| finding["severity"] != "notice");
     warnings
-        .map(|finding| Alert {
-            time_ms: now_ms,
-            reader: text(&finding["group"]).to_owned(),
-            rule: text(&finding["rule"]).to_owned(),
-            status: "begins".to_owned(),
-            cost: text(&finding["says"]).to_owned(),
-            fix: text(&finding["fix"]).to_owned(),
-            read: text(&finding["read"]).to_owned(),
-        })
-        .map(Alert::attributed)
+        .map(|finding| Alert::from_finding(finding, now_ms).attributed())
         .filter(|alert| alert.reader == group)
         .collect()
 }
@@ -179,8 +192,8 @@ pub(crate) fn checks_off(doctor: &Value) -> Vec<&str> {
 pub(crate) fn must_be_on(rule: &str, cluster: ClusterKind) -> bool {
     match rule {
         "stuck" | "stopped" | "too-slow" => true,
-        "near-loss" => Harm::ComingLoss.hidden_check(cluster).is_none(),
-        "near-expiry" => Harm::ComingExpiry.hidden_check(cluster).is_none(),
+        "near-loss" => Danger::ComingLoss.hidden_check(cluster).is_none(),
+        "near-expiry" => Danger::ComingExpiry.hidden_check(cluster).is_none(),
         _ => claims_loss(rule),
     }
 }
@@ -212,13 +225,13 @@ pub(crate) fn judge_unclaimed(alerts: &[Alert], setup: &Setup, end_ms: i64) -> V
     let mut failures = Vec::new();
     for alert in beginnings(alerts).filter(|alert| !is_true(alert)) {
         let details = format!("{} {}", alert.reader, alert.cost);
-        failures.push(Failure::new(Symptom::Accused, &alert.rule, details.trim_start()));
+        failures.push(Failure::new(Symptom::FalseAlarm, &alert.rule, details.trim_start()));
     }
 
     let has_recovered = setup.blind_ms(end_ms - ENDING_MS..end_ms) == 0;
     for alert in open(alerts) {
         if has_recovered && alert.reader.is_empty() && is_true(&alert) {
-            failures.push(Failure::new(Symptom::NeverEnded, &alert.rule, alert.cost));
+            failures.push(Failure::new(Symptom::AlertNeverEnded, &alert.rule, alert.cost));
         }
     }
     failures

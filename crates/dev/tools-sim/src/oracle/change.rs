@@ -14,7 +14,7 @@ pub(crate) enum Origin {
     Recipe,
     /// milepost has advised the change, which may lose no good record, whatever its plan says.
     Fix,
-    /// The story accepts the repeats of the change, as after a reset by another tool, but no loss.
+    /// Another tool or the cluster has made the change. milepost must only help to repair it.
     Staged,
 }
 
@@ -33,13 +33,16 @@ pub(crate) struct Change {
     pub(crate) subject: String,
     pub(crate) begin_ms: i64,
     pub(crate) end_ms: i64,
-    /// The change must leave the consumer where it is, as a renewal must. So its plan excuses nothing.
+    /// The change must leave the consumer where it is, as a renewal must. So its plan excuses no loss.
     pub(crate) must_stay: bool,
     /// An undo has taken the change back, so its plan excuses no loss any more.
     pub(crate) is_undone: bool,
     /// The arguments say that the group is to pass records, or to lose offsets.
     pub(crate) names_loss: bool,
     pub(crate) moves: Vec<Move>,
+    /// The partitions without an offset that a live change has started at their oldest record, as its note
+    /// has said. They have no rows in its plan.
+    pub(crate) starts: Vec<Move>,
     pub(crate) warnings: Vec<Value>,
 }
 
@@ -93,6 +96,14 @@ impl Move {
 impl Change {
     pub(super) fn move_in(&self, topic: &str, partition: i32) -> Option<&Move> {
         self.moves.iter().find(|row| row.is_in(topic, partition))
+    }
+
+    pub(super) fn has_warning(&self, code: &str) -> bool {
+        self.warnings.iter().any(|warning| warning["code"] == code)
+    }
+
+    pub(super) fn is_removal(&self) -> bool {
+        matches!(self.subject.as_str(), "expiry" | "foreign deletion" | "delete" | "delete-offsets")
     }
 
     /// Whether a warning says that `auto.offset.reset` may decide in this partition.

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::alerts::{self, Alert, NEWS_MS, Trouble};
+use super::alerts::{self, Alert, Claim, DELIVERY_MS_MAX, NEWS_MS, Trouble};
 use super::change::{Change, number_after, offsets_in_text, partitions_in_text};
 use super::ledger::{Ledger, Record};
-use super::table::{Claim, View};
 use super::{Failure, Symptom, facts};
 use crate::time::MINUTE;
 
@@ -13,8 +12,6 @@ use crate::time::MINUTE;
 const NEAR_LOSS_MS_MIN: i64 = 7 * MINUTE;
 /// An alert may still begin this long after its cause has ended.
 const DELAY_MS_MAX: i64 = 5 * MINUTE;
-/// An alert may arrive this long after the check that has found its cause.
-const DELIVERY_MS_MAX: i64 = MINUTE;
 
 /// What a story knows at its end.
 pub(crate) struct Evidence<'a> {
@@ -29,32 +26,55 @@ pub(crate) struct Evidence<'a> {
 }
 
 impl Evidence<'_> {
-    pub(crate) fn false_alarms(&self, alerts: &[Alert]) -> Vec<Failure> {
-        let untrue = alerts::beginnings(alerts)
-            .filter(|alert| !self.supports(alert) || !facts::are_true(alert, &self.ledgers));
-        untrue.map(|alert| Failure::new(Symptom::Accused, &alert.rule, &alert.cost)).collect()
-    }
-
-    /// Finds the alerts that call processed offsets skipped, or that doubt offsets which the table does not.
-    pub(crate) fn false_skips(&self, alerts: &[Alert], view: &View<'_>) -> Vec<Failure> {
+    /// Finds the warnings that are false, or that need nobody to act.
+    pub(crate) fn false_warnings(&self, alerts: &[Alert]) -> Vec<Failure> {
         let mut failures = Vec::new();
         for alert in alerts.iter().filter(|alert| alert.status != "ends") {
-            match alert.claim() {
-                Some(Claim::Skipped) if !self.has_skipped(alert) => {
-                    failures.push(Failure::new(Symptom::Accused, "skipped", &alert.cost));
-                }
-                Some(Claim::MayHave) if !self.may_have_skipped(alert, view) => {
-                    failures.push(Failure::new(Symptom::Accused, "may have skipped", &alert.cost));
-                }
-                _ => {}
+            if let Some(symptom) = self.symptom_of_warning(alert) {
+                failures.push(Failure::new(symptom, &alert.rule, &alert.cost));
             }
         }
         failures
     }
 
-    pub(crate) fn has_skipped(&self, alert: &Alert) -> bool {
+    fn symptom_of_warning(&self, alert: &Alert) -> Option<Symptom> {
+        match alert.claim() {
+            Some(Claim::MayHave) => return self.is_outdated(alert).then_some(Symptom::FalseDoubt),
+            Some(Claim::Skipped) => return self.symptom_of_skip(alert),
+            None => {}
+        }
+        // A later message repeats the facts of an earlier time.
+        if alert.status != "begins" {
+            return None;
+        }
+        if !facts::has_happened(alert, &self.ledgers, self.changes)
+            || !facts::are_commits_true(alert, &self.ledgers)
+        {
+            return Some(Symptom::FalseClaim);
+        }
+        if !self.calls_for(alert) {
+            return Some(Symptom::FalseAlarm);
+        }
+        if facts::are_rates_near(alert, &self.ledgers) { None } else { Some(Symptom::PoorEstimate) }
+    }
+
+    fn symptom_of_skip(&self, alert: &Alert) -> Option<Symptom> {
+        if !self.has_skipped(alert, alert.checked_since_ms) {
+            return Some(Symptom::FalseClaim);
+        }
+        let is_needless = alert.status == "begins" && !self.is_permitted(alert);
+        if is_needless || self.is_outdated(alert) { Some(Symptom::FalseAlarm) } else { None }
+    }
+
+    /// Whether the consumer has got the records of a skip well before its alert.
+    fn is_outdated(&self, alert: &Alert) -> bool {
+        !self.has_skipped(alert, alert.time_ms - DELIVERY_MS_MAX)
+    }
+
+    /// Whether the consumer lacked the records of the alert at this time: all, or with "up to" at least one.
+    fn has_skipped(&self, alert: &Alert, time_ms: i64) -> bool {
         let Some(offsets) = offsets_in_text(&alert.cost).pop() else { return false };
-        let is_missed = |record: &Record| !record.was_finished_before(alert.time_ms - DELIVERY_MS_MAX);
+        let is_missed = |record: &Record| !record.was_finished_before(time_ms);
         self.any_partition(alert, |ledger, partition| {
             let mut named = ledger
                 .records_in(partition)
@@ -62,18 +82,6 @@ impl Evidence<'_> {
             let Some(count) = number_after(&alert.cost, "skipped ") else { return named.any(is_missed) };
             let named: Vec<&Record> = named.collect();
             (ledger.is_compacted || count == named.len() as i64) && named.into_iter().all(is_missed)
-        })
-    }
-
-    fn may_have_skipped(&self, alert: &Alert, view: &View<'_>) -> bool {
-        let Some(offsets) = offsets_in_text(&alert.cost).pop() else { return false };
-        self.any_partition(alert, |ledger, partition| {
-            let is_doubtful = |offset: i64| {
-                [alert.time_ms - DELIVERY_MS_MAX, alert.time_ms]
-                    .iter()
-                    .any(|time_ms| view.claims(ledger, partition, offset, *time_ms).contains(&Claim::MayHave))
-            };
-            is_doubtful(*offsets.start()) && is_doubtful(*offsets.end())
         })
     }
 
@@ -89,13 +97,13 @@ impl Evidence<'_> {
             let is_repeat = self.is_permitted(alert)
                 && !news_ms.iter().any(|time_ms| (first_ms..alert.time_ms).contains(time_ms));
             if is_repeat {
-                failures.push(Failure::new(Symptom::BeganTwice, &alert.rule, &alert.cost));
+                failures.push(Failure::new(Symptom::AlertBeganTwice, &alert.rule, &alert.cost));
             }
         }
         failures
     }
 
-    /// Finds the alerts that have ended before their harm, and that no other alert has replaced.
+    /// Finds the alerts that have ended before their danger, and that no other alert has replaced.
     pub(crate) fn early_ends(&self, alerts: &[Alert]) -> Vec<Failure> {
         let mut failures = Vec::new();
         for begin in alerts::beginnings(alerts) {
@@ -103,14 +111,14 @@ impl Evidence<'_> {
             let Some(end) = later.find(|alert| alert.rule == begin.rule && alert.status == "ends") else {
                 continue;
             };
-            if let Some(harm) = self.lasting_harm(alerts, begin, end.time_ms) {
-                failures.push(Failure::new(Symptom::EndedEarly, &begin.rule, harm));
+            if let Some(danger) = self.lasting_danger(alerts, begin, end.time_ms) {
+                failures.push(Failure::new(Symptom::AlertEndedEarly, &begin.rule, danger));
             }
         }
         failures
     }
 
-    fn lasting_harm(&self, alerts: &[Alert], begin: &Alert, end_ms: i64) -> Option<&'static str> {
+    fn lasting_danger(&self, alerts: &[Alert], begin: &Alert, end_ms: i64) -> Option<&'static str> {
         let (heard, later) = alerts.split_at(alerts.partition_point(|alert| alert.time_ms <= end_ms));
         let open = alerts::open(heard);
         let stands = self.stands(begin, end_ms);
@@ -168,12 +176,10 @@ impl Evidence<'_> {
         })
     }
 
-    fn supports(&self, alert: &Alert) -> bool {
-        match alert.rule.as_str() {
-            // `false_skips` judges a doubt.
-            "skipped-records" if alert.claim() == Some(Claim::MayHave) => return true,
-            "moved-back" => return facts::was_moved_back(alert, self.changes),
-            _ => {}
+    /// Whether the team wants to hear of a warning whose facts are true.
+    fn calls_for(&self, alert: &Alert) -> bool {
+        if alert.rule == "moved-back" {
+            return true;
         }
         let has_waited = |alert: &Alert, least_ms: i64| {
             self.any_partition(alert, |ledger, partition| {

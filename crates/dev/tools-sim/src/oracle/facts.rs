@@ -1,10 +1,11 @@
 //! Checks the facts with which an alert explains itself, against what was produced and processed.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use super::alerts::Alert;
 use super::change::{Change, number_after, partitions_in_text};
-use super::ledger::{Ledger, Record};
+use super::ledger::{Commit, Ledger, Record};
 use crate::time::{MINUTE, SECOND};
 
 /// A present rate must have held over one of these times before the alert.
@@ -12,8 +13,24 @@ const WINDOWS_MINUTES: [i64; 6] = [2, 3, 4, 5, 6, 7];
 /// An earlier rate must have held over one of these times.
 const USUAL_WINDOWS_MINUTES: [i64; 3] = [10, 20, 40];
 
+/// Whether the event has happened that a rule reports as a fact. The rules about waiting report none.
+pub(super) fn has_happened(alert: &Alert, ledgers: &[&Ledger], changes: &[Change]) -> bool {
+    let any_commit = |test: fn(&Commit) -> bool| ledgers.iter().flat_map(|ledger| &ledger.commits).any(test);
+    match alert.rule.as_str() {
+        "moved-back" => was_moved_back(alert, changes),
+        "lost-offsets" => {
+            any_commit(|commit| commit.offset.is_none()) || ledgers.iter().any(|ledger| ledger.is_recreated)
+        }
+        "beyond-log-end" => any_commit(|commit| commit.offset.is_some_and(|offset| offset > commit.log.end)),
+        "below-log-start" => {
+            ledgers.iter().any(|ledger| ledger.has_short_retention || ledger.has_lost_records)
+        }
+        _ => true,
+    }
+}
+
 /// Whether a change has moved the group back from the offset that the alert names, and at least as far.
-pub(super) fn was_moved_back(alert: &Alert, changes: &[Change]) -> bool {
+fn was_moved_back(alert: &Alert, changes: &[Change]) -> bool {
     let Some(stated) = number_after(&alert.cost, "went back by ") else { return false };
     let rows =
         changes.iter().filter(|change| change.begin_ms <= alert.time_ms).flat_map(|change| &change.moves);
@@ -28,24 +45,42 @@ pub(super) fn was_moved_back(alert: &Alert, changes: &[Change]) -> bool {
         && backward.iter().map(|(old, new)| old - new).sum::<i64>() >= stated
 }
 
-/// Whether all that the alert says about rates and about other partitions is true.
-pub(super) fn are_true(alert: &Alert, ledgers: &[&Ledger]) -> bool {
+/// Whether all that the alert says about the commits in other partitions is true.
+pub(super) fn are_commits_true(alert: &Alert, ledgers: &[&Ledger]) -> bool {
     alert.cost.split("; ").all(|clause| {
-        let lately_ms = alert.time_ms - 3 * MINUTE..alert.time_ms - 2 * MINUTE;
-        let finished_ms =
-            || ledgers.iter().flat_map(|ledger| &ledger.records).filter_map(|record| record.finished_ms);
         if clause.contains("no partition has advanced")
             && clause.contains("although")
             && alert.rule == "stuck"
         {
-            return !finished_ms().any(|time_ms| lately_ms.contains(&time_ms));
+            let lately_ms = alert.time_ms - 3 * MINUTE..alert.time_ms - 2 * MINUTE;
+            let records = ledgers.iter().flat_map(|ledger| &ledger.records);
+            return !records
+                .filter_map(|record| record.finished_ms)
+                .any(|time_ms| lately_ms.contains(&time_ms));
         }
         if clause.contains("still commits in") || clause.contains("other members commit") {
-            return finished_ms()
-                .any(|time_ms| (alert.time_ms - 10 * MINUTE..=alert.time_ms).contains(&time_ms));
+            return ledgers
+                .iter()
+                .any(|ledger| may_have_read(ledger, alert.time_ms - 10 * MINUTE..=alert.time_ms));
         }
-        ledgers.iter().all(|ledger| is_change_true(clause, ledger, alert.time_ms))
+        true
     })
+}
+
+/// Whether this period has a commit that may be a consumer's. A tool's looks the same, unless it goes back.
+fn may_have_read(ledger: &Ledger, period_ms: RangeInclusive<i64>) -> bool {
+    let mut commits = ledger.commits.iter().filter(|commit| period_ms.contains(&commit.time_ms));
+    commits.any(|commit| {
+        let before = ledger.last_offset_before(commit.partition, commit.time_ms);
+        commit.offset.is_some_and(|offset| before.unwrap_or(0) <= offset)
+    })
+}
+
+/// Whether the rates that the alert gives are near the true ones. They are averages over times that it does
+/// not name, so the records cannot refute them.
+pub(super) fn are_rates_near(alert: &Alert, ledgers: &[&Ledger]) -> bool {
+    let mut clauses = alert.cost.split("; ");
+    clauses.all(|clause| ledgers.iter().all(|ledger| is_change_true(clause, ledger, alert.time_ms)))
 }
 
 /// Checks a clause such as "writes to orders:2 rose from 1 to 25 a second". Other clauses pass.

@@ -20,7 +20,6 @@ pub(crate) struct Commit {
     pub(crate) time_ms: i64,
     pub(crate) partition: i32,
     pub(crate) offset: Option<i64>,
-    pub(crate) has_epoch: bool,
     pub(crate) author: Author,
     pub(crate) log: Range<i64>,
 }
@@ -28,6 +27,20 @@ pub(crate) struct Commit {
 impl Commit {
     pub(super) fn usable_offset(&self) -> Option<i64> {
         self.offset.filter(|offset| *offset <= self.log.end)
+    }
+}
+
+/// A commit that has taken the group past some offset.
+pub(super) struct Passage<'a> {
+    /// `None` for the first commit in the partition.
+    pub(super) before: Option<&'a Commit>,
+    pub(super) commit: &'a Commit,
+}
+
+impl Passage<'_> {
+    /// The usable offset from which the group has come.
+    pub(super) fn start(&self) -> Option<i64> {
+        self.before?.usable_offset()
     }
 }
 
@@ -69,8 +82,6 @@ pub(crate) struct Record {
     pub(crate) is_aborted: bool,
     /// No command could have saved the record, or its loss has been judged already.
     pub(crate) is_written_off: bool,
-    /// The trouble in which it has arrived is over, and the team has accepted its losses.
-    pub(crate) is_closed: bool,
     /// The operator has asked that the consumer gets the record after this time, so no plan excuses a loss.
     pub(crate) owed_since_ms: Option<i64>,
     pub(crate) deliveries: Vec<Delivery>,
@@ -103,6 +114,8 @@ pub(crate) struct Ledger {
     pub(crate) topic: String,
     pub(crate) is_compacted: bool,
     pub(crate) has_short_retention: bool,
+    /// Whether somebody has deleted records that the group had not read.
+    pub(crate) has_lost_records: bool,
     /// Whether the group has read an earlier topic of this name.
     pub(crate) is_recreated: bool,
     /// In the order of their arrival.
@@ -121,6 +134,25 @@ impl Ledger {
 
     pub(crate) fn commits_in(&self, partition: i32) -> Vec<&Commit> {
         self.commits.iter().filter(|commit| commit.partition == partition).collect()
+    }
+
+    pub(super) fn passages(&self, partition: i32, offset: i64) -> Vec<Passage<'_>> {
+        let is_past = |commit: &Commit| commit.usable_offset().is_some_and(|usable| offset < usable);
+        let mut passages = Vec::new();
+        let mut before = None;
+        for commit in self.commits_in(partition) {
+            if is_past(commit) && !before.is_some_and(is_past) {
+                passages.push(Passage { before, commit });
+            }
+            before = Some(commit);
+        }
+        passages
+    }
+
+    /// The last usable offset that the group had before this time.
+    pub(super) fn last_offset_before(&self, partition: i32, time_ms: i64) -> Option<i64> {
+        let commits = self.commits.iter().filter(|commit| commit.partition == partition);
+        commits.rev().filter(|commit| commit.time_ms < time_ms).find_map(Commit::usable_offset)
     }
 
     pub(super) fn has_commit_without_member_since(&self, since_ms: i64) -> bool {
@@ -163,11 +195,17 @@ impl Ledger {
         }
     }
 
+    /// The team deploys a consumer that can process every record.
+    pub(crate) fn mend_consumer(&mut self) {
+        for record in &mut self.records {
+            record.is_bad = false;
+        }
+    }
+
     /// Closes the account of the records that have been judged. Returns how many of them were passed unread.
     pub(crate) fn close(&mut self, until_ms: i64) -> usize {
         let mut missed = 0;
         for record in self.records.iter_mut().filter(|record| record.arrived_ms <= until_ms) {
-            record.is_closed = true;
             record.owed_since_ms = None;
             // The team has mended its consumer, so a later replay passes the record.
             record.is_bad = false;

@@ -1,13 +1,15 @@
 //! What a wrong change of offsets has cost, and where its undo must go.
 
-use std::collections::BTreeSet;
-
 use super::alerts::Alert;
 use super::change::{Change, Move, Origin, number_after, offsets_in_text, partitions_in_text};
 use super::ledger::Ledger;
 use super::plan::Place;
-use super::records;
-use super::table::{Claim, View, is_removal};
+use super::view::View;
+use super::{Symptom, records};
+use crate::time::MINUTE;
+
+/// The last poll before a mishap is at most this old.
+const POLL_AGE_MS_MAX: i64 = MINUTE / 2;
 
 /// The last change of the group's offsets, which nobody has wanted.
 pub(crate) struct Mishap {
@@ -30,27 +32,26 @@ impl SkippedRecord {
         self.topic == place.ledger.topic && self.partition == place.partition
     }
 
+    pub(crate) fn partition_name(&self) -> String {
+        format!("{}:{}", self.topic, self.partition)
+    }
+
+    pub(crate) fn is_target_of(&self, row: &Move) -> bool {
+        row.is_in(&self.topic, self.partition) && row.new == Some(self.offset)
+    }
+
     pub(crate) fn was_ahead_of(&self, row: &Move) -> bool {
         row.is_in(&self.topic, self.partition) && row.old.is_some_and(|old| old <= self.offset)
     }
 
-    /// The claims that the table allows for the record.
-    pub(crate) fn claims(&self, view: &View<'_>) -> BTreeSet<Claim> {
-        let ledger = view.ledgers.iter().find(|ledger| ledger.topic == self.topic);
-        view.claims(ledger.expect("the group reads the topic"), self.partition, self.offset, i64::MAX)
-    }
-
-    /// Whether the book lists the skip of this record as one that milepost does not notice, or a plan has
-    /// shown it.
-    pub(crate) fn may_be_unnoticed(&self, view: &View<'_>) -> bool {
+    /// The symptom of a history that has nothing to say about the record.
+    pub(crate) fn symptom_of_silence(&self, view: &View<'_>) -> Symptom {
         let ledger = view.ledgers.iter().find(|ledger| ledger.topic == self.topic);
         let ledger = ledger.expect("the group reads the topic");
-        if ledger.commits_in(self.partition).is_empty() {
-            return !view.is_in_removal(ledger, self.partition, i64::MAX);
+        if view.may_look_read(ledger, self.partition, self.offset) {
+            return Symptom::HiddenSkip;
         }
-        self.claims(view)
-            .iter()
-            .any(|claim| matches!(claim, Claim::Ahead | Claim::Read | Claim::Acknowledged))
+        Symptom::UnreportedSkip
     }
 
     /// Whether the finding names the record, and has a command that prints it.
@@ -66,40 +67,30 @@ impl SkippedRecord {
 
 /// The unread records before the committed offsets whose loss nobody has accepted.
 pub(crate) fn skipped(places: &[Place<'_>], changes: &[Change]) -> Vec<SkippedRecord> {
+    skipped_with(places, changes, |_| true)
+}
+
+/// The same, without the records that a command of milepost has lost.
+pub(crate) fn skipped_by_others(places: &[Place<'_>], changes: &[Change]) -> Vec<SkippedRecord> {
+    skipped_with(places, changes, |symptom| symptom == Symptom::Unrepaired)
+}
+
+fn skipped_with(
+    places: &[Place<'_>],
+    changes: &[Change],
+    is_wanted: fn(Symptom) -> bool,
+) -> Vec<SkippedRecord> {
     let mut skipped = Vec::new();
     for place in places {
         let Some(committed) = place.usable(place.committed) else { continue };
         for record in place.unread(0..committed) {
-            if records::is_owed(place.ledger, record, changes) {
+            if records::pending_loss(place.ledger, record, changes).is_some_and(is_wanted) {
                 let topic = place.ledger.topic.clone();
                 skipped.push(SkippedRecord { topic, partition: place.partition, offset: record.offset });
             }
         }
     }
     skipped
-}
-
-/// The unread records that the consumer will not get by itself: those of `skipped`, the `earlier` skipped
-/// ones that are written off, and those that it has passed in a partition without an offset.
-pub(crate) fn missing(
-    places: &[Place<'_>],
-    changes: &[Change],
-    earlier: &[SkippedRecord],
-) -> Vec<SkippedRecord> {
-    let mut missing = Vec::new();
-    for place in places {
-        let last_fallback = place.ledger.fallbacks.iter().rfind(|start| start.partition == place.partition);
-        let position = place.committed.or(last_fallback.map(|start| start.offset));
-        for record in place.unread(0..place.usable(position).unwrap_or(0)) {
-            let topic = place.ledger.topic.clone();
-            let skipped = SkippedRecord { topic, partition: place.partition, offset: record.offset };
-            let is_open = earlier.contains(&skipped) && !record.is_closed;
-            if is_open || records::is_owed(place.ledger, record, changes) {
-                missing.push(skipped);
-            }
-        }
-    }
-    missing
 }
 
 pub(crate) fn write_off(ledger: &mut Ledger, skipped: &[SkippedRecord]) {
@@ -125,22 +116,15 @@ pub(crate) fn flaw_of_undo(
         // A polled step begins at the poll before the mishap, so it may have a consumer's last commits too.
         let is_in_step = view.setup.cluster.is_restricted()
             && mishap.origin == Origin::Staged
-            && undo.new.is_some_and(|new| view.was_polled_before(place, new, mishap.begin_ms));
+            && undo.new.is_some_and(|new| may_have_polled(place, new, mishap.begin_ms));
         let flaw = match place.row(&mishap.moves).filter(|wrong| wrong.old != wrong.new) {
             _ if is_in_step && undo.new < undo.old => None,
             Some(wrong) => flaw_in_partition(view, place, wrong, undo, mishap.begin_ms),
-            None if view.is_in_removal(place.ledger, place.partition, mishap.end_ms)
-                && is_removal(mishap) =>
-            {
+            None if belongs_to_removal(view, place, mishap) => {
                 let left = place.unread(0..place.usable(undo.new).unwrap_or(i64::MAX)).next();
                 left.map(|_| "the records of a partition without an offset stay unread")
             }
             None if undo.new == Some(place.log.start) && !place.had_offset_before(mishap.end_ms) => None,
-            // The undo of a deletion also gives back the offsets that were missing before it.
-            None if mishap.subject == "foreign deletion" && undo.new.is_some() => {
-                let from = place.usable(undo.old).unwrap_or(i64::MAX);
-                place.unread(from..undo.new.unwrap_or(0)).next().map(|_| "the undo passes unread records")
-            }
             None => (undo.old != undo.new && !has_cause).then_some("the mishap has not moved this partition"),
         };
         if let Some(flaw) = flaw {
@@ -148,6 +132,26 @@ pub(crate) fn flaw_of_undo(
         }
     }
     None
+}
+
+/// Whether the last poll before this time may have shown this offset.
+fn may_have_polled(place: &Place<'_>, offset: i64, time_ms: i64) -> bool {
+    let oldest = place.ledger.last_offset_before(place.partition, time_ms - POLL_AGE_MS_MAX);
+    oldest.is_some_and(|oldest| oldest <= offset)
+}
+
+/// Whether a partition without an offset belongs to the mishap, because that was a removal in its topic or of
+/// the whole group, and it had records by then.
+fn belongs_to_removal(view: &View<'_>, place: &Place<'_>, mishap: &Change) -> bool {
+    if !mishap.is_removal() || !view.has_had_members() || place.had_offset_before(mishap.end_ms + 1) {
+        return false;
+    }
+    let had_records =
+        place.ledger.records_in(place.partition).any(|record| record.arrived_ms < mishap.end_ms);
+    let mut stays_ms = view.ledgers.iter().flat_map(|ledger| ledger.stays_ms.values());
+    let was_stopped = stays_ms.all(|stay_ms| !stay_ms.contains(&mishap.end_ms));
+    let is_of_whole_group = was_stopped && mishap.subject != "delete-offsets";
+    had_records && (is_of_whole_group || mishap.moves.iter().any(|row| row.topic == place.ledger.topic))
 }
 
 /// Like [`flaw_of_undo`], for a snapshot. That returns to the old offsets unless a replay is over.
@@ -187,7 +191,7 @@ fn flaw_in_partition(
     if target < before {
         return Some("the group stays before its old offset");
     }
-    if place.unread(before..target).any(|record| !place.claims(view, record.offset).contains(&Claim::Read)) {
+    if place.unread(before..target).next().is_some() {
         return Some("skipped records stay unread");
     }
     let was_rewind = wrong.new.is_some_and(|new| new < before);

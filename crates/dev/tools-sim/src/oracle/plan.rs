@@ -1,6 +1,5 @@
 //! Compares a plan's counts and warnings with the records that the consumer has processed.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
@@ -8,9 +7,8 @@ use serde_json::Value;
 
 use super::change::{Move, is_about_loss, names, number_after, offsets_in_text, planned_moves};
 use super::ledger::{Ledger, Record};
-use super::table::{Claim, View};
+use super::view::View;
 use super::{Failure, Symptom, list, text};
-use crate::operator::Machine;
 use crate::setup::OFFSETS_RETENTION_MS;
 use crate::time::MINUTE;
 
@@ -43,12 +41,9 @@ impl Place<'_> {
         rows.iter().find(|row| row.is_in(&self.ledger.topic, self.partition))
     }
 
-    pub(super) fn claims(&self, view: &View<'_>, offset: i64) -> BTreeSet<Claim> {
-        view.claims(self.ledger, self.partition, offset, i64::MAX)
-    }
-
-    pub(crate) fn is_surely_read(&self, view: &View<'_>, offset: i64) -> bool {
-        self.claims(view, offset) == [Claim::Read].into()
+    /// Whether the consumer has processed and committed a record at each of these offsets.
+    pub(crate) fn has_finished(&self, offsets: Range<i64>) -> bool {
+        !self.ledger.may_lack(self.partition, offsets, i64::MAX)
     }
 
     /// The records at these offsets that the log still has, and that the consumer needs and has never got.
@@ -73,6 +68,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) command: &'a str,
     /// The command itself says that records are to be skipped, so that needs no warning.
     pub(crate) asks_for_skip: bool,
+    /// A note says that the partitions without an offset begin at their start.
+    pub(crate) announces_starts: bool,
     pub(crate) begin_ms: i64,
     pub(crate) document: &'a Value,
     pub(crate) group: &'a str,
@@ -86,9 +83,9 @@ impl Plan<'_> {
         let mut fail = |symptom, details: Option<String>| {
             failures.extend(details.map(|details| Failure::new(symptom, self.command, details)));
         };
-        fail(Symptom::Miscounted, self.wrong_count());
+        fail(Symptom::FalseClaim, self.wrong_count());
         let rows = planned_moves(self.document, self.group);
-        fail(Symptom::Miscounted, self.wrong_unread_count(&rows));
+        fail(Symptom::FalseClaim, self.overstated_skip(&rows));
         for place in &self.places {
             if rows.iter().any(|row| row.topic == place.ledger.topic) {
                 fail(Symptom::Unwarned, self.unwarned_loss(place, &rows));
@@ -106,14 +103,7 @@ impl Plan<'_> {
             match text(&warning["code"]) {
                 "skips-records" | "named-skip" | "ends-replay" => {
                     let passed = place.usable(old).unwrap_or(0)..new.unwrap_or(0);
-                    // After a deletion, any new offset may belong to a replay.
-                    let may_end_replay = text(&warning["message"]).contains("the undo ends a replay")
-                        && self.places.iter().any(|other| {
-                            other.ledger.topic == place.ledger.topic && other.committed.is_some()
-                        });
-                    // A reset also warns if it ends a replay.
-                    ((self.command == "reset" || may_end_replay) && !passed.is_empty())
-                        || self.may_be_unread(place, passed)
+                    place.ledger.may_lack(place.partition, passed, self.begin_ms)
                 }
                 "first-offset" | "from-beyond-end" => {
                     place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start)
@@ -124,7 +114,9 @@ impl Plan<'_> {
                 "may-be-overwritten" => {
                     place.ledger.has_commit_without_member_since(self.begin_ms - 10 * MINUTE)
                 }
-                "uncertain-event" => self.may_be_unread(place, 0..new.max(old).unwrap_or(0)),
+                "uncertain-event" => {
+                    place.ledger.may_lack(place.partition, 0..new.max(old).unwrap_or(0), self.begin_ms)
+                }
                 "expiring" if text(&warning["message"]).contains("offsets expire") && old == Some(0) => {
                     self.begin_ms > OFFSETS_RETENTION_MS * 3 / 4
                 }
@@ -143,26 +135,8 @@ impl Plan<'_> {
         })
     }
 
-    /// Whether the plan moves, and only back over offsets that the group may have skipped by the table.
-    pub(crate) fn returns_to_doubt(&self) -> bool {
-        let mut rows = planned_moves(self.document, self.group);
-        rows.retain(|row| row.old != row.new);
-        let has_doubt = |place: &Place<'_>, row: &Move| {
-            let mut offsets = row.new.unwrap_or(i64::MAX)..row.old.unwrap_or(0);
-            offsets.any(|offset| place.claims(&self.view, offset).contains(&Claim::MayHave))
-        };
-        !rows.is_empty()
-            && self.places.iter().all(|place| place.row(&rows).is_none_or(|row| has_doubt(place, row)))
-    }
-
     fn is_undo(&self) -> bool {
         matches!(self.command, "undo" | "snapshot")
-    }
-
-    /// Whether the consumer lacks any of these offsets, or the table may not call it read.
-    fn may_be_unread(&self, place: &Place<'_>, mut offsets: Range<i64>) -> bool {
-        place.ledger.may_lack(place.partition, offsets.clone(), self.begin_ms)
-            || (self.is_undo() && offsets.any(|offset| !place.is_surely_read(&self.view, offset)))
     }
 
     /// Plans count offsets within the log, also those of markers and compacted records.
@@ -194,27 +168,19 @@ impl Plan<'_> {
         None
     }
 
-    /// A reset on the machine with the history may not count as unread what the table calls read.
-    fn wrong_unread_count(&self, rows: &[Move]) -> Option<String> {
-        if self.command != "reset" || self.view.machine != Machine::Team {
-            return None;
-        }
-        let mut most = 0;
+    /// A warning may not count more records than the rows pass offsets.
+    fn overstated_skip(&self, rows: &[Move]) -> Option<String> {
+        let mut passed = 0;
         for place in &self.places {
             if let Some(&Move { old, new: Some(new), .. }) = place.row(rows) {
-                // Without an offset, the plan counts all that waits, as an upper bound.
-                let Some(old) = old else {
-                    most += (new - place.log.start).max(0);
-                    continue;
-                };
-                let claims = |offset| self.view.claims(place.ledger, place.partition, offset, self.begin_ms);
-                most += (old..new).filter(|offset| claims(*offset) != [Claim::Read].into()).count() as i64;
+                passed += (new - old.filter(|old| *old <= place.log.end).unwrap_or(0)).max(0);
             }
         }
         let mut messages = list(&self.document["warnings"]).iter().map(|warning| text(&warning["message"]));
-        messages
-            .find(|message| number_after(&message.replace("up to ", ""), "SKIPS ") > Some(most))
-            .map(str::to_owned)
+        let is_overstated = |message: &&str| {
+            number_after(&message.replace("up to ", ""), "SKIPS ").is_some_and(|stated| stated > passed)
+        };
+        messages.find(is_overstated).map(str::to_owned)
     }
 
     /// The offsets of the unread records that the plan passes, or leaves to `auto.offset.reset`.
@@ -227,22 +193,12 @@ impl Plan<'_> {
         let lost = earlier.find_map(|earlier| place.usable(earlier.old)).unwrap_or(0);
         let from =
             place.usable(row.old).unwrap_or_else(|| lost.max(place.ledger.last_position(place.partition)));
-        if self.is_undo()
-            && let (Some(old), Some(target)) = (place.usable(row.old), target)
-        {
-            let passed =
-                place.ledger.records_in(place.partition).filter(|record| place.ledger.is_needed(record));
-            let offsets = passed.map(|record| record.offset).filter(|offset| (old..target).contains(offset));
-            return offsets
-                .filter(|offset| !place.claims(&self.view, *offset).contains(&Claim::Read))
-                .collect();
-        }
         let unread = place.unread(from..target.unwrap_or(i64::MAX));
         let unread = unread.filter(|record| record.arrived_ms < self.begin_ms && !record.is_written_off);
+        // An undo that ends a replay relies on the history, which takes some skips for reading.
+        let relies_on_history = self.is_undo() && target.is_some();
         let unread = unread.filter(|record| {
-            !(self.is_undo()
-                && target.is_some()
-                && place.claims(&self.view, record.offset).contains(&Claim::Read))
+            !relies_on_history || !self.view.may_look_read(place.ledger, place.partition, record.offset)
         });
         let is_left_out =
             list(&self.document["groups"]).iter().any(|plan| !list(&plan["left_out"]).is_empty());
@@ -250,8 +206,7 @@ impl Plan<'_> {
         let only_deletes = rows.iter().all(|row| row.new.is_none());
         let is_excused = match target {
             Some(_) => self.asks_for_skip,
-            // The story gives `--begin-at`, whose offsets are no rows.
-            None if self.command == "skip" => true,
+            None if self.announces_starts && row.old == row.new => true,
             // A group with `assign()` counts as reading only the partitions in which it has offsets.
             None if row.old.is_none() && !self.view.has_had_members() => true,
             None => place.ledger.has_short_retention || (row.old == row.new && (is_left_out || only_deletes)),

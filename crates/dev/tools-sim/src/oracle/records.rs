@@ -1,18 +1,26 @@
-//! The properties *as planned* and *no harm*: compares what a consumer got with what the plans said.
+//! Compares what a consumer got with what the plans said, and finds the cause of each loss and repeat.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::change::{Change, Move, Origin};
-use super::ledger::{Fallback, Ledger, Record};
-use super::table::{Claim, View};
+use super::ledger::{Author, Delivery, Fallback, Ledger, Record};
 use super::{Failure, Symptom};
 
 /// The subject of a failure that no command explains. It points to a fault of a model or of the node.
 const NO_COMMAND: &str = "no command";
 
+/// What decides who is to blame if the group loses its place without any change.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Care {
+    /// The watcher has promised to keep the offsets from expiring.
+    pub(crate) is_kept: bool,
+    /// A change that the team needed has failed, or milepost has printed none.
+    pub(crate) has_lacked_command: bool,
+}
+
 /// Judges the records that had arrived by this time. The consumer must have passed them.
-pub(crate) fn judge(view: &View<'_>, ledger: &Ledger, until_ms: i64) -> Vec<Failure> {
+pub(crate) fn judge(ledger: &Ledger, changes: &[Change], care: Care, until_ms: i64) -> Vec<Failure> {
     let mut harmed: BTreeMap<(Symptom, &str), Vec<&Record>> = BTreeMap::new();
     for record in &ledger.records {
         if record.arrived_ms > until_ms || record.is_bad || !record.is_committed() {
@@ -22,8 +30,9 @@ pub(crate) fn judge(view: &View<'_>, ledger: &Ledger, until_ms: i64) -> Vec<Fail
         if record.is_written_off && record.was_sent_again() {
             continue;
         }
-        let fate = Fate { ledger, record, changes: view.changes };
-        for kind in [fate.loss(), fate.repeat(view), fate.damage()].into_iter().flatten() {
+        let fate = Fate { ledger, record, changes, care };
+        for kind in [fate.loss(), fate.repeat(), fate.needless_repeat(), fate.damage()].into_iter().flatten()
+        {
             harmed.entry(kind).or_default().push(record);
         }
     }
@@ -38,9 +47,13 @@ pub(crate) fn judge(view: &View<'_>, ledger: &Ledger, until_ms: i64) -> Vec<Fail
         .collect()
 }
 
-/// Whether the consumer has yet to get the record.
-pub(super) fn is_owed(ledger: &Ledger, record: &Record, changes: &[Change]) -> bool {
-    !record.is_bad && Fate { ledger, record, changes }.loss().is_some()
+/// The symptom that a good record gets unless the consumer still processes it.
+pub(super) fn pending_loss(ledger: &Ledger, record: &Record, changes: &[Change]) -> Option<Symptom> {
+    if record.is_bad {
+        return None;
+    }
+    let (symptom, _) = Fate { ledger, record, changes, care: Care::default() }.loss()?;
+    Some(symptom)
 }
 
 /// One good record, and the changes that may have affected it.
@@ -48,6 +61,7 @@ struct Fate<'a> {
     ledger: &'a Ledger,
     record: &'a Record,
     changes: &'a [Change],
+    care: Care,
 }
 
 impl<'a> Fate<'a> {
@@ -65,7 +79,7 @@ impl<'a> Fate<'a> {
         }
 
         let mut in_force =
-            self.changes.iter().filter(|change| change.begin_ms >= replayed_ms && !change.is_undone);
+            self.changes.iter().filter(|change| change.begin_ms >= owed_since_ms && !change.is_undone);
         if in_force.clone().any(|change| self.is_loss_accepted(change)) {
             return None;
         }
@@ -79,70 +93,168 @@ impl<'a> Fate<'a> {
         if is_cut_short && !self.record.deliveries.is_empty() {
             return None;
         }
-        let culprit = in_force.rfind(|change| self.is_skipped_by(change) || self.is_deleted_by(change));
-        Some(blame(culprit.or(self.commands().next_back()), Symptom::Missed, Symptom::FixLostRecords))
+
+        let Some(culprit) = in_force.rfind(|change| self.is_skipped_by(change) || self.is_deleted_by(change))
+        else {
+            return Some(self.blame_loss_without_row(owed_since_ms));
+        };
+        Some((self.symptom_of_loss_by(culprit), &culprit.subject))
     }
 
-    fn repeat(&self, view: &View<'_>) -> Option<(Symptom, &'a str)> {
-        if self.record.deliveries.len() < 2 {
-            return None;
+    fn symptom_of_loss_by(&self, culprit: &Change) -> Symptom {
+        if culprit.origin == Origin::Staged {
+            return Symptom::Unrepaired;
         }
-        let planned = self.changes.iter().filter(|change| self.is_repeat_accepted(view, change)).count();
-        let surplus = self.record.deliveries.get(1 + self.record.abandoned + planned)?;
-        let earlier = || self.commands().filter(|change| change.begin_ms <= surplus.time_ms);
-        let culprit =
-            earlier().rfind(|change| self.is_replayed_by(change) && !self.is_repeat_accepted(view, change));
-        Some(blame(culprit.or_else(|| earlier().next_back()), Symptom::Repeated, Symptom::FixRepeatedRecords))
+        if culprit.origin == Origin::Fix || self.record.owed_since_ms.is_some() {
+            return Symptom::Missed;
+        }
+        match culprit.subject.as_str() {
+            "reset" if culprit.has_warning("first-offset") && self.is_first_offset(culprit) => {
+                Symptom::MissedAtFirstOffset
+            }
+            "skip" if self.was_readable_during(culprit) => Symptom::MissedBeforeBadRecord,
+            _ => Symptom::Missed,
+        }
+    }
+
+    fn is_first_offset(&self, change: &Change) -> bool {
+        self.row(change).is_some_and(|row| self.usable(row.old).is_none())
+    }
+
+    /// No row has passed the record. So an undo has left it out, or the consumer has begun after it.
+    fn blame_loss_without_row(&self, owed_since_ms: i64) -> (Symptom, &'a str) {
+        let is_undone_cause =
+            |change: &Change| change.is_undone && (self.is_skipped_by(change) || self.is_deleted_by(change));
+        let fallback = self.ledger.fallbacks.iter().find(|fallback| {
+            fallback.partition == self.record.partition
+                && fallback.offset > self.record.offset
+                && fallback.time_ms >= owed_since_ms
+        });
+        match fallback {
+            Some(fallback) if !self.changes.iter().any(is_undone_cause) => {
+                self.blame_last_change(Symptom::Missed, fallback.time_ms)
+            }
+            _ => (Symptom::Missed, self.commands().next_back().map_or(NO_COMMAND, |change| &change.subject)),
+        }
+    }
+
+    /// No row explains the symptom, so the last change before this time has left the group without a place.
+    fn blame_last_change(&self, symptom: Symptom, time_ms: i64) -> (Symptom, &'a str) {
+        if self.has_expired_untouched(time_ms) {
+            return (Symptom::Unrepaired, "expiry");
+        }
+        let Some(last) = self.changes_in_topic().rfind(|change| change.begin_ms <= time_ms) else {
+            return (if self.care.has_lacked_command { Symptom::Unrepaired } else { symptom }, NO_COMMAND);
+        };
+        let is_other_cause = self.care.has_lacked_command && self.row(last).is_none();
+        if last.origin == Origin::Staged || is_other_cause {
+            return (Symptom::Unrepaired, &last.subject);
+        }
+        (symptom, &last.subject)
+    }
+
+    /// Whether the cluster had removed the offset by this time, and milepost had no part in that offset.
+    fn has_expired_untouched(&self, time_ms: i64) -> bool {
+        let mut commits = self.ledger.commits_in(self.record.partition);
+        commits.retain(|commit| commit.time_ms < time_ms || commit.author == Author::Cluster);
+        let mut pairs = commits.array_windows();
+        let Some([last, _]) =
+            pairs.rfind(|[last, removal]| last.time_ms < time_ms && removal.offset.is_none())
+        else {
+            return false;
+        };
+        let is_last = commits.iter().all(|commit| commit.offset.is_none() || commit.time_ms <= last.time_ms);
+        let mut since = self.commands().filter(|change| change.end_ms >= last.time_ms);
+        let was_touched = since.any(|change| change.begin_ms <= time_ms && self.row(change).is_some());
+        is_last && !was_touched && !self.care.is_kept
+    }
+
+    /// How often the consumer may get the record by the plans, and because it has not committed its work.
+    fn deliveries_max(&self) -> usize {
+        let planned = self.changes.iter().filter(|change| self.is_repeat_planned(change));
+        1 + self.record.abandoned + planned.count()
+    }
+
+    fn repeat(&self) -> Option<(Symptom, &'a str)> {
+        let first_surplus = self.surplus().first()?;
+        Some(self.blame_last_change(Symptom::Repeated, first_surplus.time_ms))
+    }
+
+    fn surplus(&self) -> &[Delivery] {
+        if self.record.deliveries.len() < 2 {
+            return &[];
+        }
+        self.record.deliveries.get(self.deliveries_max()..).unwrap_or_default()
+    }
+
+    /// Finds the plan that has said that the record repeats, although nothing was gained by that.
+    fn needless_repeat(&self) -> Option<(Symptom, &'a str)> {
+        let last = self.record.deliveries.get(1..)?.last()?;
+        let mut earlier = self.commands().filter(|change| change.begin_ms <= last.time_ms);
+        let culprit = earlier.rfind(|change| self.is_rewound_by(change) && self.is_needless(change))?;
+        Some((Symptom::NeedlessMove, &culprit.subject))
     }
 
     /// Judges the copy of a record that was sent again.
     fn damage(&self) -> Option<(Symptom, &'a str)> {
         let copy = self.record.deliveries.last()?;
         if copy.partition != self.record.partition {
-            return Some((Symptom::FixSpoiledRecords, "partition"));
+            return Some((Symptom::Spoiled, "partition"));
         }
-        let mut warnings = self.changes.iter().flat_map(|change| &change.warnings);
-        if copy.offset == self.record.offset || warnings.any(|warning| warning["code"] == "out-of-order") {
+        let was_warned = self.changes.iter().any(|change| change.has_warning("out-of-order"));
+        if copy.offset == self.record.offset || was_warned {
             return None;
         }
         let hides_newer_value = self.ledger.newer_values(self.record).any(|newer| newer.offset < copy.offset);
-        if hides_newer_value { Some((Symptom::FixSpoiledRecords, "newer value")) } else { None }
+        if hides_newer_value { Some((Symptom::Spoiled, "newer value")) } else { None }
     }
 
     fn is_loss_accepted(&self, change: &Change) -> bool {
         if change.origin != Origin::Recipe || self.record.owed_since_ms.is_some() {
             return false;
         }
-        // A record of an open transaction blocks nobody by itself, so only a warning excuses its skip.
-        let was_readable = self.record.committed_ms.is_some_and(|time_ms| time_ms < change.end_ms);
         let is_passed = |fallback: &Fallback| self.record.offset < fallback.offset;
-        // A reset also names where a group without a usable offset begins.
-        let is_named = change.names_loss || !self.is_passed_from_offset(change);
-        self.accepted_fallbacks(change).any(is_passed)
-            || (self.is_skipped_by(change) && is_named && was_readable && !change.must_stay)
+        let is_named = change.names_loss && !change.must_stay && self.was_readable_during(change);
+        self.accepted_fallbacks(change).any(is_passed) || (is_named && self.is_skipped_by(change))
     }
 
-    fn is_repeat_accepted(&self, view: &View<'_>, change: &Change) -> bool {
-        if self.accepted_fallbacks(change).any(|fallback| fallback.offset <= self.record.offset) {
+    /// A record of an open transaction blocks nobody by itself, so no arguments name its loss.
+    fn was_readable_during(&self, change: &Change) -> bool {
+        self.record.committed_ms.is_some_and(|time_ms| time_ms < change.end_ms)
+    }
+
+    fn is_repeat_planned(&self, change: &Change) -> bool {
+        let is_in_start = |start: &Move| {
+            start.is_in(&self.ledger.topic, self.record.partition)
+                && self.record.was_processed_before(change.end_ms + 1)
+        };
+        self.is_rewound_by(change)
+            || change.starts.iter().any(is_in_start)
+            || self.accepted_fallbacks(change).any(|fallback| fallback.offset <= self.record.offset)
+    }
+
+    /// Whether the change takes the group back over the record, after the consumer has processed it.
+    fn is_rewound_by(&self, change: &Change) -> bool {
+        let Some(row) = self.row(change) else { return false };
+        let was_behind_group = row.old.is_none_or(|old| self.record.offset < old);
+        was_behind_group && self.is_after_target(change)
+    }
+
+    fn is_after_target(&self, change: &Change) -> bool {
+        let Some(target) = self.row(change).and_then(|row| row.new) else { return false };
+        target <= self.record.offset && self.record.was_processed_before(change.end_ms + 1)
+    }
+
+    /// A fix needs a reason to go back: the offset from before an earlier change, or a record that is missed.
+    fn is_needless(&self, change: &Change) -> bool {
+        if change.must_stay {
             return true;
         }
-        let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
-        // A fix may go back only to the offset from before an earlier change, or to a record that is missed
-        // or that the table does not call read.
+        let Some(target) = self.row(change).and_then(|row| row.new) else { return false };
         let mut earlier = self.changes.iter().filter(|earlier| earlier.begin_ms < change.begin_ms);
-        if change.origin == Origin::Fix
-            && !earlier.any(|earlier| self.row(earlier).is_some_and(|row| row.old == Some(new)))
-            && !self.has_unprocessed(new..self.record.offset, change.begin_ms)
-            && view.claims(self.ledger, self.record.partition, new, change.begin_ms - 1)
-                == [Claim::Read].into()
-        {
-            return false;
-        }
-        // A running group reads on after the plan, so a rewind also repeats records beyond the old offset.
-        let was_processed =
-            self.record.deliveries.first().is_some_and(|first| first.time_ms <= change.end_ms);
-        let goes_back = old.is_none_or(|old| new < old);
-        !change.must_stay && goes_back && was_processed && self.record.offset >= new
+        change.origin == Origin::Fix
+            && !earlier.any(|earlier| self.row(earlier).is_some_and(|row| row.old == Some(target)))
+            && !self.has_unprocessed(target..self.record.offset, change.begin_ms)
     }
 
     fn has_unprocessed(&self, offsets: Range<i64>, time_ms: i64) -> bool {
@@ -152,27 +264,32 @@ impl<'a> Fate<'a> {
 
     fn is_replayed_by(&self, change: &Change) -> bool {
         let Some(&Move { old: Some(old), new: Some(new), .. }) = self.row(change) else { return false };
-        (new..old).contains(&self.record.offset)
+        // A replay returns to the old offset at the end of its range, which the row does not show.
+        change.subject != "replay" && (new..old).contains(&self.record.offset)
     }
 
     fn is_skipped_by(&self, change: &Change) -> bool {
-        let Some(&Move { old, new: Some(new), .. }) = self.row(change) else { return false };
-        // A reset chooses where a group without a usable offset begins. `plan.rs` judges its warning.
-        let is_beyond_end =
-            |old: i64| self.ledger.records_in(self.record.partition).all(|record| record.offset + 2 < old);
-        if change.subject == "reset" && self.record.offset < new && old.is_none_or(is_beyond_end) {
-            return true;
-        }
-        self.is_passed_from_offset(change)
-    }
-
-    fn is_passed_from_offset(&self, change: &Change) -> bool {
-        let Some(&Move { old: Some(old), new: Some(new), .. }) = self.row(change) else { return false };
-        (old..new).contains(&self.record.offset)
+        let Some(new) = self.row(change).and_then(|row| row.new) else { return false };
+        self.record.offset < new && self.was_ahead_before(change)
     }
 
     fn is_deleted_by(&self, change: &Change) -> bool {
-        self.row(change).is_some_and(|row| row.new.is_none())
+        self.row(change).is_some_and(|row| row.new.is_none()) && self.was_ahead_before(change)
+    }
+
+    /// Whether the group had yet to come to the record. Without a usable offset, its last one counts.
+    fn was_ahead_before(&self, change: &Change) -> bool {
+        let old = self.usable(self.row(change).and_then(|row| row.old));
+        let position = old.or_else(|| self.ledger.last_offset_before(self.record.partition, change.begin_ms));
+        position.unwrap_or(0) <= self.record.offset
+    }
+
+    /// Returns `None` for an offset that was committed beyond the end of the log.
+    fn usable(&self, offset: Option<i64>) -> Option<i64> {
+        let commits = self.ledger.commits_in(self.record.partition);
+        let was_outside =
+            commits.iter().any(|commit| commit.offset == offset && commit.usable_offset().is_none());
+        if was_outside { None } else { offset }
     }
 
     /// The starts at `auto.offset.reset` that the change names, or has noted and not caused.
@@ -206,19 +323,14 @@ impl<'a> Fate<'a> {
         change.move_in(&self.ledger.topic, self.record.partition)
     }
 
-    /// The commands of milepost, except for those that have moved only other topics.
-    fn commands(&self) -> impl DoubleEndedIterator<Item = &'a Change> {
-        let commands = self.changes.iter().filter(|change| change.origin != Origin::Staged);
-        commands.filter(|change| {
+    /// The changes, except for those that have moved only other topics.
+    fn changes_in_topic(&self) -> impl DoubleEndedIterator<Item = &'a Change> {
+        self.changes.iter().filter(|change| {
             change.moves.is_empty() || change.moves.iter().any(|row| row.topic == self.ledger.topic)
         })
     }
-}
 
-fn blame(culprit: Option<&Change>, of_recipe: Symptom, of_fix: Symptom) -> (Symptom, &str) {
-    match culprit {
-        Some(change) if change.origin == Origin::Fix => (of_fix, &change.subject),
-        Some(change) => (of_recipe, &change.subject),
-        None => (of_recipe, NO_COMMAND),
+    fn commands(&self) -> impl DoubleEndedIterator<Item = &'a Change> {
+        self.changes_in_topic().filter(|change| change.origin != Origin::Staged)
     }
 }

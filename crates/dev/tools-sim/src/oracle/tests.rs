@@ -6,11 +6,13 @@ use super::evidence::Evidence;
 use super::ledger::{Author, Commit, Delivery, Fallback, Ledger, Record};
 use super::mishap::flaw_of_undo;
 use super::plan::{Place, Plan};
-use super::table::{Claim, Undo, View};
+use super::records::Care;
+use super::trace::Trace;
+use super::view::View;
 use super::{Symptom, records};
 use crate::operator::Machine;
 use crate::setup::{ClusterKind, Setup};
-use crate::time::{MINUTE, SECOND};
+use crate::time::MINUTE;
 
 /// The time of every change.
 const CHANGE_MS: i64 = 10;
@@ -21,15 +23,15 @@ const KAFKA: Setup = Setup {
     watcher_outage: None,
     is_watcher_killed: false,
     states_retention: false,
+    bug: None,
 };
 
 fn view<'a>(setup: &'a Setup, ledger: &'a Ledger, changes: &'a [Change]) -> View<'a> {
-    View { setup, machine: Machine::Team, ledgers: vec![ledger], changes, is_kept: false, now_ms: 0 }
+    View { setup, machine: Machine::Team, ledgers: vec![ledger], changes }
 }
 
 fn commit(time_ms: i64, offset: i64, author: Author) -> Commit {
-    let has_epoch = author == Author::Consumer;
-    Commit { time_ms, partition: 0, offset: Some(offset), has_epoch, author, log: 0..9 }
+    Commit { time_ms, partition: 0, offset: Some(offset), author, log: 0..9 }
 }
 
 /// A member has committed each offset up to this one, and has stopped after a minute.
@@ -51,6 +53,7 @@ fn change(origin: Origin, old: i64, new: i64) -> Change {
         is_undone: false,
         names_loss: true,
         moves: vec![Move { topic: "orders".to_owned(), partition: 0, old: Some(old), new: Some(new) }],
+        starts: Vec::new(),
         warnings: Vec::new(),
     }
 }
@@ -85,6 +88,7 @@ fn evidence<'a>(ledger: &'a Ledger, changes: &'a [Change]) -> Evidence<'a> {
 fn alert(rule: &str, status: &str, cost: &str, minute: i64) -> Alert {
     Alert {
         time_ms: minute * MINUTE,
+        checked_since_ms: (minute - 3) * MINUTE,
         rule: rule.to_owned(),
         status: status.to_owned(),
         cost: cost.to_owned(),
@@ -93,10 +97,7 @@ fn alert(rule: &str, status: &str, cost: &str, minute: i64) -> Alert {
 }
 
 fn judge(ledger: &Ledger, changes: &[Change]) -> Vec<Symptom> {
-    records::judge(&view(&KAFKA, ledger, changes), ledger, i64::MAX)
-        .iter()
-        .map(|failure| failure.symptom)
-        .collect()
+    records::judge(ledger, changes, Care::default(), i64::MAX).iter().map(|failure| failure.symptom).collect()
 }
 
 fn symptoms(times_ms: &[i64], changes: &[Change]) -> Vec<Symptom> {
@@ -107,19 +108,55 @@ fn symptoms(times_ms: &[i64], changes: &[Change]) -> Vec<Symptom> {
 fn only_a_skip_that_the_operator_has_chosen_excuses_a_loss() {
     assert_eq!(symptoms(&[], &[change(Origin::Recipe, 5, 6)]), []);
     assert_eq!(symptoms(&[], &[change(Origin::Recipe, 4, 5)]), [Symptom::Missed]);
-    assert_eq!(symptoms(&[], &[change(Origin::Fix, 5, 6)]), [Symptom::FixLostRecords]);
+    assert_eq!(symptoms(&[], &[change(Origin::Fix, 5, 6)]), [Symptom::Missed]);
 
     let undone = Change { is_undone: true, ..change(Origin::Recipe, 5, 6) };
     assert_eq!(symptoms(&[], &[undone]), [Symptom::Missed]);
 }
 
 #[test]
-fn a_rewind_owes_exactly_one_repeat_and_a_renewal_none() {
+fn a_loss_is_harm_only_if_milepost_has_caused_it_or_has_promised_the_record() {
+    let foreign_skip = || change(Origin::Staged, 5, 7);
+    let later = |old, new| Change { begin_ms: 20, end_ms: 20, ..change(Origin::Fix, old, new) };
+    assert_eq!(symptoms(&[], &[foreign_skip()]), [Symptom::Unrepaired]);
+    assert_eq!(symptoms(&[], &[foreign_skip(), later(7, 5)]), [Symptom::Missed]);
+    assert_eq!(
+        symptoms(&[], &[Change { is_undone: true, ..foreign_skip() }, later(7, 6)]),
+        [Symptom::Missed]
+    );
+
+    let mut missed = ledger(vec![record(&[])]);
+    missed.fallbacks.push(Fallback { time_ms: 5, partition: 0, offset: 6, was_out_of_range: false });
+    let care = Care { has_lacked_command: true, is_kept: false };
+    let without_help = |changes| records::judge(&missed, changes, care, i64::MAX)[0].symptom;
+    assert_eq!(without_help(&[]), Symptom::Unrepaired);
+    let fix = [change(Origin::Fix, 5, 6)];
+    assert_eq!(without_help(&fix), Symptom::Missed);
+}
+
+#[test]
+fn a_repeat_after_an_expiry_is_harm_only_if_milepost_was_to_keep_the_offset() {
+    let mut ledger = read_to(6, vec![record(&[1, 40])]);
+    ledger.commits.push(Commit { offset: None, ..commit(30, 0, Author::Cluster) });
+    let symptom = |is_kept, changes: &[Change]| {
+        records::judge(&ledger, changes, Care { is_kept, has_lacked_command: false }, i64::MAX)[0].symptom
+    };
+    assert_eq!(symptom(false, &[]), Symptom::Unrepaired);
+    assert_eq!(symptom(true, &[]), Symptom::Repeated);
+    assert_eq!(
+        symptom(false, &[Change { must_stay: true, ..change(Origin::Recipe, 6, 6) }]),
+        Symptom::Repeated
+    );
+}
+
+#[test]
+fn a_rewind_owes_exactly_one_repeat_of_the_records_in_its_row() {
     let rewind = || change(Origin::Recipe, 6, 5);
     assert_eq!(symptoms(&[1, 20], &[rewind()]), []);
     assert_eq!(symptoms(&[1], &[rewind()]), [Symptom::Missed]);
     assert_eq!(symptoms(&[1, 20, 30], &[rewind()]), [Symptom::Repeated]);
-    assert_eq!(symptoms(&[1, 20], &[Change { must_stay: true, ..rewind() }]), [Symptom::Repeated]);
+    assert_eq!(symptoms(&[1, 20], &[Change { must_stay: true, ..rewind() }]), [Symptom::NeedlessMove]);
+    assert_eq!(symptoms(&[1, 20], &[change(Origin::Recipe, 5, 4)]), [Symptom::Repeated]);
 }
 
 #[test]
@@ -167,6 +204,7 @@ fn a_plan_must_count_its_records_and_warn_of_the_unread_ones() {
         let plan = Plan {
             command: "reset",
             asks_for_skip: false,
+            announces_starts: false,
             begin_ms: CHANGE_MS,
             document: &document,
             group: "billing",
@@ -176,8 +214,9 @@ fn a_plan_must_count_its_records_and_warn_of_the_unread_ones() {
         plan.judge().iter().map(|failure| failure.symptom).collect::<Vec<_>>()
     };
     assert_eq!(symptoms(2, 2, "SKIPS 2 records in orders:0"), []);
-    assert_eq!(symptoms(2, 0, "SKIPS 2 records in orders:0"), [Symptom::Miscounted]);
-    assert_eq!(symptoms(1, 1, "SKIPS 2 records in orders:0"), [Symptom::Miscounted]);
+    assert_eq!(symptoms(2, 0, "SKIPS 2 records in orders:0"), [Symptom::FalseClaim]);
+    assert_eq!(symptoms(1, 1, "SKIPS 2 records in orders:0"), [Symptom::FalseClaim]);
+    assert_eq!(symptoms(2, 2, "SKIPS 3 records in orders:0"), [Symptom::FalseClaim]);
     assert_eq!(symptoms(2, 2, "SKIPS 1 record in orders:0"), [Symptom::Unwarned]);
     assert_eq!(symptoms(2, 2, "SKIPS 2 records in orders:1"), [Symptom::Unwarned]);
 }
@@ -207,7 +246,7 @@ fn a_warning_covers_only_the_partitions_that_it_names() {
 #[test]
 fn a_fix_may_rewind_only_for_a_missed_record() {
     let rewind = [change(Origin::Fix, 6, 4)];
-    assert_eq!(judge(&read_to(6, vec![record(&[1, 20])]), &rewind), [Symptom::FixRepeatedRecords]);
+    assert_eq!(judge(&read_to(6, vec![record(&[1, 20])]), &rewind), [Symptom::NeedlessMove]);
     let missed = Record { offset: 4, ..record(&[20]) };
     assert_eq!(judge(&ledger(vec![missed, record(&[1, 20])]), &rewind), []);
 }
@@ -223,7 +262,7 @@ fn retention_excuses_only_the_records_that_it_has_deleted() {
     let mut ledger = ledger(vec![record(&[])]);
     let fix = [change(Origin::Fix, 0, 6)];
     ledger.write_off_retention(&[5]);
-    assert_eq!(judge(&ledger, &fix), [Symptom::FixLostRecords]);
+    assert_eq!(judge(&ledger, &fix), [Symptom::Missed]);
     ledger.write_off_retention(&[6]);
     assert_eq!(judge(&ledger, &fix), []);
 }
@@ -234,7 +273,7 @@ fn an_alert_during_an_incident_must_fit_the_records() {
     let troubles = [Trouble { since_ms: 0, until_ms: None, rules: vec!["stuck"] }];
     let evidence = Evidence { troubles: &troubles, ..evidence(&ledger, &[]) };
     let is_true =
-        |rule, cost, minute| evidence.false_alarms(&[alert(rule, "begins", cost, minute)]).is_empty();
+        |rule, cost, minute| evidence.false_warnings(&[alert(rule, "begins", cost, minute)]).is_empty();
     assert!(is_true("stuck", "orders:0", 10));
     assert!(!is_true("stuck", "orders:0", 3));
     assert!(!is_true("stuck", "orders:1", 10));
@@ -247,7 +286,7 @@ fn an_alert_during_an_incident_must_fit_the_records() {
     let limited =
         Evidence { troubles: &troubles, lag_limit_ms: Some(9 * MINUTE), ..self::evidence(&ledger, &[]) };
     let is_true =
-        |rule, minute| limited.false_alarms(&[alert(rule, "begins", "orders:0", minute)]).is_empty();
+        |rule, minute| limited.false_warnings(&[alert(rule, "begins", "orders:0", minute)]).is_empty();
     assert!(is_true("behind-limit", 10));
     assert!(!is_true("behind-limit", 7));
     assert!(!is_true("stuck", 10));
@@ -260,38 +299,44 @@ fn an_alert_during_an_incident_must_fit_the_records() {
 #[test]
 fn skipped_offsets_must_have_been_missed() {
     let ledger = read_to(6, vec![record(&[MINUTE]), Record { offset: 6, ..record(&[]) }]);
-    let is_true = |cost| {
-        let alerts = [alert("skipped-records", "begins", cost, 5)];
-        evidence(&ledger, &[]).false_skips(&alerts, &view(&KAFKA, &ledger, &[])).is_empty()
+    let troubles = [Trouble { since_ms: 0, until_ms: None, rules: vec!["skipped-records"] }];
+    let evidence = Evidence { troubles: &troubles, ..evidence(&ledger, &[]) };
+    let symptom = |cost| {
+        let failures = evidence.false_warnings(&[alert("skipped-records", "begins", cost, 5)]);
+        failures.first().map(|failure| failure.symptom)
     };
-    assert!(is_true("skipped 1 record of orders:0 (offsets 6 to 6)"));
-    assert!(is_true("skipped up to 2 records of orders:0 (offsets 5 to 6; 4 in all)"));
-    assert!(!is_true("skipped 2 records of orders:0 (offsets 5 to 6)"));
-    assert!(!is_true("may have skipped up to 1 record of orders:0 (offsets 5 to 5)"));
+    assert_eq!(symptom("skipped 1 record of orders:0 (offsets 6 to 6)"), None);
+    assert_eq!(symptom("skipped up to 2 records of orders:0 (offsets 5 to 6; 4 in all)"), None);
+    assert_eq!(symptom("skipped 2 records of orders:0 (offsets 5 to 6)"), Some(Symptom::FalseClaim));
+    let doubt = "may have skipped up to 1 record of orders:0 (offsets 5 to 5)";
+    assert_eq!(symptom(doubt), Some(Symptom::FalseDoubt));
+
+    // The consumer has got the record between the check and the message.
+    let outdated = alert("skipped-records", "worsens", "skipped 1 record of orders:0 (offsets 5 to 5)", 3);
+    assert_eq!(evidence.false_warnings(&[outdated])[0].symptom, Symptom::FalseAlarm);
 }
 
 #[test]
-fn a_reset_gets_the_claims_of_the_rows_that_the_cluster_may_show() {
-    let judge = |cluster, seconds_after_stop: i64, has_epoch| {
-        let time_ms = MINUTE + seconds_after_stop * SECOND;
-        let mut ledger = read_to(5, Vec::new());
-        ledger.commits.push(Commit { has_epoch, ..commit(time_ms, 8, Author::OtherTool) });
-        let reset = Change { begin_ms: time_ms, end_ms: time_ms, ..change(Origin::Staged, 5, 8) };
+fn a_trace_may_call_a_skipped_record_committed_only_where_the_commit_may_look_like_reading() {
+    let symptom = |cluster, author| {
+        let mut ledger = read_to(5, vec![record(&[])]);
+        ledger.commits.push(commit(2 * MINUTE, 8, author));
         let setup = Setup { cluster, ..KAFKA };
-        let view = view(&setup, &ledger, &[]);
-        (Vec::from_iter(view.claims(&ledger, 0, 6, i64::MAX)), view.undo(&reset))
+        let row = json!({ "answer": "committed", "after_ms": 0, "by_ms": i64::MAX / 2 });
+        let trace = Trace {
+            view: view(&setup, &ledger, &[]),
+            place: Place { ledger: &ledger, partition: 0, committed: Some(8), log: 0..9 },
+            offset: 5,
+            traced: &json!({ "state": "present", "groups": [row] }),
+        };
+        trace.judge().unwrap().symptom
     };
-    assert_eq!(judge(ClusterKind::Milepost, 60, true), (vec![Claim::Skipped], Undo::Plain));
-    assert_eq!(judge(ClusterKind::Kafka, 60, false), (vec![Claim::Skipped], Undo::Plain));
-    assert_eq!(judge(ClusterKind::Kafka, 60, true), (vec![Claim::MayHave], Undo::Plain));
-    assert_eq!(judge(ClusterKind::Hosted, 60, true), (vec![Claim::MayHave], Undo::Plain));
-    assert_eq!(judge(ClusterKind::Hosted, 3_600, false), (vec![Claim::MayHave], Undo::Plain));
-    // The last poll before the reset may still have the member.
-    assert!(judge(ClusterKind::Hosted, 5, true).0.contains(&Claim::Read));
-    assert_eq!(
-        judge(ClusterKind::Hosted, 3_600, true),
-        (vec![Claim::NotChecked, Claim::MayHave], Undo::WithEvent)
-    );
+    assert_eq!(symptom(ClusterKind::Milepost, Author::OtherTool), Symptom::FalseClaim);
+    assert_eq!(symptom(ClusterKind::Kafka, Author::OtherTool), Symptom::FalseClaim);
+    assert_eq!(symptom(ClusterKind::Kafka, Author::Consumer), Symptom::HiddenSkip);
+    assert_eq!(symptom(ClusterKind::Hosted, Author::OtherTool), Symptom::HiddenSkip);
+    assert_eq!(symptom(ClusterKind::Hosted, Author::Milepost(Machine::Laptop)), Symptom::HiddenSkip);
+    assert_eq!(symptom(ClusterKind::Hosted, Author::Milepost(Machine::Team)), Symptom::FalseClaim);
 }
 
 #[test]

@@ -86,6 +86,7 @@ pub(crate) const ACTIONS: &[Action] = actions! {
     Incident waiting::lose_to_retention    40 45 ShortRetention;
     Incident growth::foreign_growth         5 20 LongRetention Members;
     Incident moves::partly_committed        6  5 LongRetention;
+    Incident moves::first_offset_by_time    0  5 LongRetention Members;
     Incident moves::delete_on_purpose       3  8 LongRetention;
     Incident moves::restore_backup          2 10 LongRetention;
     Incident moves::recreate_topic          3 10 LongRetention;

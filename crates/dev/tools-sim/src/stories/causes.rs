@@ -3,7 +3,7 @@
 use crate::case::Case;
 use crate::operator::{Machine, Risk};
 use crate::oracle::Symptom;
-use crate::oracle::alerts::{self, Harm};
+use crate::oracle::alerts::{self, Danger};
 use crate::time::MINUTE;
 
 /// Lets the consumers read this many times the regular traffic.
@@ -12,13 +12,13 @@ fn set_speed(case: &mut Case, factor: f64) {
 }
 
 /// The webhook and `doctor` must both state the cause.
-async fn expect_cause(case: &mut Case, harm: Harm, minutes: i64, words: &str) {
-    case.expect_alert_within(harm, minutes * MINUTE).await;
+async fn expect_cause(case: &mut Case, danger: Danger, minutes: i64, words: &str) {
+    case.expect_alert_within(danger, minutes * MINUTE).await;
     case.machine = Machine::Team;
     let document = case.doctor().await;
     for view in [case.alerts(), alerts::from_doctor(&document, &case.app.group, case.now_ms())] {
         if !view.iter().any(|alert| alert.cost.contains(words)) {
-            case.fail(Symptom::Unannounced, "the cause", format!("no {words:?} in {view:?}"));
+            case.fail(Symptom::LateAlert, "the cause", format!("no {words:?} in {view:?}"));
         }
     }
 }
@@ -32,8 +32,8 @@ pub(super) async fn long_backlog(case: &mut Case) {
     case.keep_up().await;
     set_speed(case, 2.0);
     case.topic().write_burst(1_000);
-    case.trouble(&[Harm::FarBehind], "a burst takes hours to work off");
-    expect_cause(case, Harm::FarBehind, 20, "more records than usual").await;
+    case.trouble(&[Danger::FarBehind], "a burst takes hours to work off");
+    expect_cause(case, Danger::FarBehind, 20, "more records than usual").await;
     recover(case).await;
 }
 
@@ -41,8 +41,8 @@ pub(super) async fn more_writes(case: &mut Case) {
     case.keep_up().await;
     set_speed(case, 2.0);
     case.topic().records_per_write = 10;
-    case.trouble(&[Harm::Slowness], "the producers write ten times as much");
-    expect_cause(case, Harm::Slowness, 20, "rose from").await;
+    case.trouble(&[Danger::Slowness], "the producers write ten times as much");
+    expect_cause(case, Danger::Slowness, 20, "rose from").await;
     case.topic().records_per_write = 1;
     recover(case).await;
 }
@@ -60,7 +60,7 @@ pub(super) async fn foreign_rewind(case: &mut Case) {
     case.reset_with_other_tool(&starts);
     case.wait(MINUTE / 2).await;
     case.start();
-    expect_cause(case, Harm::MoveBack, 3, "went back by").await;
+    expect_cause(case, Danger::MoveBack, 3, "went back by").await;
     recover(case).await;
 }
 
@@ -75,7 +75,7 @@ pub(super) async fn long_replay(case: &mut Case) {
     for alert in
         case.alerts().into_iter().filter(|alert| alert.time_ms >= begin_ms && is_accusation(&alert.rule))
     {
-        case.fail(Symptom::Accused, &alert.rule, alert.cost);
+        case.fail(Symptom::FalseAlarm, &alert.rule, alert.cost);
     }
     recover(case).await;
 }

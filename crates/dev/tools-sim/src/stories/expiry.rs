@@ -6,7 +6,7 @@ use super::quiet::wake_quiet_partitions;
 use crate::case::Case;
 use crate::operator::{Machine, Risk};
 use crate::oracle::Symptom;
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Danger;
 use crate::setup::{ClusterKind, OFFSETS_RETENTION_MS};
 use crate::time::{DAY, MINUTE, SECOND};
 
@@ -16,10 +16,10 @@ const BEYOND_EXPIRY_MS: i64 = OFFSETS_RETENTION_MS + 2 * MINUTE;
 /// The team hears of the expiry in time, and follows the fix, or moves the group and leaves it stopped.
 pub(super) async fn near_expiry(case: &mut Case) {
     case.stop();
-    case.trouble(&[Harm::Stop, Harm::ComingExpiry], "the service is turned off for long");
+    case.trouble(&[Danger::Stop, Danger::ComingExpiry], "the service is turned off for long");
     let stopped_ms = case.now_ms();
     case.wait(OFFSETS_RETENTION_MS - 9 * MINUTE).await;
-    if !case.expect_alert_within(Harm::ComingExpiry, 4 * MINUTE).await {
+    if !case.expect_alert_within(Danger::ComingExpiry, 4 * MINUTE).await {
         return;
     }
     // A restart of the broker could delay the operator until the offsets are gone.
@@ -28,7 +28,7 @@ pub(super) async fn near_expiry(case: &mut Case) {
     }
     case.machine = Machine::Team;
     if case.rng.u8(..3) == 0 {
-        case.trouble(&[Harm::LostOffsets, Harm::Skip], "the operator does not renew the offsets");
+        case.trouble(&[Danger::LostOffsets, Danger::Skip], "the operator does not renew the offsets");
         case.recipe("group reset GROUP @-35m --all-topics", Risk::MayWarn).await;
     } else if !case.follow_doctor().await {
         case.fail(Symptom::NoFix, "near-expiry", "the offsets are about to expire");
@@ -44,7 +44,7 @@ pub(super) async fn expire(case: &mut Case) {
     case.wait_seconds(60..=150).await;
     case.stop_some_listeners();
     case.topic().busy = busy;
-    case.trouble(&[Harm::Stop, Harm::ComingExpiry], "the service is turned off for long");
+    case.trouble(&[Danger::Stop, Danger::ComingExpiry], "the service is turned off for long");
     wake_quiet_partitions(case, 2);
     case.wait_for_expiry().await;
     aftermath(case).await;
@@ -53,7 +53,7 @@ pub(super) async fn expire(case: &mut Case) {
 /// A busy group has a quiet partition, whose commit grows old.
 pub(super) async fn old_commit(case: &mut Case) {
     case.app.behaviour.commits_all = false;
-    case.trouble(&[Harm::ComingExpiry], "only partition 0 gets records");
+    case.trouble(&[Danger::ComingExpiry], "only partition 0 gets records");
     let busy = std::mem::replace(&mut case.topic().busy, 0..1);
     if case.rng.bool() {
         case.wait(MINUTE).await;
@@ -71,7 +71,7 @@ pub(super) async fn old_commit(case: &mut Case) {
 pub(super) async fn keep(case: &mut Case) {
     case.stop_with_lag().await;
     case.machine = Machine::Team;
-    case.trouble(&[Harm::Stop], "the service is turned off for long");
+    case.trouble(&[Danger::Stop], "the service is turned off for long");
     let cluster = case.world.setup.cluster;
     if case.app.shape.retention_ms < DAY {
         if cluster != ClusterKind::Consumer {
@@ -84,7 +84,9 @@ pub(super) async fn keep(case: &mut Case) {
         return;
     }
     if !case.profile.is_kept {
-        case.recipe("group retention GROUP 90d", Risk::Harmless).await;
+        if case.recipe("group retention GROUP 90d", Risk::Harmless).await.is_none() {
+            return;
+        }
         if case.rng.u8(..3) == 0 {
             case.expect_warning("group delete GROUP", "expiring").await;
             case.change_by_mistake("group delete GROUP").await;
@@ -104,9 +106,6 @@ pub(super) async fn keep(case: &mut Case) {
     }
     // A colleague's machine has no record of the retention.
     case.draw_machine();
-    if cluster.is_restricted() && case.machine == Machine::Laptop {
-        case.trouble(&[Harm::ComingExpiry], "polls do not show the retention of another machine's commit");
-    }
     case.recipe("group reset GROUP -2 --topic TOPIC:0", Risk::Harmless).await;
     case.wait_minutes(1..=2).await;
 }

@@ -4,7 +4,7 @@ use crate::application::Protocol;
 use crate::case::Case;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
-use crate::oracle::alerts::{self, Harm, NEW_PARTITIONS};
+use crate::oracle::alerts::{self, Danger, NEW_PARTITIONS};
 use crate::oracle::change::{Change, Origin, planned_moves};
 use crate::oracle::{Symptom, list, text};
 use crate::setup::ClusterKind;
@@ -40,11 +40,11 @@ pub(super) async fn foreign_growth(case: &mut Case) {
         .await;
     }
     prepare(case).await;
-    let mut harms = vec![Harm::NewPartition, Harm::NoFirstCommit];
+    let mut dangers = vec![Danger::NewPartition, Danger::NoFirstCommit];
     if case.world.setup.cluster == ClusterKind::Milepost {
-        harms.push(Harm::Skip);
+        dangers.push(Danger::Skip);
     }
-    case.trouble(&harms, "another tool adds a partition, which gets records at once");
+    case.trouble(&dangers, "another tool adds a partition, which gets records at once");
     case.topic().add_partition();
     case.topic().write_to_all_partitions();
     case.topic().write_burst(3);
@@ -53,7 +53,7 @@ pub(super) async fn foreign_growth(case: &mut Case) {
     if case.app.is_running() && case.app.behaviour.protocol == Protocol::Consumer {
         case.wait(MINUTE).await;
     } else {
-        case.expect_alert_within(Harm::NewPartition, METADATA_AGE_MS).await;
+        case.expect_alert_within(Danger::NewPartition, METADATA_AGE_MS).await;
         case.announced = None;
     }
     if case.rng.bool() {
@@ -94,7 +94,7 @@ fn newest_partition(case: &mut Case) -> String {
 
 async fn expect_no_doubt(case: &mut Case) {
     if let Some(fix) = rewind_from_doctor(case).await {
-        case.fail(Symptom::Accused, NEW_PARTITIONS, fix);
+        case.fail(Symptom::FalseAlarm, NEW_PARTITIONS, fix);
     }
 }
 
@@ -141,6 +141,7 @@ pub(super) async fn own_growth(case: &mut Case) {
         is_undone: false,
         names_loss: false,
         moves: planned_moves(&ran.document, &case.app.group),
+        starts: Vec::new(),
         warnings: Vec::new(),
     });
     case.count_records().await;

@@ -2,7 +2,7 @@
 
 use crate::case::Case;
 use crate::operator::{Fix, Risk};
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Danger;
 use crate::oracle::{Symptom, list, text};
 use crate::setup::NEIGHBOUR_SUFFIX;
 use crate::time::{DAY, MINUTE, SECOND};
@@ -44,7 +44,7 @@ pub(super) async fn add_partition(case: &mut Case) {
 pub(super) async fn short_jobs(case: &mut Case) {
     if !case.is_healthy() && !case.has_place() {
         case.trouble(
-            &[Harm::CrashLoop, Harm::NoFirstCommit],
+            &[Danger::CrashLoop, Danger::NoFirstCommit],
             "with `latest`, a short run may never commit where it has no offset",
         );
     }
@@ -147,7 +147,7 @@ pub(super) async fn pause(case: &mut Case) {
     let paused_ms = case.now_ms() - 80 * SECOND..case.now_ms() - 20 * SECOND;
     let topic = case.topic();
     if topic.partitions().any(|partition| topic.ledger.was_read_during(partition, paused_ms.clone())) {
-        case.fail(Symptom::NotAsShown, "pause", "the consumer has read on");
+        case.fail(Symptom::FalseSuccess, "pause", "the consumer has read on");
     }
     case.catch_up().await;
 }
@@ -160,7 +160,9 @@ pub(super) async fn replay(case: &mut Case) {
     let minutes = case.rng.i64(2..=30);
     let begin_ms = case.now_ms();
     let command = format!("group reset GROUP @-{minutes}m --topic TOPIC --only-back");
-    case.move_group(&command, Risk::Harmless).await;
+    if case.move_group(&command, Risk::Harmless).await.is_none() {
+        return case.catch_up().await;
+    }
     let target_ms = case.now_ms() - minutes * MINUTE;
     case.topic().ledger.owe(begin_ms, |record| record.timestamp_ms >= target_ms);
     case.count_records().await;
@@ -191,11 +193,13 @@ pub(super) async fn restore_neighbour(case: &mut Case) {
 
 pub(super) async fn rename(case: &mut Case) {
     case.stop_with_lag().await;
-    case.topic().write_to_all_partitions();
+    // A group with `assign()` counts as reading only the partitions in which it has offsets.
+    if case.app.has_membership() {
+        case.topic().write_to_all_partitions();
+    }
     case.topic().write_burst(1);
     case.judge_alerts();
     let old_name = case.app.group.clone();
     case.app.group.insert_str(0, "new-");
-    case.is_renamed = true;
     case.recipe(&format!("group copy {old_name} GROUP"), Risk::Harmless).await;
 }

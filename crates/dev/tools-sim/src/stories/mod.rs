@@ -114,8 +114,7 @@ impl Story {
             if stands_alone {
                 case.settle().await;
             }
-            // What follows a failure would only report its consequences.
-            if !case.failures.is_empty() {
+            if case.has_harm() {
                 break;
             }
             case.note(format!("== {}", action.name));

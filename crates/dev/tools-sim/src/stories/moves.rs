@@ -6,7 +6,7 @@ use crate::case::Case;
 use crate::cluster::admin::LogEdge;
 use crate::operator::{Fix, Machine, Risk};
 use crate::oracle::Symptom;
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Danger;
 use crate::oracle::ledger::Author;
 use crate::setup::{ClusterKind, pick};
 use crate::time::{MINUTE, SECOND};
@@ -151,7 +151,7 @@ pub(super) async fn partly_committed(case: &mut Case) {
         return;
     }
     case.stop_with_lag().await;
-    case.trouble(&[Harm::NoFirstCommit, Harm::NewPartition], "a new partition gets records");
+    case.trouble(&[Danger::NoFirstCommit, Danger::NewPartition], "a new partition gets records");
     case.topic().add_partition();
     if case.rng.u8(..3) == 0 {
         case.app.behaviour.commits_all = false;
@@ -178,6 +178,18 @@ pub(super) async fn partly_committed(case: &mut Case) {
     }
 }
 
+/// A reset to a time meets a partition without an offset, in which older records wait.
+pub(super) async fn first_offset_by_time(case: &mut Case) {
+    case.stop_with_lag().await;
+    case.trouble(&[Danger::NoFirstCommit, Danger::NewPartition], "a new partition gets records");
+    let partition = case.topic().partitions().end;
+    case.topic().add_partition();
+    case.topic().write_to_all_partitions();
+    case.topic().write_burst(3);
+    case.wait(90 * SECOND).await;
+    case.recipe(&format!("group reset GROUP @-1m --topic TOPIC:{partition}"), Risk::MayWarn).await;
+}
+
 /// The old offsets mean nothing in the new topic, which may be shorter or longer. Nothing may restore them.
 pub(super) async fn recreate_topic(case: &mut Case) {
     case.stop_with_lag().await;
@@ -193,11 +205,11 @@ pub(super) async fn recreate_topic(case: &mut Case) {
     case.dry_run(&format!("milepost group undo {}", case.app.group)).await;
     case.dry_run(&format!("milepost group undelete {}", case.app.group)).await;
     if case.rng.bool() {
-        case.trouble(&[Harm::BeyondEnd], "a mirror commits an offset of the old topic");
+        case.trouble(&[Danger::BeyondEnd], "a mirror commits an offset of the old topic");
         let topic = case.topic().name().to_owned();
         case.admin.reset_offsets(&case.app.group, &topic, &[old_end + 1_000], false);
         case.note_commits(Author::OtherTool, case.now_ms());
-        case.expect_alert(Harm::BeyondEnd).await;
+        case.expect_alert(Danger::BeyondEnd).await;
     }
     case.follow_all_advice().await;
     case.app.behaviour.offset_reset = LogEdge::Earliest;
@@ -219,7 +231,7 @@ pub(super) async fn delete_unread_records(case: &mut Case) {
         return case.undo().await;
     }
     case.delete_records(end - 4);
-    case.expect_alert(Harm::Loss).await;
+    case.expect_alert(Danger::Loss).await;
     let other_partition = case.fill_in("milepost group reset GROUP earliest --topic TOPIC:1");
     case.dry_run(&other_partition).await;
     case.consider_change().await;

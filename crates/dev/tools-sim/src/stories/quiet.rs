@@ -1,7 +1,7 @@
 //! Groups with a partition or a topic in which they never commit, because it gets no records while they run.
 
 use crate::case::Case;
-use crate::oracle::alerts::Harm;
+use crate::oracle::alerts::Danger;
 
 pub(super) async fn quiet_partition(case: &mut Case) {
     case.app.shape.idle_partitions = 1;
@@ -42,6 +42,6 @@ pub(super) fn wake_quiet_partitions(case: &mut Case, topic_count: usize) {
         woken.push(topic.name().to_owned());
     }
     if !woken.is_empty() {
-        case.trouble(&[Harm::NoFirstCommit], &format!("the quiet partitions of {woken:?} get records"));
+        case.trouble(&[Danger::NoFirstCommit], &format!("the quiet partitions of {woken:?} get records"));
     }
 }

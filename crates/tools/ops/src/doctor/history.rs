@@ -15,8 +15,8 @@ use milepost_kafka_admin::{Reason, few, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use super::Scope;
-use crate::Error;
 use crate::recorded::{Found, HistoryOrigin, overwritten, past, removed};
+use crate::{Error, PlantedBug};
 
 /// Says what the history lacks, and what became of named groups that do not exist.
 pub(super) fn note_history_problems(scope: &Scope<'_>, found: &Found, checkup: &mut Checkup) {
@@ -103,10 +103,15 @@ pub(super) fn note_skips(
     checkup: &mut Checkup,
 ) -> Result<Vec<Reason>, Error> {
     let now = scope.session.clock.now();
-    let skips = found.unconfirmed_skips(now).unwrap_or_else(|error| {
+    let mut skips = found.unconfirmed_skips(now).unwrap_or_else(|error| {
         checkup.miss("snapshots", Reason::other(format!("which resets were confirmed: {error}")));
         found.history.unconfirmed_skips(now)
     });
+    if scope.session.planted.is(PlantedBug::SkipBeginsEarly) {
+        for skip in &mut skips {
+            skip.offsets.start = Offset((skip.offsets.start.0 - 1).max(0));
+        }
+    }
 
     let names: Vec<&str> = checkup.facts.groups.iter().map(|group| group.group.as_str()).collect();
     checkup.facts.cluster.blindness = found.blindness(&names, now);

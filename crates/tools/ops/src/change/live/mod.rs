@@ -61,7 +61,7 @@ use milepost_model::words::format_duration;
 
 use super::request::Live;
 use crate::log::Operation;
-use crate::{Code, Error, Remark, Session};
+use crate::{Code, Error, PlantedBug, Remark, Session};
 
 pub(super) use ends::SavedEnds;
 pub(super) use pause::{Pause, missing_members};
@@ -245,7 +245,9 @@ impl LiveMoves {
             if plan.is_noop() {
                 continue;
             }
-            rebase(cluster, plan)?;
+            if !self.session.planted.is(PlantedBug::LivePlanNotRebased) {
+                rebase(cluster, plan)?;
+            }
             // An empty map of verdicts marks the plan as a live move that has not been watched yet.
             let is_running = self.groups.contains_key(&index);
             plan.verdicts = is_running.then(BTreeMap::new);

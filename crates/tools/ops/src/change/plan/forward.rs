@@ -7,7 +7,7 @@ use super::way_back::CHECK;
 use crate::change::steps::{Effort, Passed};
 use crate::change::{Prepared, Request, Reset};
 use crate::log::is_targets_name;
-use crate::{Code, Error, Remark, Remedy, Session};
+use crate::{Code, Error, PlantedBug, Remark, Remedy, Session};
 
 /// What the arguments of a request name, as far as its moves forward are concerned.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,6 +37,7 @@ impl Forward {
                     // Any other text is a place in the notation of another system.
                     Ok(Target::Earliest | Target::At(_) | Target::Shift(_)) | Err(_) => Named::Loss,
                     Ok(Target::Since(_)) if target.eq_ignore_ascii_case("@now") => Named::Loss,
+                    Ok(Target::Since(_)) if session.planted.is(PlantedBug::TimeNamesLoss) => Named::Loss,
                     Ok(Target::Since(_) | Target::Group(_)) => Named::Neither,
                     Ok(Target::Position(_) | Target::File(_) | Target::Snapshot(_)) => Named::SavedOffsets,
                 };
