@@ -6,6 +6,8 @@ use std::ops::Range;
 use super::change::{Change, Move, Origin};
 use super::ledger::{Author, Delivery, Fallback, Ledger, Record};
 use super::{Failure, Symptom};
+use crate::setup::OFFSETS_RETENTION_MS;
+use crate::time::MINUTE;
 
 /// The subject of a failure that no command explains. It points to a fault of a model or of the node.
 const NO_COMMAND: &str = "no command";
@@ -166,7 +168,11 @@ impl<'a> Fate<'a> {
         let is_last = commits.iter().all(|commit| commit.offset.is_none() || commit.time_ms <= last.time_ms);
         let mut since = self.commands().filter(|change| change.end_ms >= last.time_ms);
         let was_touched = since.any(|change| change.begin_ms <= time_ms && self.row(change).is_some());
-        is_last && !was_touched && !self.care.is_kept
+        // An offset that has grown old in a running group goes at its stop, which may be before the next poll.
+        let when_old_ms = last.time_ms + OFFSETS_RETENTION_MS - MINUTE..time_ms;
+        let was_old_at_stop = self.ledger.stays_ms.values().any(|stay_ms| when_old_ms.contains(&stay_ms.end));
+        let was_to_be_kept = self.care.is_kept && !was_old_at_stop;
+        is_last && !was_touched && !was_to_be_kept
     }
 
     /// How often the consumer may get the record by the plans, and because it has not committed its work.

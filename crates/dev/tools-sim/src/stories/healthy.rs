@@ -3,6 +3,8 @@
 use crate::case::Case;
 use crate::operator::{Fix, Risk};
 use crate::oracle::alerts::Danger;
+use crate::oracle::change::planned_moves;
+use crate::oracle::ledger::Record;
 use crate::oracle::{Symptom, list, text};
 use crate::setup::NEIGHBOUR_SUFFIX;
 use crate::time::{DAY, MINUTE, SECOND};
@@ -160,11 +162,15 @@ pub(super) async fn replay(case: &mut Case) {
     let minutes = case.rng.i64(2..=30);
     let begin_ms = case.now_ms();
     let command = format!("group reset GROUP @-{minutes}m --topic TOPIC --only-back");
-    if case.move_group(&command, Risk::Harmless).await.is_none() {
-        return case.catch_up().await;
-    }
+    let Some(result) = case.move_group(&command, Risk::Harmless).await else { return case.catch_up().await };
+    let rows = planned_moves(&result, &case.app.group);
     let target_ms = case.now_ms() - minutes * MINUTE;
-    case.topic().ledger.owe(begin_ms, |record| record.timestamp_ms >= target_ms);
+    // The consumers may have processed further records, but a reset repeats only committed ones for sure.
+    let was_committed = |record: &Record| {
+        rows.iter()
+            .any(|row| row.partition == record.partition && row.old.is_some_and(|old| record.offset < old))
+    };
+    case.topic().ledger.owe(begin_ms, |record| record.timestamp_ms >= target_ms && was_committed(record));
     case.count_records().await;
 }
 
