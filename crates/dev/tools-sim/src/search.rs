@@ -8,6 +8,7 @@ use std::{env, thread};
 use milepost_cli::hosted::PlantedBug;
 
 use crate::case::Report;
+use crate::oracle::symptom::CEILINGS;
 use crate::oracle::{Failure, Symptom};
 use crate::setup::ClusterKind;
 use crate::stories::{GROUPS_PER_SEED, Step, Story};
@@ -36,8 +37,8 @@ pub struct Search {
     group: Option<usize>,
     /// The groups play these steps in place of those that they draw.
     steps: Vec<Step>,
-    /// The names of the symptoms that the chosen stories have.
-    expected: BTreeSet<String>,
+    /// The symptoms that the chosen stories have.
+    expected: BTreeSet<Symptom>,
     bug: Option<PlantedBug>,
     on_harm: OnHarm,
     shows_all_timelines: bool,
@@ -45,6 +46,14 @@ pub struct Search {
 
 fn parse_number(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("{text:?} is not a number"))
+}
+
+fn parse_symptom(name: &str) -> Result<Symptom, String> {
+    let mut rates = CEILINGS.iter().map(|(symptom, _)| *symptom);
+    let found = rates.find(|symptom| format!("{symptom:?}") == name);
+    found.ok_or_else(|| {
+        format!("SIM_EXPECT has {name:?}; name only symptoms with a ceiling in oracle/symptom.rs")
+    })
 }
 
 fn parse_bug(name: &str) -> Result<PlantedBug, String> {
@@ -117,7 +126,7 @@ impl Search {
             search.steps = text.split(',').map(Step::parse).collect::<Result<_, _>>()?;
         }
         if let Some(text) = variable("SIM_EXPECT") {
-            search.expected = text.split(',').map(str::to_owned).collect();
+            search.expected = text.split(',').map(parse_symptom).collect::<Result<_, _>>()?;
         }
         search.bug = variable("SIM_BUG").as_deref().map(parse_bug).transpose()?;
         search.on_harm = match variable("SIM_ON_HARM").as_deref() {
@@ -128,7 +137,9 @@ impl Search {
         };
         search.shows_all_timelines = variable("SIM_TIMELINES").is_some();
         if search.stories(search.seeds.start).is_empty() {
-            return Err("no group fits SIM_GROUP and SIM_ACTIONS".to_owned());
+            return Err(
+                "no group fits SIM_GROUP and SIM_ACTIONS; only the odd ones below 24 have trouble".to_owned()
+            );
         }
         Ok(search)
     }
@@ -192,22 +203,19 @@ impl Search {
                 show(&format!("{class}: {symptom:?} ({subject}): {variables}"));
             }
 
-            let is_unexpected =
-                |failure: &Failure| !self.expected.contains(&format!("{:?}", failure.symptom));
-            if self.shows_all_timelines
-                || (self.has_chosen_stories() && report.failures.iter().any(is_unexpected))
-            {
-                show(&describe(&variables, seed, &report));
-                continue;
-            }
             // The later harm of a story is mostly a consequence of its first.
             let first_harm = report.failures.iter().find(|failure| failure.symptom.is_harm());
             if let Some(harm) = first_harm
-                && is_unexpected(harm)
                 && described.insert(harm.kind())
             {
                 let shortest = story.and_then(|story| self.describe_shortest(seed, story, harm));
                 show(&shortest.unwrap_or_else(|| describe(&variables, seed, &report)));
+                continue;
+            }
+            let is_unexpected =
+                report.failures.iter().any(|failure| !self.expected.contains(&failure.symptom));
+            if self.shows_all_timelines || (self.has_chosen_stories() && is_unexpected) {
+                show(&describe(&variables, seed, &report));
             }
         }
     }

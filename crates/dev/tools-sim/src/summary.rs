@@ -12,8 +12,8 @@ pub struct Summary {
     pub(crate) seeds: usize,
     pub(crate) stories: usize,
     pub(crate) panicked_seeds: Vec<u64>,
-    /// The names of the symptoms that chosen stories must have. Drawn stories have the ceilings instead.
-    pub(crate) expected: Option<BTreeSet<String>>,
+    /// The symptoms that chosen stories must have. Drawn stories have the ceilings instead.
+    pub(crate) expected: Option<BTreeSet<Symptom>>,
     /// For each symptom, the variables that play the stories with it.
     found: BTreeMap<Symptom, Vec<String>>,
 }
@@ -50,15 +50,19 @@ impl Summary {
             reasons.push(format!("the seeds {:?} have panicked", self.panicked_seeds));
         }
 
-        if let Some(expected) = &self.expected {
-            let names: Vec<String> = self.found.keys().map(|symptom| format!("{symptom:?}")).collect();
-            if BTreeSet::from_iter(&names) != BTreeSet::from_iter(expected) {
-                reasons.push(format!("found SIM_EXPECT={}, and not {expected:?}", names.join(",")));
-            }
-            return reasons;
-        }
         for (symptom, stories) in self.found.iter().filter(|(symptom, _)| symptom.is_harm()) {
             reasons.push(format!("harm: {symptom:?} in {} stories, first {}", stories.len(), stories[0]));
+        }
+
+        if let Some(expected) = &self.expected {
+            let found: BTreeSet<Symptom> =
+                self.found.keys().copied().filter(|symptom| !symptom.is_harm()).collect();
+            if found != *expected {
+                reasons.push(format!(
+                    "the stories have the symptoms {found:?}, but SIM_EXPECT has {expected:?}"
+                ));
+            }
+            return reasons;
         }
         for &(symptom, ceiling) in CEILINGS {
             if self.count(symptom) > count_max(ceiling, self.stories) {
@@ -112,11 +116,11 @@ mod tests {
 
     #[test]
     fn a_chosen_story_must_have_exactly_the_expected_symptoms() {
-        let passes = |expected: &[&str], count| {
-            let expected = Some(expected.iter().map(ToString::to_string).collect());
+        let passes = |expected: &[Symptom], count| {
+            let expected = Some(expected.iter().copied().collect());
             Summary { expected, ..summary(1, Symptom::LateAlert, count) }.has_passed()
         };
-        assert!(passes(&[], 0) && passes(&["LateAlert"], 1));
-        assert!(!passes(&[], 1) && !passes(&["LateAlert"], 0));
+        assert!(passes(&[], 0) && passes(&[Symptom::LateAlert], 1));
+        assert!(!passes(&[], 1) && !passes(&[Symptom::LateAlert], 0));
     }
 }

@@ -86,6 +86,12 @@ fn the_gate_plays_every_action() {
 }
 
 #[test]
+fn no_story_can_expect_harm() {
+    assert!(Search::from_line("SIM_GROUP=1 SIM_EXPECT=LateAlert").is_ok());
+    assert!(Search::from_line("SIM_GROUP=1 SIM_EXPECT=LateAlert,Missed").is_err());
+}
+
+#[test]
 fn only_fresh_seeds_differ_each_time() {
     assert_eq!(search("TEST_LENGTH=normal").seeds, search("").seeds);
     assert_eq!(search("TEST_LENGTH=long").seeds, 0..24);

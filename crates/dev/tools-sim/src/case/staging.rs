@@ -2,10 +2,11 @@
 
 use super::Case;
 use crate::operator::{Machine, Risk};
+use crate::oracle::Symptom;
 use crate::oracle::alerts::Danger;
 use crate::oracle::change::{Change, Move, Origin};
 use crate::oracle::ledger::Author;
-use crate::oracle::mishap::Mishap;
+use crate::oracle::mishap::{self, Mishap};
 use crate::oracle::plan::Place;
 use crate::setup::{OFFSETS_RETENTION_MS, pick};
 use crate::time::{MINUTE, SECOND};
@@ -111,7 +112,14 @@ impl Case {
         };
         self.trouble(dangers, "the operator changes the wrong group");
         let risk = if command.contains("delete") { Risk::MayWarn } else { Risk::Harmless };
+        let lost_before = mishap::skipped_by_commands(&self.places(), &self.changes);
         let Some(result) = self.move_group(command, risk).await else { return };
+
+        // An undo may follow, which must not hide a loss that the arguments did not name.
+        let lost = mishap::skipped_by_commands(&self.places(), &self.changes);
+        if let Some(record) = lost.iter().find(|record| !lost_before.contains(record)) {
+            self.fail(Symptom::Missed, "reset", format!("the group has passed {record:?}"));
+        }
         if self.changes.last().is_some_and(|change| change.moves.iter().any(|row| row.old != row.new)) {
             let printed_undo = result["undo"].as_str().expect("a change prints its undo");
             self.note_mishap(Some(printed_undo.to_owned()));

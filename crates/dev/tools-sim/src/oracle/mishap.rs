@@ -75,6 +75,11 @@ pub(crate) fn skipped_by_others(places: &[Place<'_>], changes: &[Change]) -> Vec
     skipped_with(places, changes, |symptom| symptom == Symptom::Unrepaired)
 }
 
+/// Those of the skipped records that a command of milepost has lost.
+pub(crate) fn skipped_by_commands(places: &[Place<'_>], changes: &[Change]) -> Vec<SkippedRecord> {
+    skipped_with(places, changes, |symptom| symptom == Symptom::Missed)
+}
+
 fn skipped_with(
     places: &[Place<'_>],
     changes: &[Change],

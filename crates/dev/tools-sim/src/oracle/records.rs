@@ -132,12 +132,23 @@ impl<'a> Fate<'a> {
                 && fallback.offset > self.record.offset
                 && fallback.time_ms >= owed_since_ms
         });
+        if let Some(rewind) = fallback.and_then(|fallback| self.overtaken_rewind(fallback)) {
+            return (Symptom::MissedAtLogStart, &rewind.subject);
+        }
         match fallback {
             Some(fallback) if !self.changes.iter().any(is_undone_cause) => {
                 self.blame_last_change(Symptom::Missed, fallback.time_ms)
             }
             _ => (Symptom::Missed, self.commands().next_back().map_or(NO_COMMAND, |change| &change.subject)),
         }
+    }
+
+    /// The rewind whose target retention has passed before this fallback, if its plan had a note of that.
+    fn overtaken_rewind(&self, fallback: &Fallback) -> Option<&'a Change> {
+        let last = self.commands().rfind(|change| change.begin_ms <= fallback.time_ms)?;
+        let goes_back = self.row(last).is_some_and(|row| row.new.is_some() && row.new < row.old);
+        let is_overtaken = fallback.was_out_of_range && self.ledger.has_short_retention;
+        (goes_back && is_overtaken && last.has_warning("expiring")).then_some(last)
     }
 
     /// No row explains the symptom, so the last change before this time has left the group without a place.

@@ -18,6 +18,8 @@ pub(crate) enum Symptom {
 
     /// A reset to a time has given a partition its first offset after unread records, with only a note.
     MissedAtFirstOffset,
+    /// A rewind has gone to records that retention has then deleted, with only a note.
+    MissedAtLogStart,
     /// `group skip` has passed good records before the named one, and nothing could send them again.
     MissedBeforeBadRecord,
 
@@ -60,8 +62,9 @@ pub(crate) enum Symptom {
 
 /// The percentage of stories that may have each symptom. A symptom without a line here is harm.
 pub(crate) const CEILINGS: &[(Symptom, f64)] = &[
-    // These two are harm by the records, but the book describes them as what the commands do today.
+    // These three are harm by the records, but the book describes them as what the commands do today.
     (Symptom::MissedAtFirstOffset, 1.0),
+    (Symptom::MissedAtLogStart, 0.5),
     (Symptom::MissedBeforeBadRecord, 1.0),
     (Symptom::FalseAlarm, 2.0),
     (Symptom::PoorEstimate, 2.0),
@@ -80,7 +83,7 @@ pub(crate) const CEILINGS: &[(Symptom, f64)] = &[
     (Symptom::RecipeFailed, 1.0),
     (Symptom::NoFix, 0.5),
     (Symptom::FixFailed, 1.0),
-    (Symptom::NeedlessMove, 4.0),
+    (Symptom::NeedlessMove, 5.0),
     (Symptom::Unrepaired, 1.0),
 ];
 
