@@ -9,35 +9,58 @@ It finds:
 """
 
 import ast
+import itertools
 import pathlib
 import re
 import sys
 from collections.abc import Iterator
 
-SLEEPING_MODULES = {"time", "asyncio", "threading"}
-SLEEPING_NAMES = {"sleep", "Timer", "wait_for_timeout"}
-SLEEP_IN_SCRIPT = re.compile(r"\bsleep +[\d$.{]|\bsleep\(|\bsetTimeout\(")
+SLEEPING_MODULES = {"time", "asyncio", "anyio", "trio", "threading"}
+SLEEPING_NAMES = {"sleep", "Timer", "call_later", "wait_for_timeout"}
+SLEEP_IN_SCRIPT = re.compile(r"\bsleep +([\d$.{%\"]|$)|\bsleep\(|\bsetTimeout\(")
 ADVICE = "wait for the event with wait_until, or use sleep_at_least (interop/harness/patience.py)"
 
 
 def is_client_program(node: ast.AST) -> bool:
-    if not isinstance(node, ast.Assign) or not isinstance(node.value, ast.Constant | ast.JoinedStr):
-        return False
-    return any(isinstance(target, ast.Name) and target.id.lower().endswith("_program") for target in node.targets)
+    """Whether this assigns a text to a name that ends in `_program`."""
+    match node:
+        case ast.Assign(targets=[ast.Name(id=name)], value=value) | ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value):
+            has_text = any(isinstance(part, ast.Constant) and isinstance(part.value, str) for part in ast.walk(value))
+            return has_text and name.lower().endswith("_program")
+        case _:
+            return False
+
+
+def is_docstring(node: ast.AST) -> bool:
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+
+
+def has_sleep_command(words: list[ast.expr]) -> bool:
+    """Whether these are the words of a command that runs the program `sleep` with a duration."""
+    for word, argument in itertools.pairwise(words):
+        is_sleep = isinstance(word, ast.Constant) and word.value in ("sleep", "/bin/sleep", "/usr/bin/sleep")
+        is_other_word = isinstance(argument, ast.Constant) and str(argument.value)[:1].isalpha()
+        if is_sleep and not is_other_word:
+            return True
+    return False
+
+
+def is_patient(timeout: str) -> bool:
+    return timeout == "None" or ("PATIENCE_SECONDS" in timeout and "/" not in timeout)
 
 
 def has_own_timeout(call: ast.Call) -> bool:
     """Whether this is a call of `wait` that ends after some time other than the limit of all stories."""
     timeouts = [keyword.value for keyword in call.keywords if keyword.arg == "timeout"]
     match call.func:
+        case ast.Name(id="wait") | ast.Attribute(value=ast.Name(id="asyncio" | "futures") | ast.Attribute(attr="futures"), attr="wait"):
+            # The functions of `concurrent.futures` and `asyncio` take the futures first.
+            timeouts += call.args[1:2]
         case ast.Attribute(attr="wait"):
             timeouts += call.args[:1]
-        case ast.Name(id="wait"):
-            # This is the function of `concurrent.futures`, which takes the futures first.
-            timeouts += call.args[1:2]
         case _:
             return False
-    return any("PATIENCE_SECONDS" not in ast.unparse(timeout) for timeout in timeouts)
+    return not all(is_patient(ast.unparse(timeout)) for timeout in timeouts)
 
 
 def is_fixed_wait(node: ast.expr | ast.stmt) -> bool:
@@ -49,10 +72,10 @@ def is_fixed_wait(node: ast.expr | ast.stmt) -> bool:
             return False
         case ast.Attribute(attr=name):
             return name in SLEEPING_NAMES
-        case ast.Call():
-            return has_own_timeout(node)
-        case ast.List(elts=[ast.Constant(value="sleep"), *_]) | ast.Tuple(elts=[ast.Constant(value="sleep"), *_]):
-            return True
+        case ast.Call(args=words):
+            return has_own_timeout(node) or has_sleep_command(words)
+        case ast.List(elts=words) | ast.Tuple(elts=words):
+            return has_sleep_command(words)
         case ast.JoinedStr():
             return bool(SLEEP_IN_SCRIPT.search(ast.unparse(node)))
         case ast.Constant(value=str(text)):
@@ -62,7 +85,7 @@ def is_fixed_wait(node: ast.expr | ast.stmt) -> bool:
 
 
 def lines_with_fixed_waits(node: ast.AST) -> Iterator[int]:
-    if is_client_program(node):
+    if is_client_program(node) or is_docstring(node):
         return
     if isinstance(node, ast.expr | ast.stmt) and is_fixed_wait(node):
         yield node.lineno
