@@ -15,7 +15,7 @@ import pytest
 from harness import answers, batches, wire
 from harness.cli import Cli
 from harness.groups import member_at, move_from_outside, stop_at
-from harness.patience import wait_until
+from harness.patience import sleep_at_least, wait_until
 from harness.server import Server
 from harness.systems import nats
 from harness.transcript import FIRST_RECORD_MS, FOLDER, Transcript, diff, read
@@ -278,6 +278,7 @@ def test_views_are_as_recorded(transcript: Transcript, own_server: Server) -> No
     stop_at(own_server, "idle", "orders", [4, 6], "note")
     events = transcript.cli.run("group", "history", "skipper", "--format", "json").json()["events"]
     [transcript.names["EVENT"]] = [event["id"] for event in events if event["kind"] == "reset"]
+    sleep_at_least(70, "`doctor` describes a group differently during the first minute after its last commit")
     transcript.play("views", VIEWS)
     web = Web(transcript.cli)
     transcript.play("page", PAGE, web)
