@@ -7,12 +7,12 @@ new ones.
 
 import asyncio
 import contextlib
-import itertools
 import json
 import os
 import pathlib
 import subprocess
 import threading
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -50,7 +50,7 @@ class Stage(contextlib.ExitStack):
         self.server, self.option, self.shell, self.folder = server, option, Shell(tools, server), folder
         self.cli, self.views = Cli(option("--cli"), server), ((),)
         self.is_recording = False
-        self.witness_numbers = itertools.count()
+        self.witnesses = []
         with server.connect() as connection:
             wire.find_coordinator(connection, "any")
             wire.create_topic(connection, WITNESS_TOPIC)
@@ -64,13 +64,17 @@ class Stage(contextlib.ExitStack):
         self.callback(setattr, self, "is_recording", False)
         self.pause()
 
+    def commit_for(self, witness):
+        with self.server.connect() as connection:
+            wire.find_coordinator(connection, witness)
+            assert wire.commit(connection, witness, {(WITNESS_TOPIC, 0): (0, "")}) == {(WITNESS_TOPIC, 0): wire.NO_ERROR}
+
     def pause(self):
         """Lasts for more than a poll interval, and until the recorders have seen the present state."""
-        witness = f"witness-{next(self.witness_numbers)}"
+        witness = f"witness-{uuid.uuid4().hex[:8]}"
         if self.is_recording:
-            with self.server.connect() as connection:
-                wire.find_coordinator(connection, witness)
-                assert wire.commit(connection, witness, {(WITNESS_TOPIC, 0): (0, "")}) == {(WITNESS_TOPIC, 0): wire.NO_ERROR}
+            self.witnesses.append(witness)
+            self.commit_for(witness)
 
         sleep_at_least(12, "the steps of a scene are further apart than two polls")
         if not self.is_recording:
@@ -248,6 +252,9 @@ def recorder_down(row):
     base(lambda row: row.stage.close(), to_latest)(row)
     if row.name.endswith("compaction"):
         row.configure(OFFSETS, segment_ms="1000", min_cleanable_dirty_ratio="0.01")
+        # The first records of the log are the commits of the witnesses, which compaction keeps unless they have later ones.
+        for witness in row.stage.witnesses:
+            row.stage.commit_for(witness)
         other = Row(row.stage, "other")
         wait_until(lambda: other.reset(0) or row.first_record(OFFSETS, 0) > 10, pause_seconds=1)
     row.stage.record()
