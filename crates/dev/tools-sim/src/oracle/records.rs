@@ -179,7 +179,7 @@ impl<'a> Fate<'a> {
         let is_last = commits.iter().all(|commit| commit.offset.is_none() || commit.time_ms <= last.time_ms);
         let mut since = self.commands().filter(|change| change.end_ms >= last.time_ms);
         let was_touched = since.any(|change| change.begin_ms <= time_ms && self.row(change).is_some());
-        // An offset that has grown old in a running group goes at its stop, which may be before the next poll.
+        // An offset that has grown old in a running group may go at its stop, before the next poll.
         let when_old_ms = last.time_ms + OFFSETS_RETENTION_MS - MINUTE..time_ms;
         let was_old_at_stop = self.ledger.stays_ms.values().any(|stay_ms| when_old_ms.contains(&stay_ms.end));
         let was_to_be_kept = self.care.is_kept && !was_old_at_stop;
