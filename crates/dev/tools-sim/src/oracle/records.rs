@@ -132,8 +132,8 @@ impl<'a> Fate<'a> {
                 && fallback.offset > self.record.offset
                 && fallback.time_ms >= owed_since_ms
         });
-        if let Some(rewind) = fallback.and_then(|fallback| self.overtaken_rewind(fallback)) {
-            return (Symptom::MissedAtLogStart, &rewind.subject);
+        if let Some(change) = fallback.and_then(|fallback| self.expiring_move(fallback)) {
+            return (Symptom::MissedAfterExpiringNote, &change.subject);
         }
         match fallback {
             Some(fallback) if !self.changes.iter().any(is_undone_cause) => {
@@ -143,12 +143,11 @@ impl<'a> Fate<'a> {
         }
     }
 
-    /// The rewind whose target retention has passed before this fallback, if its plan had a note of that.
-    fn overtaken_rewind(&self, fallback: &Fallback) -> Option<&'a Change> {
+    /// The last move before this fallback, if its plan has noted that the new offset will not last.
+    fn expiring_move(&self, fallback: &Fallback) -> Option<&'a Change> {
         let last = self.commands().rfind(|change| change.begin_ms <= fallback.time_ms)?;
-        let goes_back = self.row(last).is_some_and(|row| row.new.is_some() && row.new < row.old);
-        let is_overtaken = fallback.was_out_of_range && self.ledger.has_short_retention;
-        (goes_back && is_overtaken && last.has_warning("expiring")).then_some(last)
+        let has_moved = self.row(last).is_some_and(|row| row.new.is_some() && row.new != row.old);
+        (has_moved && last.has_warning("expiring")).then_some(last)
     }
 
     /// No row explains the symptom, so the last change before this time has left the group without a place.

@@ -18,8 +18,8 @@ pub(crate) enum Symptom {
 
     /// A reset to a time has given a partition its first offset after unread records, with only a note.
     MissedAtFirstOffset,
-    /// A rewind has gone to records that retention has then deleted, with only a note.
-    MissedAtLogStart,
+    /// Retention or an expiry has taken the new offset of a move, whose plan had only a note of that.
+    MissedAfterExpiringNote,
     /// `group skip` has passed good records before the named one, and nothing could send them again.
     MissedBeforeBadRecord,
 
@@ -64,7 +64,7 @@ pub(crate) enum Symptom {
 pub(crate) const CEILINGS: &[(Symptom, f64)] = &[
     // These three are harm by the records, but the book describes them as what the commands do today.
     (Symptom::MissedAtFirstOffset, 1.0),
-    (Symptom::MissedAtLogStart, 0.5),
+    (Symptom::MissedAfterExpiringNote, 1.0),
     (Symptom::MissedBeforeBadRecord, 1.0),
     (Symptom::FalseAlarm, 2.0),
     (Symptom::PoorEstimate, 2.0),
