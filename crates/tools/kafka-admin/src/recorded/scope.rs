@@ -207,6 +207,11 @@ impl Part<'_> {
                 has_fallen_back && committed < Some(target) && !later[1..].iter().any(Step::is_change);
             return is_replaying || !later_offsets.any(|offset| offset <= target);
         }
+        // Retention has deleted all that the step has passed, so going back would only repeat records.
+        let was_skip = self.position_before().zip(step.to).is_some_and(|(before, to)| before.offset < to);
+        if was_skip && committed.is_some_and(|committed| committed >= target) {
+            return false;
+        }
         // A rewind is also over once the group has read beyond its old offset.
         let has_read_on = committed.is_some_and(|committed| {
             target < committed && timeline.ranges().select(&(target..committed), Fate::is_missed).is_empty()
