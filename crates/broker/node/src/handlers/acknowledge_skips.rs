@@ -107,6 +107,10 @@ impl UnfinishedFetch<Node> for PendingAcknowledgement {
         true
     }
 
+    fn yields_to_later_requests(&self) -> bool {
+        false
+    }
+
     fn read_again(
         mut self: Box<Self>,
         node: &mut Node,

@@ -81,6 +81,10 @@ impl UnfinishedFetch<Node> for Unfinished {
         read::may_be_enough(logs, &self.plan, &self.found, min_bytes)
     }
 
+    fn yields_to_later_requests(&self) -> bool {
+        true
+    }
+
     fn read_again(
         self: Box<Self>,
         node: &mut Node,
@@ -107,6 +111,10 @@ struct Look {
 
 impl UnfinishedFetch<Node> for Look {
     fn may_be_enough(&self, _: &Node, _: &LogSet, _: &RequestKey) -> bool {
+        true
+    }
+
+    fn yields_to_later_requests(&self) -> bool {
         true
     }
 

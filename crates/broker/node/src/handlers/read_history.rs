@@ -101,6 +101,10 @@ impl UnfinishedFetch<Node> for Reading {
         true
     }
 
+    fn yields_to_later_requests(&self) -> bool {
+        false
+    }
+
     fn read_again(
         mut self: Box<Self>,
         node: &mut Node,

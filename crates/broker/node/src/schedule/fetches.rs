@@ -74,6 +74,10 @@ pub(crate) trait UnfinishedFetch<N> {
     /// Whether it may find enough now. Reads no records.
     fn may_be_enough(&self, node: &N, logs: &LogSet, key: &RequestKey) -> bool;
 
+    /// Whether a later request of its connection ends its wait. An early answer to a Fetch only has fewer
+    /// records, but one about the history would say that the server is behind.
+    fn yields_to_later_requests(&self) -> bool;
+
     /// Reads again or reads on, and responds if there is enough or if it may not wait.
     fn read_again(self: Box<Self>, node: &mut N, key: RequestKey, deadline: Instant, wait_policy: WaitPolicy);
 }
@@ -342,9 +346,19 @@ impl<N> FetchWaits<N> {
 
     /// Takes the fetches of a connection.
     pub(crate) fn take_connection(&mut self, connection: ConnectionId) -> Vec<FetchWait<N>> {
-        let all = (connection, 0)..=(connection, u64::MAX);
-        let ids: Vec<u64> = self.by_connection.range(all).map(|(_, id)| *id).collect();
+        let ids: Vec<u64> = self.ids_of_connection(connection).collect();
         ids.into_iter().filter_map(|id| self.take(id)).collect()
+    }
+
+    /// Takes the fetches of a connection whose wait a later request ends.
+    pub(crate) fn take_yielding(&mut self, connection: ConnectionId) -> Vec<FetchWait<N>> {
+        let yields = |id: &u64| self.waits[id].fetch.yields_to_later_requests();
+        let ids: Vec<u64> = self.ids_of_connection(connection).filter(yields).collect();
+        ids.into_iter().filter_map(|id| self.take(id)).collect()
+    }
+
+    fn ids_of_connection(&self, connection: ConnectionId) -> impl Iterator<Item = u64> {
+        self.by_connection.range((connection, 0)..=(connection, u64::MAX)).map(|(_, id)| *id)
     }
 
     /// Lets the fetches of a connection wait no longer than they asked.

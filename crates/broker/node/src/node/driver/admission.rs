@@ -121,7 +121,7 @@ fn begins_now(node: &mut Node, context: Context<'_>) -> bool {
         return true;
     }
     // A fetch that waits for more records would delay this request. It gets the records that exist.
-    for wait in node.fetch_waits.take_connection(key.connection) {
+    for wait in node.fetch_waits.take_yielding(key.connection) {
         node.resume_fetch(wait, WaitPolicy::ReadAvailable);
     }
     let begins = node.connections.get_mut().begin(key);

@@ -7,6 +7,7 @@ use milepost_log::{LogKind, PartitionConfig};
 use milepost_metadata::{HISTORY_TOPIC, MetadataLog};
 use milepost_model::PartitionIndex;
 use milepost_wire::ErrorCode;
+use milepost_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use milepost_wire::messages::read_history::{DISABLED, RECORDING, ReadHistoryResponse};
 
 use super::{delete, first_page, history, moves, set, size_bytes, started};
@@ -201,6 +202,27 @@ fn a_reader_gets_no_event_before_it_is_durable() {
     broker.disk.complete();
     broker.settle();
     assert_eq!(read(&mut broker, patient), Some((true, 1)));
+}
+
+#[test]
+fn a_later_request_of_its_connection_does_not_end_the_wait_of_a_reader() {
+    let mut broker = started(&[]);
+    set(&mut broker, "g", 50);
+    broker.disk.set_pace(Pace::Held);
+    let client = broker.connect();
+    broker.send(client, 0, &first_page(Tier::Events));
+    broker.send(client, 4, &ListGroupsRequest::default());
+    broker.pass_ms(500);
+    assert!(broker.answer(client).is_none());
+
+    broker.disk.set_pace(Pace::AtOnce);
+    broker.disk.complete();
+    broker.settle();
+    let frame = broker.answer(client).expect("the page");
+    let page: ReadHistoryResponse<'_> = frame.read();
+    assert_eq!((page.is_current, page.chunks.len()), (true, 1));
+    let frame = broker.answer(client).expect("the groups");
+    assert_eq!(frame.read::<ListGroupsResponse<'_>>().groups.len(), 1);
 }
 
 #[test]
