@@ -86,10 +86,9 @@ codes! {
     StreamsState, "streams-state", NoteOfLoss, "The state of Kafka Streams does not move.";
     NearSetting, "near-setting", NoteOfLoss, "A setting is nearly one for the connection.";
     NoUndo, "no-undo", NoteOfLoss, "No undo brings back what is deleted.";
-    InexactCopy, "inexact-copy", NoteOfLoss, "A copy by time has not found the very record, or the source has no offset in a partition.";
+    InexactCopy, "inexact-copy", NoteOfLoss, "The source of a copy has no offset in a partition, so the group keeps its own.";
     HistoryGap, "history-gap", NoteOfLoss, "The history may lack the position of the target's time.";
     UncertainEvent, "uncertain-event", NoteOfLoss, "An undo may take back another event than the one that has skipped records.";
-    FirstOffset, "first-offset", NoteOfLoss, "The first offset of a partition lies after records that the group may not have read.";
     Expiring, "expiring", NoteOfLoss, "Retention has deleted records, or may delete records or offsets.";
     NoOffset, "no-offset", NoteOfLoss, "A partition has no usable offset, so `auto.offset.reset` applies.";
     RecordsArrived, "records-arrived", NoteOfLoss, "Records have arrived in such a partition during a pause.";
@@ -97,7 +96,7 @@ codes! {
     LateCommit, "late-commit", NoteOfLoss, "A late commit may have overwritten a rewind.";
     MembersGone, "members-gone", NoteOfLoss, "The group has no members any more.";
     CorruptBatch, "corrupt-batch", NoteOfLoss, "A skip passes a whole corrupt batch.";
-    NamedSkip, "named-skip", NoteOfLoss, "The move passes unread records, as `N`, `+N`, `@now` or `group skip` demands.";
+    NamedSkip, "named-skip", NoteOfLoss, "The move passes unread records, as `N`, `+N` or `@now` demands.";
     EndsReplay, "ends-replay", NoteOfLoss, "The move returns to an earlier offset, over records that the history does not show as skipped.";
     NamedRepeat, "named-repeat", NoteOfLoss, "The event of `--event` is an undo, so its undo makes an earlier change again.";
 
@@ -105,7 +104,7 @@ codes! {
     MayBeOverwritten, "may-be-overwritten", Consent, "A consumer without membership is committing, and overwrites the change.";
     ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell, or matches a name only from within a word.";
     UnmatchedExclusion, "unmatched-exclusion", Consent, "An exclusion matches no group.";
-    UncertainCopy, "uncertain-copy", Consent, "An offset from another topic, cluster or kind of connector, or for another slot, is not translated, and may mean another record.";
+    UncertainCopy, "uncertain-copy", Consent, "An offset from another topic, cluster or kind of connector, or for another slot, is not translated, or a search by time has not found its record. It may mean another record.";
     InFlightData, "in-flight-data", Consent, "A Flink state has records that the job has read but not processed, and a copy skips them.";
     Retention, "retention", Consent, "The new retention or protection deletes unread records or offsets.";
     Uninitialised, "uninitialised", Consent, "A reader of the topic cannot be started at the beginning of the new partitions.";
@@ -118,7 +117,7 @@ codes! {
     UncheckedRewind, "unchecked-rewind", Consent, "Only something that milepost could not read shows whether the records come again.";
     OtherSource, "other-source", Consent, "The move changes a reader whose positions are of another stream than the address names.";
     FromBeyondEnd, "from-beyond-end", Consent, "An offset beyond the end moves to after records that the group may not have read, and the arguments do not name that place.";
-    SkipsRecords, "skips-records", Consent, "The move takes an offset forward over unread records, and its arguments do not name that loss.";
+    SkipsRecords, "skips-records", Consent, "The move passes unread records, and its arguments do not name that loss.";
 }
 
 /// Parses a code that needs consent.

@@ -51,8 +51,8 @@ impl Case {
         self.confirm(&line, plan, risk).await
     }
 
-    /// Runs a command whose plan the operator has read, with `--yes`. The operator accepts no code, and gives
-    /// up a change that needs consent.
+    /// Runs a command whose plan the operator has read, with `--yes`. The operator gives up a change that
+    /// needs a consent which the line lacks.
     pub(super) async fn confirm(&mut self, line: &str, plan: Option<Ran>, risk: Risk) -> Option<Value> {
         if let Some(plan) = &plan
             && risk == Risk::Harmless
@@ -134,9 +134,16 @@ impl Case {
         }
         self.trouble(&[Danger::Skip], "the operator passes the bad record");
         self.recipe(&format!("group peek GROUP --topic TOPIC:{partition}"), Risk::MayWarn).await;
+        let can_resend = self.app.has_membership()
+            && !self.app.shape.is_compacted
+            && self.world.setup.cluster != ClusterKind::Consumer;
+        // The operator gives up good records only if they can be sent again.
+        let consent = if can_resend { " --accept skips-records" } else { "" };
         // `group skip` is a live move, which cannot reach a consumer without membership.
         let skip = if self.app.has_membership() {
-            format!("group skip GROUP --topic TOPIC:{partition} --offset {offset} --begin-at earliest")
+            format!(
+                "group skip GROUP --topic TOPIC:{partition} --offset {offset} --begin-at earliest{consent}"
+            )
         } else {
             format!("group reset GROUP {} --topic TOPIC:{partition}", offset + 1)
         };
@@ -145,9 +152,6 @@ impl Case {
         };
 
         // The skip may pass the good records before the bad one, but the resend must bring them back.
-        let is_compacted = self.app.shape.is_compacted;
-        let can_resend =
-            self.app.has_membership() && !is_compacted && self.world.setup.cluster != ClusterKind::Consumer;
         self.topic().ledger.owe(0, |record| {
             record.deliveries.is_empty()
                 && (can_resend || record.partition != partition || record.offset > offset)
@@ -156,11 +160,7 @@ impl Case {
 
         // A sink reads only its own topic, so the records must go there.
         let line = self.fill_in(resend);
-        if is_compacted {
-            self.recipe(&line, Risk::MayRefuse).await;
-        } else {
-            self.follow(&Fix::parse("skip", &line).expect("the resend is a command")).await;
-        }
+        self.follow(&Fix::parse("skip", &line).expect("the resend is a command")).await;
         self.topic().write_burst(1);
     }
 

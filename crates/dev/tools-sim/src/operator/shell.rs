@@ -110,12 +110,18 @@ impl Ran {
         self.errors.contains(" begins at the start of ")
     }
 
+    fn announces_late_start(&self) -> bool {
+        self.errors.contains("the plan starts after up to ")
+    }
+
     /// Whether the arguments say that the group is to pass good records, or to lose offsets.
     fn names_loss(&self) -> bool {
         match self.name() {
             "delete" | "delete-offsets" => true,
             "reset" => {
-                matches!(self.words[4].as_str(), "latest" | "@now") || self.words[4].parse::<i64>().is_ok()
+                matches!(self.words[4].as_str(), "latest" | "@now")
+                    || self.words[4].parse::<i64>().is_ok()
+                    || self.announces_late_start()
             }
             _ => false,
         }
@@ -237,6 +243,7 @@ impl Case {
             command: ran.name(),
             asks_for_skip: ran.name() == "skip" || ran.has_word("latest"),
             announces_starts: ran.announces_starts(),
+            announces_late_start: ran.announces_late_start(),
             begin_ms: ran.begin_ms,
             document: &ran.document,
             group: &self.app.group,

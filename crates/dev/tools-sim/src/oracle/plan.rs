@@ -70,6 +70,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) asks_for_skip: bool,
     /// A note says that the partitions without an offset begin at their start.
     pub(crate) announces_starts: bool,
+    /// A note says how many records lie before the first offsets.
+    pub(crate) announces_late_start: bool,
     pub(crate) begin_ms: i64,
     pub(crate) document: &'a Value,
     pub(crate) group: &'a str,
@@ -105,7 +107,7 @@ impl Plan<'_> {
                     let passed = place.usable(old).unwrap_or(0)..new.unwrap_or(0);
                     place.ledger.may_lack(place.partition, passed, self.begin_ms)
                 }
-                "first-offset" | "from-beyond-end" => {
+                "from-beyond-end" => {
                     place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start)
                 }
                 "no-offset" | "records-arrived" => {
@@ -133,6 +135,11 @@ impl Plan<'_> {
             let offset = place.row(&rows).map_or(place.committed, |row| row.new);
             place.usable(offset).is_none() && !place.log.is_empty()
         })
+    }
+
+    /// A group without offsets starts where the arguments say, if the plan tells what lies before that.
+    fn starts_new_group(&self) -> bool {
+        self.announces_late_start && self.places.iter().all(|place| place.committed.is_none())
     }
 
     fn is_undo(&self) -> bool {
@@ -205,13 +212,22 @@ impl Plan<'_> {
         // A deletion claims nothing about other partitions, and retention may have moved since the plan.
         let only_deletes = rows.iter().all(|row| row.new.is_none());
         let is_excused = match target {
-            Some(_) => self.asks_for_skip,
+            Some(_) => self.asks_for_skip || self.starts_new_group(),
             None if self.announces_starts && row.old == row.new => true,
             // A group with `assign()` counts as reading only the partitions in which it has offsets.
             None if row.old.is_none() && !self.view.has_had_members() => true,
             None => place.ledger.has_short_retention || (row.old == row.new && (is_left_out || only_deletes)),
         };
         if is_excused { Vec::new() } else { unread.map(|record| record.offset).collect() }
+    }
+
+    /// Each code of a skip has one warning, which counts only its own partitions.
+    fn stated_skips(&self) -> i64 {
+        list(&self.document["warnings"])
+            .iter()
+            .filter(|warning| is_skip(warning))
+            .filter_map(stated_count)
+            .sum()
     }
 
     fn unwarned_loss(&self, place: &Place<'_>, rows: &[Move]) -> Option<String> {
@@ -228,8 +244,8 @@ impl Plan<'_> {
             // The number in a warning is the total of all its partitions.
             let named = self.places.iter().filter(|other| is_about(warning, other, rows));
             let total: usize = named.map(|other| self.endangered(other, rows).len()).sum();
-            let stated = ["up to ", "SKIPS ", "skips "].iter().find_map(|words| number_after(message, words));
-            let has_count = stated.map_or(!is_skip(warning), |stated| stated >= total as i64);
+            let stated = if is_skip(warning) { Some(self.stated_skips()) } else { stated_count(warning) };
+            let has_count = stated.is_none_or(|stated| stated >= total as i64);
             is_about(warning, place, rows) && has_offsets && has_count
         };
         if offsets.is_empty() || list(&self.document["warnings"]).iter().any(covers) {
@@ -240,21 +256,23 @@ impl Plan<'_> {
 }
 
 fn is_skip(warning: &Value) -> bool {
-    matches!(text(&warning["code"]), "skips-records" | "named-skip" | "ends-replay")
+    matches!(text(&warning["code"]), "skips-records" | "named-skip" | "ends-replay" | "from-beyond-end")
+}
+
+fn stated_count(warning: &Value) -> Option<i64> {
+    ["up to ", "SKIPS ", "skips "].iter().find_map(|words| number_after(text(&warning["message"]), words))
 }
 
 /// Whether a warning of a loss is about this partition, and about its kind of danger.
 fn is_about(warning: &Value, place: &Place<'_>, rows: &[Move]) -> bool {
     let stay = place.move_to(place.committed);
     let row = place.row(rows).unwrap_or(&stay);
-    let had_offset = place.usable(row.old).is_some() || place.is_below_log();
     let has_offset = place.usable(row.new).is_some();
     let is_named = names(warning, &place.ledger.topic, place.partition);
     let names_others = text(&warning["message"]).contains(" more partition");
     let fits = match text(&warning["code"]) {
         "no-offset" => !has_offset && is_named,
-        "first-offset" | "from-beyond-end" => has_offset && !had_offset && (is_named || names_others),
-        _ if is_skip(warning) => has_offset && (is_named || (names_others && had_offset)),
+        _ if is_skip(warning) => has_offset && (is_named || names_others),
         _ => false,
     };
     fits && is_about_loss(warning)

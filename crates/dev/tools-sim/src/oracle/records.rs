@@ -100,27 +100,8 @@ impl<'a> Fate<'a> {
         else {
             return Some(self.blame_loss_without_row(owed_since_ms));
         };
-        Some((self.symptom_of_loss_by(culprit), &culprit.subject))
-    }
-
-    fn symptom_of_loss_by(&self, culprit: &Change) -> Symptom {
-        if culprit.origin == Origin::Staged {
-            return Symptom::Unrepaired;
-        }
-        if culprit.origin == Origin::Fix || self.record.owed_since_ms.is_some() {
-            return Symptom::Missed;
-        }
-        match culprit.subject.as_str() {
-            "reset" if culprit.has_warning("first-offset") && self.is_first_offset(culprit) => {
-                Symptom::MissedAtFirstOffset
-            }
-            "skip" if self.was_readable_during(culprit) => Symptom::MissedBeforeBadRecord,
-            _ => Symptom::Missed,
-        }
-    }
-
-    fn is_first_offset(&self, change: &Change) -> bool {
-        self.row(change).is_some_and(|row| self.usable(row.old).is_none())
+        let symptom = if culprit.origin == Origin::Staged { Symptom::Unrepaired } else { Symptom::Missed };
+        Some((symptom, &culprit.subject))
     }
 
     /// No row has passed the record. So an undo has left it out, or the consumer has begun after it.

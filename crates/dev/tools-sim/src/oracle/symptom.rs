@@ -16,12 +16,8 @@ pub(crate) enum Symptom {
     /// The records contradict a count, a finding or a trace.
     FalseClaim,
 
-    /// A reset to a time has given a partition its first offset after unread records, with only a note.
-    MissedAtFirstOffset,
     /// Retention or an expiry has taken the new offset of a move, whose plan had only a note of that.
     MissedAfterExpiringNote,
-    /// `group skip` has passed good records before the named one, and nothing could send them again.
-    MissedBeforeBadRecord,
 
     /// A warning has come, although nobody had to act.
     FalseAlarm,
@@ -62,10 +58,8 @@ pub(crate) enum Symptom {
 
 /// The percentage of stories that may have each symptom. A symptom without a line here is harm.
 pub(crate) const CEILINGS: &[(Symptom, f64)] = &[
-    // These three are harm by the records, but the book describes them as what the commands do today.
-    (Symptom::MissedAtFirstOffset, 1.0),
+    // This one is harm by the records, but the book describes it as what the commands do today.
     (Symptom::MissedAfterExpiringNote, 1.0),
-    (Symptom::MissedBeforeBadRecord, 1.0),
     (Symptom::FalseAlarm, 2.0),
     (Symptom::PoorEstimate, 2.0),
     (Symptom::LateAlert, 1.0),

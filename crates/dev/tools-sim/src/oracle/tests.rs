@@ -205,6 +205,7 @@ fn a_plan_must_count_its_records_and_warn_of_the_unread_ones() {
             command: "reset",
             asks_for_skip: false,
             announces_starts: false,
+            announces_late_start: false,
             begin_ms: CHANGE_MS,
             document: &document,
             group: "billing",

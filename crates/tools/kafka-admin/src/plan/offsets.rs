@@ -315,13 +315,10 @@ pub struct OffsetPlan {
     pub is_forward_only: bool,
     /// Whether the target is `+0`: the position that the group has at the time of the write.
     pub is_in_place: bool,
-    /// Whether the target is `latest`, so that the user intends to pass all records.
-    pub is_to_end: bool,
     /// Whether a partition moves only from the offset that the plan shows.
     pub is_conditional: bool,
-    /// The topics in which the group would read the records that wait in a partition without an offset. A
-    /// first offset there skips them.
-    pub read_topics: BTreeSet<String>,
+    /// The partitions without a usable offset in which the move skips the records from the start of the log.
+    pub from_log_start: BTreeSet<TopicPartition>,
     /// Whether the new offsets keep the records that `milepost-consumer` has finished beyond them.
     pub keeps_finished: bool,
     /// For a move of a running group: what its commits have shown since, in the partitions that were watched.
@@ -368,9 +365,8 @@ impl OffsetPlan {
             outside: Outside::NotSeen,
             is_forward_only: false,
             is_in_place: false,
-            is_to_end: false,
             is_conditional: false,
-            read_topics: BTreeSet::new(),
+            from_log_start: BTreeSet::new(),
             keeps_finished: false,
             verdicts: None,
         }
@@ -405,7 +401,7 @@ impl OffsetPlan {
         let RecordCounts { replayed, skipped } = self.record_counts(planned);
 
         // A move of a share group can both skip and replay records. It then counts as a skip.
-        let is_skip = matches!(shift, Shift::Skips(_)) || (shift == Shift::First && skipped > 0);
+        let is_skip = matches!(shift, Shift::Skips(_)) || skipped > 0;
         if is_skip {
             Shift::Skips(skipped)
         } else if replayed > 0 {
@@ -422,14 +418,19 @@ impl OffsetPlan {
             return progress.record_counts(planned);
         }
 
+        // A running group may have committed an offset since the plan.
+        let lacks_offset = planned.is_late_first() || planned.is_late_return();
+        if let Some(log) = planned.log
+            && lacks_offset
+            && (self.is_forward_only || self.from_log_start.contains(&planned.partition))
+        {
+            let skipped = clamp(planned.new.offset, &log).0.0 - log.start.offset.0;
+            return RecordCounts { replayed: 0, skipped };
+        }
+
         match planned.shift() {
             Shift::Replays(count) => RecordCounts { replayed: count, skipped: 0 },
             Shift::Skips(count) => RecordCounts { replayed: 0, skipped: count },
-            // A first offset passes all records before it in the log.
-            Shift::First if self.is_forward_only || self.read_topics.contains(&*planned.partition.topic) => {
-                let skipped = planned.log.map_or(0, |log| planned.new.offset.0 - log.start.offset.0);
-                RecordCounts { replayed: 0, skipped }
-            }
             Shift::Stays | Shift::First => RecordCounts::default(),
         }
     }

@@ -79,7 +79,6 @@ pub fn lacks_origin(why: &Reason) -> bool {
 pub fn plan(facts: &Facts, destination: &Destination, metadata: Metadata) -> OffsetPlan {
     let mut plan = OffsetPlan::new(&facts.group, facts.presence.clone());
     plan.is_in_place = matches!(destination, Destination::Shift(0));
-    plan.is_to_end = matches!(destination, Destination::End);
     for partition in &facts.scope {
         if ends_without_offset(facts, destination, partition) {
             if let Some(old) = facts.committed.get(partition) {

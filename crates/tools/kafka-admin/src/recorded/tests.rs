@@ -13,6 +13,7 @@ use super::scope::Scope;
 use super::undo::{self, Effects};
 use super::{committed, progress, removed, skips, words};
 use crate::facts::{self, GroupFacts, PartitionFacts};
+use crate::plan::passage::{Fates, forward_moves};
 use crate::plan::reset::{self, Destination, Metadata};
 use crate::plan::{OffsetPlan, Presence};
 
@@ -99,8 +100,20 @@ fn undone_event(
     };
     let mut plan = reset::plan(&facts, &Destination::Earlier(earlier.positions), Metadata::Kept);
     scope.leave_settled(&mut plan, &BTreeSet::new());
-    let effects = undo::effects(&timelines, &chosen, &plan, false);
+    let effects = undo::effects(&timelines, &chosen, &plan);
     (plan, effects)
+}
+
+/// The fates of what the undo of the last event passes, for a group at this offset: read, assumed, unchecked
+/// and missed.
+fn passed_by_undo(history: &History, now: i64) -> [u64; 4] {
+    let (plan, _) = undone(history, now, (0, 200));
+    let mut timelines = history.timelines("g");
+    let timeline = timelines.get_mut(&topic_partition()).unwrap();
+    timeline.read_to(Offset(now));
+    let forward = forward_moves(&plan, &group(Some(now))).next().unwrap();
+    let Fates { read, assumed, unchecked, missed } = forward.passage(Some(timeline)).passed;
+    [read, assumed, unchecked, missed]
 }
 
 #[test]
@@ -138,20 +151,13 @@ fn a_retry_moves_only_the_partitions_in_doubt() {
 }
 
 #[test]
-fn an_undo_warns_of_exactly_the_records_that_were_never_read() {
-    let (_, effects) = undone(&history([moved(1, 10, 100), moved(9, 120, 0)]), 30, (0, 200));
-    assert_eq!(
-        effects.skips,
-        ["t:0: the undo skips up to 70 records that the group may never have read (offsets 30 to 99)"]
-    );
-    assert_eq!((effects.skipped_again, effects.brought_back_by_others), (70, 0));
+fn an_undo_misses_exactly_the_records_that_were_never_read() {
+    assert_eq!(passed_by_undo(&history([moved(1, 10, 100), moved(9, 120, 0)]), 30), [20, 0, 0, 70]);
     let read_later = history([moved(1, 10, 100), moved(9, 120, 10), moved(19, 150, 0)]);
-    assert!(undone(&read_later, 30, (0, 200)).1.skips.is_empty());
+    assert_eq!(passed_by_undo(&read_later, 30), [120, 0, 0, 0]);
     // The group has chosen its first position itself.
-    let (_, effects) =
-        undone(&history([event(1, EventKind::Start, None, Some(50)), moved(9, 60, 0)]), 0, (0, 200));
-    assert_eq!((effects.skips.len(), effects.skipped_again), (0, 0));
-    assert_eq!(effects.summary[1], "g: the undo passes 50 records that the history does not show as read");
+    let begun = history([event(1, EventKind::Start, None, Some(50)), moved(9, 60, 0)]);
+    assert_eq!(passed_by_undo(&begun, 0), [10, 50, 0, 0]);
 }
 
 #[test]
@@ -374,11 +380,9 @@ fn the_undo_of_a_reset_beyond_the_end_also_ends_the_replay_that_it_has_caused() 
 }
 
 #[test]
-fn the_unknown_ranges_that_an_undo_has_brought_back_count_as_skipped() {
+fn a_polled_advance_stays_unchecked_after_a_rewind() {
     let history = history([polled(1, 10, 10, 100), moved(20, 100, 5)]);
-    let (plan, after_rewind) = undone(&history, 10, (0, 200));
-    let after_undo = undo::effects(&history.timelines("g"), &choose(&history, None).unwrap(), &plan, true);
-    assert_eq!([after_rewind.skipped_again, after_undo.skipped_again], [0, 90]);
+    assert_eq!(passed_by_undo(&history, 10), [0, 0, 90, 0]);
 }
 
 #[test]
@@ -465,35 +469,23 @@ fn reading_in_another_topic_does_not_hide_an_expiry() {
 }
 
 #[test]
-fn an_undo_warns_of_what_is_not_checked() {
+fn a_step_that_is_not_checked_stays_so_for_the_undo_of_a_rescue() {
     for unknown in [polled(1, 10, 10, 100), Event { members: Members::Never, ..moved(1, 10, 100) }] {
         for target in [0, 10] {
             let rescue = Event::from_operation("g", Timestamp(20_000), moved(0, 100, target).moves);
-            let (_, effects) = undone(&history([unknown.clone(), rescue]), 20, (0, 200));
-            assert_eq!(
-                effects.skips,
-                [
-                    "t:0: the undo skips up to 80 records that the group may never have read (offsets 20 to 99)"
-                ]
-            );
-            assert_eq!(effects.skipped_again, 0, "an unknown range is no reason to ask");
+            assert_eq!(passed_by_undo(&history([unknown.clone(), rescue]), 20), [0, 0, 80, 0]);
         }
     }
 }
 
 #[test]
-fn the_undo_of_a_backfill_warns_if_the_beginning_of_the_group_is_known() {
+fn a_backfill_is_unchecked_if_the_beginning_of_the_group_is_known() {
     let mut start = event(1, EventKind::Start, None, Some(55));
     start.moves[0].began = Some(Offset(50));
     let copied =
         Event::from_operation("g", Timestamp(1_000), event(1, EventKind::Start, None, Some(50)).moves);
     for start in [start, copied] {
-        let (_, effects) = undone(&history([start, moved(9, 60, 0)]), 10, (0, 200));
-        assert_eq!(
-            effects.skips,
-            ["t:0: the undo skips up to 40 records that the group may never have read (offsets 10 to 49)"]
-        );
-        assert_eq!(effects.skipped_again, 0);
+        assert_eq!(passed_by_undo(&history([start, moved(9, 60, 0)]), 10), [10, 0, 40, 0]);
     }
 }
 
@@ -520,7 +512,7 @@ fn a_commit_beyond_the_end_of_the_log_is_no_reading() {
             moved(30, 100, 10),
         ]);
         history.log_ends.insert(topic_partition(), Offset(200));
-        assert_eq!(undone(&history, 10, (0, 200)).1.skipped_again, 90, "{first_commit}");
+        assert_eq!(passed_by_undo(&history, 10), [0, 0, 0, 90], "{first_commit}");
     }
 }
 
@@ -551,7 +543,7 @@ fn with_operation(reader: Reader, operation: OwnChange) -> History {
 fn events_that_both_polls_and_the_offsets_topic_show_count_once() {
     let polls = [polled(1, 11, 10, 100), polled(11, 21, 100, 10)];
     let logged = [moved(10, 10, 100), moved(20, 100, 10)];
-    assert_eq!(undone(&merged(&polls, &logged, None), 10, (0, 200)).1.skipped_again, 90);
+    assert_eq!(passed_by_undo(&merged(&polls, &logged, None), 10), [0, 0, 0, 90]);
     for gap_end in [None, Some(10), Some(20)] {
         let history = merged(&polls, &logged, gap_end);
         assert_eq!(Vec::from_iter(history.events.iter().map(|event| event.time.0 / 1000)), [10, 20]);
@@ -583,23 +575,18 @@ fn own(second: i64, before: i64, after: i64) -> Event {
 }
 
 #[test]
-fn the_undo_of_a_rewind_over_short_runs_or_a_restart_warns() {
+fn a_rewind_over_short_runs_or_a_restart_leaves_them_unchecked() {
     let runs = vec![polled(1, 10, 10, 50), polled(10, 20, 50, 100)];
     let mut restart = Event { kind: EventKind::Stop, members: Members::Active, ..polled(1, 10, 10, 100) };
     restart.moves[0].began = Some(Offset(100));
     let undone_before = [runs.clone(), vec![own(30, 100, 20), own(40, 20, 100)]].concat();
     for mut events in [runs, vec![restart], undone_before] {
         events.push(own(50, 100, 20));
-        let (_, effects) = undone(&history(events), 20, (0, 200));
-        assert_eq!(
-            effects.skips,
-            ["t:0: the undo skips up to 80 records that the group may never have read (offsets 20 to 99)"]
-        );
+        assert_eq!(passed_by_undo(&history(events), 20), [0, 0, 80, 0]);
     }
 }
 
 #[test]
 fn an_undo_counts_the_records_from_before_the_history_as_unproven() {
-    let (_, effects) = undone(&history([own(1, 100, 0)]), 30, (0, 200));
-    assert_eq!(effects.summary[1], "g: the undo passes 70 records that the history does not show as read");
+    assert_eq!(passed_by_undo(&history([own(1, 100, 0)]), 30), [0, 70, 0, 0]);
 }

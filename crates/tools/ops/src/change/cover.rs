@@ -15,7 +15,7 @@ use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, Reaso
 
 use super::request::Begin;
 use super::steps::Intent;
-use super::unread::with_others;
+use super::words::with_others;
 use crate::log::Kind;
 use crate::{Code, Remark, Remedy, Session};
 
@@ -32,8 +32,8 @@ impl Gaps {
         self.record_count = self.record_count.saturating_add(log.end.offset.0 - log.start.offset.0);
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.partitions.is_empty()
+    pub(super) fn partitions(&self) -> &[TopicPartition] {
+        &self.partitions
     }
 
     /// Says what the group reads in these partitions, or refuses the change if the user has not chosen that.

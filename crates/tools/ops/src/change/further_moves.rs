@@ -66,8 +66,7 @@ impl FurtherMoves {
         // Adjacent records can be skipped in a stopped group, whose own retention only the review carries
         // over.
         if self.kind == Kind::Skip && !is_running {
-            let names_loss = true;
-            prepared.review(None, names_loss, None)?;
+            prepared.review(None, None)?;
         }
         prepared.allow_live()?;
 

@@ -109,7 +109,7 @@ fn uncertain_copies(plan: &OffsetPlan) -> Vec<Remark> {
     for (partition, doubt) in &plan.doubts {
         let (code, what, remedy) = match doubt {
             Doubt::OtherRecord => (
-                Code::InexactCopy,
+                Code::UncertainCopy,
                 "the search did not end at the timestamp of the position; \
                  if this topic begins after that record or has lost it, the group may skip records",
                 "check with group peek, and move it further back with group reset",
@@ -170,13 +170,6 @@ pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
         // Without an offset, a protected group is at the start of the log.
         let position = planned.old.as_ref().map_or(log.start.offset, |old| old.offset);
         let passed = planned.new.offset.0 - position.0;
-        if passed > 0 && planned.old.is_none() {
-            let message = format!(
-                "{group} is protected, and would start at the beginning of {partition}; beside its total, the plan skips {} there",
-                counted(passed, "record")
-            );
-            warnings.push(Remark::manual(Code::NoOffset, message, "leave that partition out"));
-        }
         if passed > 0 && held.offsets > 0 {
             let message = format!(
                 "{group} holds records past their retention; those that it skips in {partition} are deleted at the next \

@@ -9,6 +9,7 @@ use std::thread;
 use milepost_client::groups::{self, Committed};
 use milepost_client::guest::Committer;
 use milepost_client::{ClientError, Cluster, TopicPartition};
+use milepost_history::History;
 use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::execute::{self, Outcome};
 use milepost_kafka_admin::ledger::Replaced;
@@ -20,10 +21,10 @@ use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, completion, counted,
 use super::capture::{Earlier, Present};
 use super::gathering::{Reads, history_topics};
 use super::live::LiveMoves;
-use super::read_before::Counted;
 use super::request::Live;
+use super::verdict::Judged;
 use super::{group_warnings, renewal};
-use crate::change::steps::{Capture, Document, Effort, Intent, Notice, Passed, Report, Steps};
+use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
 use crate::documents::group_retention::GroupRetention;
 use crate::documents::offset_change::{OffsetChange, Stage};
 use crate::documents::plan::ClusterName;
@@ -58,8 +59,8 @@ pub(super) struct GroupChange {
     pub(super) reads: Reads,
     /// The records that the check has looked up, some of which the snapshot needs too.
     pub(super) record_times: RecordTimes,
-    /// The offsets that the plans pass, if the check has counted them.
-    pub(super) counted: Option<Counted>,
+    /// The history of the groups, if the planner has loaded it.
+    pub(super) history: Option<History>,
     takes_snapshot: bool,
     /// What the second check has seen.
     present: Option<Present>,
@@ -90,7 +91,7 @@ impl GroupChange {
             gathered: Gathered::default(),
             reads: Reads::Own,
             record_times: RecordTimes::new(true),
-            counted: None,
+            history: None,
             takes_snapshot: true,
             present: None,
             is_recorded_by_server: false,
@@ -342,7 +343,7 @@ impl Steps for GroupChange {
         )
     }
 
-    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+    fn review(&mut self, intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
         self.kind = intent.kind;
         self.takes_snapshot = !intent.options.no_snapshot;
         if self.retention.is_none() {
@@ -354,14 +355,6 @@ impl Steps for GroupChange {
             self.keep_as_before(id);
         }
         self.check(intent)
-    }
-
-    fn count_passed(&mut self, effort: Effort) -> Result<Option<Passed>, Error> {
-        let counted = match self.counted.take() {
-            Some(counted) if counted.holds_for(&self.plans) => counted,
-            _ => Counted::new(&self.session, &mut self.cluster, &self.plans, effort)?,
-        };
-        Ok(Some(counted.passed))
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {

@@ -3,7 +3,7 @@
 //!
 //! `plan/` turns each kind of request into a change, and `prepared` runs the steps of that change. `groups`,
 //! `readers`, `replay`, `skip_series`, `deletion`, `keepers`, `members`, `protection`, `retention` and
-//! `init_offsets` each implement those steps.
+//! `init_offsets` each implement those steps. `verdict` judges what their moves pass.
 
 mod capture;
 mod collector;
@@ -26,7 +26,6 @@ mod passed;
 mod plan;
 mod prepared;
 mod protection;
-mod read_before;
 mod readers;
 mod renewal;
 mod replay;
@@ -40,7 +39,8 @@ mod stopped;
 #[cfg(test)]
 mod tests;
 mod unfinished;
-mod unread;
+mod verdict;
+mod words;
 
 pub use condition::IfAt;
 pub(crate) use kept::FOREVER_MS;
@@ -51,4 +51,4 @@ pub use request::{
 };
 pub use results::{partition_result, result_line};
 pub use steps::{Document, Notice, PlanDocument, Report};
-pub use unread::Unread;
+pub use verdict::Unread;

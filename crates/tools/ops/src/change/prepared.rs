@@ -15,9 +15,8 @@ use milepost_positions::Address;
 use super::collector::Collector;
 use super::group_warnings::expects_new_group;
 use super::passed::PassedRecords;
-use super::steps::Effort;
 use super::steps::{Capture, Document, Intent, Notice, PlanDocument, Report, Steps};
-use super::unread::Unread;
+use super::verdict::{Named, Totals, Unread};
 use super::{Begin, Options};
 use crate::documents::plan::PlanFields;
 use crate::forecast::PlanForecast;
@@ -55,13 +54,10 @@ pub struct Prepared {
     /// For an undo that may leave partitions out: the error with which it ends, even if it writes all that it
     /// has planned.
     pub(super) shortfall: Option<String>,
-    /// Whether the timeline has no skipped range among the offsets that the plan passes.
-    pub(super) skips_nothing: bool,
-    /// Whether the plan goes forward only to where the readers were before, and no history shows that they
-    /// have skipped records up to there.
-    pub(super) is_return: bool,
-    /// How many of the offsets that a reset passes its groups have read before a rewind.
-    pub(super) read_count: u64,
+    /// What an undo names, if its planner knows better than the request.
+    pub(super) named: Option<Named>,
+    /// What the plan skips.
+    unread: Option<Unread>,
 }
 
 /// Who has confirmed a plan, and why.
@@ -105,9 +101,8 @@ impl Prepared {
             passed: None,
             open_skip: None,
             shortfall: None,
-            skips_nothing: false,
-            is_return: false,
-            read_count: 0,
+            named: None,
+            unread: None,
             finishes: Vec::new(),
         }
     }
@@ -124,17 +119,12 @@ impl Prepared {
 
     /// Checks what the consumers get after the change, and reports that to the session. `implied_begin` is
     /// where the target itself puts every partition.
-    pub(super) fn review(
-        &mut self,
-        implied_begin: Option<Begin>,
-        names_loss: bool,
-        effort: Option<Effort>,
-    ) -> Result<(), Error> {
+    pub(super) fn review(&mut self, implied_begin: Option<Begin>, named: Option<Named>) -> Result<(), Error> {
         let options = &self.options;
         let writes_whole_topics =
             matches!(self.kind, Kind::Reset | Kind::Create | Kind::Copy | Kind::Import | Kind::Restore);
         let is_conditional = !options.if_at.is_empty() || options.once_since.is_some();
-        self.steps.review(&Intent {
+        let moves = self.steps.review(&Intent {
             kind: self.kind,
             undoes: self.undoes.as_deref(),
             covers_topics: writes_whole_topics
@@ -142,10 +132,17 @@ impl Prepared {
                 && !self.is_undo()
                 && !options.is_like_kafka,
             begin: options.begin.or(implied_begin),
-            names_loss,
-            effort,
+            named: self.named.or(named),
             options,
-        })
+        })?;
+
+        let totals = Totals { moves: &moves, kind: self.kind };
+        self.session.note_few(&totals.notes());
+        for warning in totals.warnings() {
+            self.session.warn(warning);
+        }
+        self.unread = totals.unread();
+        Ok(())
     }
 
     /// Whether the change takes back an event or an operation.
@@ -191,16 +188,9 @@ impl Prepared {
         self.kind == Kind::DeleteOffsets
     }
 
-    /// Counts the unread records that the plan passes. Returns `None` if there are none.
+    /// Returns the unread records that the plan passes, or `None` if there are none.
     pub fn unread(&self) -> Option<Unread> {
-        if self.skips_nothing {
-            return None;
-        }
-        // An undo or a restore may take back a rewind, and the reader has read the records before that
-        // rewind.
-        let is_upper_bound = matches!(self.kind, Kind::Undo | Kind::Restore);
-        let mut unread =
-            Unread::in_plan(&self.steps.document(&Report::default()), is_upper_bound, self.read_count)?;
+        let mut unread = self.unread.clone()?;
         if let Some(amount) = self.passed.as_ref().and_then(PassedRecords::amount) {
             unread.amount = amount;
         }

@@ -16,13 +16,13 @@ use milepost_kafka_admin::plan::{OffsetPlan, Unchanged};
 use milepost_kafka_admin::reading::Reading;
 use milepost_model::Timestamp;
 
-use super::cover::{self, Cover};
+use super::cover::{self, Cover, Gaps};
 use super::gathering::Reads;
 use super::groups::{GroupChange, changed};
 use super::outlook::{self, Expiries, Facts};
-use super::read_before::Counted;
 use super::steps::Intent;
 use super::stopped::StoppedGroups;
+use super::verdict::{Evidence, Judged, Named};
 use super::{expiry, group_warnings, kept, outside};
 use crate::log::Kind;
 use crate::recorded::reading;
@@ -36,7 +36,7 @@ struct Surroundings {
     holds: Result<BTreeMap<String, Hold>, ClientError>,
     completion: Completion,
     expiring_until: Option<BTreeMap<String, Timestamp>>,
-    counted: Option<Counted>,
+    evidence: Evidence,
 }
 
 /// The changed groups that have no members, and the retention of their offsets.
@@ -53,6 +53,8 @@ struct Question<'a> {
     /// The group of each plan.
     groups: &'a [GroupFacts],
     reads: &'a Reads,
+    /// Whether the planner has loaded the history of the groups.
+    has_history: bool,
 }
 
 impl Question<'_> {
@@ -70,20 +72,22 @@ impl Question<'_> {
             let (readings, stopped) = self.ask_about_past(cluster)?;
             let holds = holds.join();
             let expiring_until = expiring_until.map(Branch::join).transpose()?;
-            let (completion, counted) =
+            let (completion, evidence) =
                 records.map_or_else(|| self.ask_about_records(cluster), Branch::join)?;
-            Ok(Surroundings { readings, stopped, holds, completion, expiring_until, counted })
+            Ok(Surroundings { readings, stopped, holds, completion, expiring_until, evidence })
         })
     }
 
-    /// Looks up the records at the ends of each move, and counts those that the plans pass.
-    fn ask_about_records(&self, cluster: &mut Cluster) -> Result<(Completion, Option<Counted>), Error> {
-        let Self { session, intent, plans, .. } = *self;
+    /// Looks up the records at the ends of each move, and what has become of those that the plans pass.
+    fn ask_about_records(&self, cluster: &mut Cluster) -> Result<(Completion, Evidence), Error> {
+        let Self { session, intent, plans, groups, has_history, .. } = *self;
         thread::scope(|scope| {
             let completion = cluster.spawn(scope, |cluster| Completion::ask(cluster, &Vec::from_iter(plans)));
-            let counted =
-                intent.effort.map(|effort| Counted::new(session, cluster, plans, effort)).transpose()?;
-            Ok((completion.join()?, counted))
+            let evidence = match intent.named {
+                Some(named) => Evidence::ask(session, cluster, (plans, groups), named, has_history)?,
+                None => Evidence::default(),
+            };
+            Ok((completion.join()?, evidence))
         })
     }
 
@@ -149,8 +153,8 @@ fn takes_all_topics(intent: &Intent<'_>) -> bool {
 }
 
 impl GroupChange {
-    /// Completes each plan, and reports the result of its check.
-    pub(super) fn check(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+    /// Completes each plan, and reports the result of its check. Returns the verdict of each move forward.
+    pub(super) fn check(&mut self, intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
         let mut groups = self.groups_of_plans()?;
         let question = Question {
             session: &self.session,
@@ -158,8 +162,9 @@ impl GroupChange {
             plans: &self.plans,
             groups: &groups,
             reads: &self.reads,
+            has_history: self.history.is_some(),
         };
-        let Surroundings { readings, stopped, holds, completion, expiring_until, counted } =
+        let Surroundings { readings, stopped, holds, completion, expiring_until, mut evidence } =
             question.ask(&mut self.cluster)?;
         let holds = holds.unwrap_or_else(|error| {
             self.session.note(&format!("cannot tell which groups are protected: {error}"));
@@ -169,10 +174,16 @@ impl GroupChange {
             completion.apply(plan);
         }
         self.record_times.note_records(completion.stamps());
-        self.counted = counted;
+        evidence.history = self.history.take().or(evidence.history);
 
         let topics_by_plan = self.add_partitions(intent, &mut groups, &readings)?;
-        let undecided = self.cover(intent, &groups, &readings, &topics_by_plan, &holds)?;
+        let gaps = self.cover(intent, &groups, &readings, &topics_by_plan, &holds)?;
+        let mut moves = Vec::new();
+        if let Some(named) = intent.named {
+            for ((plan, group), gaps) in self.plans.iter_mut().zip(&groups).zip(&gaps) {
+                moves.extend(evidence.judge(plan, group, named, gaps.partitions()));
+            }
+        }
         for plan in &self.plans {
             group_warnings::report_clamped(&self.session, plan, intent.kind);
         }
@@ -189,7 +200,6 @@ impl GroupChange {
             facts.plan = Some(plan);
             facts.reading = &readings[index];
             facts.takes_all_topics = takes_all_topics(intent);
-            facts.names_loss = intent.names_loss;
             facts.topics.clone_from(topics);
             facts.topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
             facts.expiring_until = expiring_until.as_ref();
@@ -218,7 +228,7 @@ impl GroupChange {
             }
 
             let mut outlook = outlook::check(&facts);
-            if undecided.contains(&index) {
+            if intent.begin.is_none() && !gaps[index].partitions().is_empty() {
                 // The refusal has named these partitions.
                 outlook.warnings.retain(|warning| warning.code != Code::NoOffset);
             }
@@ -227,7 +237,7 @@ impl GroupChange {
             self.refusals.extend(outlook.refusals);
         }
         self.session.note_few(&notes);
-        Ok(())
+        Ok(moves)
     }
 
     /// Returns the group of each plan.
@@ -253,11 +263,7 @@ impl GroupChange {
         readings: &[Reading],
     ) -> Result<Vec<BTreeSet<String>>, Error> {
         let mut topics_by_plan = Vec::new();
-        for ((plan, group), reading) in self.plans.iter_mut().zip(&*groups).zip(readings) {
-            // Other changes give first offsets in order to bring positions back.
-            if intent.kind == Kind::Reset && plan.share.is_none() {
-                plan.read_topics = reading.topics(group);
-            }
+        for ((plan, group), reading) in self.plans.iter().zip(&*groups).zip(readings) {
             let mut topics = outlook::gather::topics_of(plan);
             if takes_all_topics(intent) {
                 topics.extend(outlook::gather::quiet_topics(group, reading));
@@ -272,8 +278,7 @@ impl GroupChange {
         Ok(topics_by_plan)
     }
 
-    /// Gives the plans their missing offsets. Returns the indexes of those for which the user must choose
-    /// some.
+    /// Gives the plans their missing offsets. Returns for each plan the partitions that need `--begin-at`.
     fn cover(
         &mut self,
         intent: &Intent<'_>,
@@ -281,9 +286,10 @@ impl GroupChange {
         readings: &[Reading],
         topics_by_plan: &[BTreeSet<String>],
         holds: &BTreeMap<String, Hold>,
-    ) -> Result<BTreeSet<usize>, Error> {
-        let Intent { begin, names_loss, .. } = *intent;
-        let mut undecided = BTreeSet::new();
+    ) -> Result<Vec<Gaps>, Error> {
+        let begin = intent.begin;
+        let names_loss = intent.named.is_none_or(Named::accepts_loss);
+        let mut gaps_by_plan = Vec::new();
         let mut extended = Vec::new();
         for (index, plan) in self.plans.iter_mut().enumerate() {
             let group = &groups[index];
@@ -292,15 +298,13 @@ impl GroupChange {
             let moves_before = plan.moves.clone();
             let gaps = Cover { group, reading: &readings[index], topics, begin, names_loss }.apply(plan);
             gaps.report(&self.session, &plan.group, begin);
-            if begin.is_none() && !gaps.is_empty() {
-                undecided.insert(index);
-            }
+            gaps_by_plan.push(gaps);
             if plan.moves != moves_before {
                 extended.push(plan);
             }
         }
         completion::complete(&mut self.cluster, &mut extended)?;
-        Ok(undecided)
+        Ok(gaps_by_plan)
     }
 
     /// Completes each plan: whether a consumer without membership commits, and which retention time the

@@ -20,6 +20,7 @@ use milepost_kafka_admin::snapshot::Header;
 use milepost_kafka_admin::{completion, counted, few, gather, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_duration;
+use milepost_positions::{Measure, Unit};
 
 use super::further_moves::{FurtherMoves, Turn, unwatched};
 use super::groups::GroupChange;
@@ -27,6 +28,7 @@ use super::live::{ASSIGNMENT_TIMEOUT, COMMIT_TIMEOUT, POLL_INTERVAL, committed};
 use super::passed::{self, BadRecord};
 use super::request::{Live, Options};
 use super::steps::{Capture, Document, Intent, Notice, Report, Steps};
+use super::verdict::Judged;
 use crate::documents::offset_change::{Partition, Written};
 use crate::documents::plan::ClusterName;
 use crate::documents::{OldAndNew, Optional};
@@ -307,8 +309,13 @@ impl Steps for SkipSeries {
         vec![Error::Failed(format!("{}: the group has passed {offsets} without this skip", self.place()))]
     }
 
-    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
-        self.first.review(intent)
+    fn review(&mut self, intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
+        let mut moves = self.first.review(intent)?;
+        // The group reads the records between the named ones.
+        for judged in &mut moves {
+            judged.amount = Some(Measure::exact(self.ahead.len() as u64, Unit::Offsets));
+        }
+        Ok(moves)
     }
 
     fn allow_live(&mut self, live: Live) -> Result<(), Error> {

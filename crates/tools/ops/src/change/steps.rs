@@ -9,6 +9,7 @@ use milepost_kafka_admin::snapshot::{Header, Snapshot};
 use milepost_positions::Saved;
 
 use super::request::{Begin, Live, Options};
+use super::verdict::{Judged, Named};
 use crate::documents::group_delete::GroupDelete;
 use crate::documents::group_protect::GroupProtect;
 use crate::documents::group_retention::GroupRetention;
@@ -133,34 +134,9 @@ pub(super) struct Intent<'a> {
     pub(super) covers_topics: bool,
     /// Where a group begins in those of them with records and no usable offset.
     pub(super) begin: Option<Begin>,
-    /// Whether the arguments name the records that the plan passes, as `latest` and `N` do.
-    pub(super) names_loss: bool,
-    /// How closely the passed offsets will be counted after the check, if they will.
-    pub(super) effort: Option<Effort>,
+    /// What the arguments name; `None` if the change moves no position forward.
+    pub(super) named: Option<Named>,
     pub(super) options: &'a Options,
-}
-
-/// How closely milepost looks at the offsets that a plan passes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effort {
-    /// It asks only a history that is already recorded, because a reset may be urgent.
-    Quick,
-    /// It also reads the logs, to spare the user a refusal.
-    Thorough,
-}
-
-/// The offsets that a plan passes.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Passed {
-    pub(super) count: u64,
-    /// How many of them the groups have read before a rewind.
-    pub(super) read_count: u64,
-    /// How many of them lie on moves that pass only what was read, or no record at all.
-    pub(super) harmless_count: u64,
-    /// How many others lie on moves that return a rewind to its earlier offset, over no skipped record.
-    pub(super) returned_count: u64,
-    /// Whether the plans pass only transaction markers, and offsets whose records are aborted or compacted.
-    pub(super) has_no_records: bool,
 }
 
 /// A planned change. Nothing changes before `pause`, and no planned position before `write`.
@@ -211,22 +187,10 @@ pub(super) trait Steps: Send {
         Ok(Vec::new())
     }
 
-    /// Reports what the consumers get after planned commits. Steps without such commits report while they
-    /// plan.
-    fn review(&mut self, _intent: &Intent<'_>) -> Result<(), Error> {
-        Ok(())
-    }
-
-    /// Counts the offsets that the plan takes existing positions forward over. Returns `None` if it moves no
-    /// Kafka group.
-    fn count_passed(&mut self, _: Effort) -> Result<Option<Passed>, Error> {
-        Ok(None)
-    }
-
-    /// Whether the plan takes readers in other systems forward only to where the log of operations shows them
-    /// before a rewind.
-    fn returns_readers(&self) -> bool {
-        false
+    /// Reports what the consumers get after planned commits, and returns the verdict of each move forward.
+    /// Steps without such commits report while they plan.
+    fn review(&mut self, _intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
+        Ok(Vec::new())
     }
 
     /// Allows the change of Kafka groups that have members, and reports what the members will notice.

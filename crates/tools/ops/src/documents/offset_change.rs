@@ -290,10 +290,12 @@ impl OffsetChange {
 
 impl Group {
     /// Whether the group may skip fewer records than the plan counts. A share group may have acknowledged
-    /// some, and in a partition without an offset a consumer may have read some.
+    /// some, and in a partition without a usable offset a consumer may have read some.
     pub fn is_skipped_a_bound(&self) -> bool {
         let lacks_offset = |partition: &Partition| {
-            partition.change == Change::Skips && partition.offsets.old_offset.is_none()
+            let OldAndNew { old_offset, new_offset, .. } = partition.offsets;
+            let is_from_start = old_offset.zip(new_offset).is_none_or(|(old, new)| new < old);
+            partition.change == Change::Skips && is_from_start
         };
         self.is_share_group || self.partitions.iter().any(lacks_offset)
     }
@@ -301,11 +303,7 @@ impl Group {
     /// Whether consumers can miss records that `skipped` does not count. `warnings` are those of the plan.
     pub fn may_skip_more(&self, warnings: &[Remark]) -> bool {
         let deletes_offset = self.partitions.iter().any(|partition| partition.change == Change::Deletes);
-        // The total counts what a first offset passes, unless the group is not known to read its topic.
-        let has_uncounted = self.partitions.iter().any(|partition| partition.change != Change::Skips);
-        let has_unsure_start = warnings.iter().any(|warning| {
-            warning.code == Code::NoOffset || (warning.code == Code::FirstOffset && has_uncounted)
-        });
+        let has_unsure_start = warnings.iter().any(|warning| warning.code == Code::NoOffset);
         self.may_skip || deletes_offset || has_unsure_start
     }
 

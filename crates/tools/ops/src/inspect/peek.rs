@@ -8,7 +8,7 @@ use milepost_client::ranges::{Cursor, Flow, Visible, Visit};
 use milepost_client::{ClientError, Cluster, TopicPartition};
 use milepost_kafka_admin::peek::{Window, window};
 use milepost_kafka_admin::{
-    GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, gather, is_selected, shown_name,
+    GroupFacts, LogFacts, PositionStatus, Reason, TopicFilter, counted, gather, is_selected, shown_name,
 };
 use milepost_model::{Offset, Timestamp};
 
@@ -133,7 +133,9 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
             }
             if let Some((offset, difference)) = &unusual {
                 let series = unusual_series(&excerpt.shapes, excerpt.position, *offset);
-                let skips = skip_commands(session, &group, &partition, &series, excerpt.position);
+                let good = excerpt.position..*offset;
+                let good_count = excerpt.shapes.iter().filter(|(offset, _)| good.contains(offset)).count();
+                let skips = skip_commands(session, &group, &partition, &series, good_count);
                 session.note(&format!("{partition}: offset {offset} is unusual: {difference}; {skips}"));
             }
         }
@@ -148,13 +150,14 @@ pub fn peek(session: &Session, query: &Query<'_>) -> Result<(GroupPeek, Vec<Reas
     Ok((document, errors))
 }
 
-/// Says how to skip a series of unusual records, which has at least one.
+/// Says how to skip a series of unusual records, which has at least one. `good_count` unread records lie
+/// before the first.
 fn skip_commands(
     session: &Session,
     group: &GroupFacts,
     partition: &TopicPartition,
     series: &[Offset],
-    position: Offset,
+    good_count: usize,
 ) -> String {
     let command = |offsets: &[Offset]| {
         let topic = quote::flag("--topic", &partition.to_string());
@@ -163,15 +166,20 @@ fn skip_commands(
         quote::command("group skip", [group.group.as_str()], &flags)
     };
     let whole = command(series);
-    if series.len() == 1 {
+    let with_good =
+        format!("which also skips {} before it, and needs consent", counted(good_count, "unread record"));
+    if series.len() == 1 && good_count == 0 {
         return format!("if the consumer fails on it: {whole}");
     }
+    if series.len() == 1 {
+        return format!("if the consumer fails on it, run this, {with_good}: {whole}");
+    }
     let condition = format!("if the consumer fails on all {} unusual records", series.len());
-    if series[0] == position {
+    if good_count == 0 {
         return format!("{condition}: {whole}");
     }
     format!(
-        "if the consumer commits only whole batches, name just that offset; otherwise, {condition}: {whole}"
+        "if the consumer commits only whole batches, name just that offset, {with_good}; otherwise, {condition}: {whole}"
     )
 }
 

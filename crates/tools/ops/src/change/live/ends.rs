@@ -15,7 +15,7 @@ use milepost_kafka_admin::{collect, shown_name};
 use milepost_model::{Offset, Timestamp};
 
 use super::running::RunningGroup;
-use crate::change::unread::with_others;
+use crate::change::words::with_others;
 use crate::log::Operation;
 use crate::{Code, Error, Remark, Remedy, Session, quote};
 

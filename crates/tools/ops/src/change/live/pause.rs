@@ -20,7 +20,7 @@ use milepost_model::words::format_duration;
 use super::running::RunningGroup;
 use super::{POLL_INTERVAL, committed};
 use crate::change::request::MissingMembers;
-use crate::change::unread::with_others;
+use crate::change::words::with_others;
 use crate::{Code, Error, Remark, Remedy, Session};
 
 /// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.

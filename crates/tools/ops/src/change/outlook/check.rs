@@ -16,7 +16,6 @@ use milepost_model::words::format_ms;
 use super::facts::Facts;
 use crate::change::group_warnings;
 use crate::change::kept::FOREVER_MS;
-use crate::change::unread::with_others;
 use crate::log::Kind;
 use crate::{Code, Remark, Remedy, Session, quote};
 
@@ -92,8 +91,6 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
         outlook.may_expire_at_once = true;
     }
     if let Some(plan) = facts.plan {
-        outlook.warnings.extend(late_first_offsets(facts));
-        outlook.warnings.extend(returns_from_beyond_end(facts));
         outlook.warnings.extend(group_warnings::about_records(plan));
         if let Some(hold) = facts.hold {
             outlook.warnings.extend(group_warnings::for_protected(plan, hold));
@@ -197,35 +194,6 @@ fn shortened_retention(facts: &Facts<'_>) -> Option<Remark> {
     }
     let remedy = "choose a longer retention if it needs them";
     Some(Remark::manual(code, format!("{group}: {danger}"), remedy))
-}
-
-/// Warns if a reset gives an existing group its first offset in a partition, after the start of the log. A
-/// consumer with `auto.offset.reset=earliest` would have read the records before the offset.
-fn late_first_offsets(facts: &Facts<'_>) -> Option<Remark> {
-    let plan = facts.plan?;
-    if facts.kind != Kind::Reset || plan.is_to_end || plan.presence == Presence::Absent {
-        return None;
-    }
-    let mut late = plan.moves.iter().filter(|planned| planned.is_late_first());
-    let first_place = format!("{} {}", shown_name(&plan.group), late.next()?.partition);
-    let place = with_others(first_place, late.count(), "more partition");
-    let message =
-        format!("{place}: the group has no offset yet, and never reads the records before the new one");
-    Some(Remark::new(Code::FirstOffset, message, Remedy::OnlyBack))
-}
-
-fn returns_from_beyond_end(facts: &Facts<'_>) -> Option<Remark> {
-    let plan = facts.plan.filter(|plan| facts.kind == Kind::Reset && !plan.is_to_end)?;
-    let mut late = plan.moves.iter().filter(|planned| planned.is_late_return());
-    let first_place = format!("{} {}", shown_name(&plan.group), late.next()?.partition);
-    let place = with_others(first_place, late.count(), "more partition");
-    let message = format!(
-        "{place}: the offset is beyond the end of the log, so the group may not have read the records before the new one"
-    );
-    // A number that was clamped to the end has not named the end.
-    let is_clamped = plan.moves.iter().any(|planned| planned.is_late_return() && planned.clamped.is_some());
-    let code = if facts.names_loss && !is_clamped { Code::FirstOffset } else { Code::FromBeyondEnd };
-    Some(Remark::manual(code, message, "check that it has, or use `milepost group undo`"))
 }
 
 /// Nearly every retired group has lag, so only the deletion of a kept group is a warning.

@@ -21,8 +21,6 @@ pub(in crate::change) struct Facts<'a> {
     pub(in crate::change) topics: BTreeSet<String>,
     /// Whether the change is meant for all that the group reads.
     pub(in crate::change) takes_all_topics: bool,
-    /// Whether the arguments name the records that the plan passes.
-    pub(in crate::change) names_loss: bool,
     /// Which partitions of these topics the group reads.
     pub(in crate::change) reading: &'a Reading,
     /// What the server keeps for the group, if the group is protected.
@@ -76,7 +74,6 @@ impl<'a> Facts<'a> {
             plan: None,
             topics: group.topics().into_iter().map(str::to_owned).collect(),
             takes_all_topics: false,
-            names_loss: true,
             reading: &Reading::Unknown,
             hold: None,
             expiries: Expiries::default(),

@@ -68,17 +68,6 @@ fn a_warning_names_each_partition_that_is_left_to_the_reset_policy() {
 }
 
 #[test]
-fn only_a_reset_that_does_not_ask_for_the_end_warns_of_a_late_first_offset() {
-    let group = group(&[None], "");
-    let mut plan = move_first_partition(&group, 5);
-    assert_eq!(codes(&facts(Kind::Reset, &group, &plan)), [Code::FirstOffset]);
-    assert_eq!(codes(&facts(Kind::Restore, &group, &plan)), []);
-    assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 2))), []);
-    plan.is_to_end = true;
-    assert_eq!(codes(&facts(Kind::Reset, &group, &plan)), []);
-}
-
-#[test]
 fn a_shorter_retention_is_safe_only_if_all_offsets_are_known_to_last() {
     let group = group(&[Some(5)], "");
     for (expiry_ms, is_complete, is_risky) in

@@ -6,7 +6,6 @@ mod copy_reader;
 mod delete;
 mod filtered;
 mod flink_copy;
-mod forward;
 mod import;
 mod later_change;
 mod replay_window;
@@ -33,13 +32,12 @@ use milepost_model::Timestamp;
 use milepost_model::words::format_duration;
 use regex::Regex;
 
-use forward::Forward;
-
 use super::collector::Collector;
 use super::init_offsets::TopicGrowth;
 use super::members::MembersChange;
 use super::protection::ProtectionChange;
 use super::replay::Replay;
+use super::verdict::Named;
 use crate::change::{Begin, MissingMembers, Options, Prepared, Request, Reset};
 use crate::log::{self, Kind};
 use crate::{Code, Error, Remark, Remedy, Session, pattern, quote};
@@ -92,8 +90,7 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
     }
     warn_of_mistakes(session, &request);
     let expression = expression_of(&request).cloned();
-    let forward = Forward::from_request(session, &request);
-    let names_loss = forward.as_ref().is_none_or(Forward::names_loss);
+    let named = Named::by(session, &request);
     let implied_begin = if options.only_back { None } else { implied_begin(&request) };
     // The renewer has judged the group itself, and nobody reads its plan.
     let needs_review = !matches!(request, Request::Renew { .. });
@@ -106,13 +103,9 @@ fn plan_with_warnings(session: &Session, request: Request, options: &Options) ->
         prepared.begin_like_undo();
     }
     if needs_review {
-        let effort = forward.as_ref().and_then(|forward| forward.effort(&prepared));
-        prepared.review(implied_begin, names_loss, effort)?;
+        prepared.review(implied_begin, named)?;
     }
     prepared.allow_live()?;
-    if let Some(forward) = forward {
-        forward.warn(session, &mut prepared)?;
-    }
     Ok(prepared)
 }
 

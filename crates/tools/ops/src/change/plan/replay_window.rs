@@ -19,7 +19,7 @@ use super::reset::spare_repartition_topics;
 use super::skip_several::skipped_lately;
 use crate::change::cover::Gaps;
 use crate::change::replay::{Replay, Selected};
-use crate::change::unread::with_others;
+use crate::change::words::with_others;
 use crate::change::{Begin, Options, Prepared, gathering};
 use crate::log::Kind;
 use crate::pipeline::check_groups;

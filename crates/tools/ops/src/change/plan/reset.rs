@@ -15,7 +15,7 @@ use crate::addresses::is_address;
 use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
-use crate::change::unread::only_back_note;
+use crate::change::words::only_back_note;
 use crate::change::{IfAt, Options, Prepared, Reset, condition};
 use crate::log::Kind;
 use crate::pipeline::{Pipeline, check_groups};

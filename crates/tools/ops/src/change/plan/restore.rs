@@ -18,11 +18,12 @@ use milepost_systems::kafka::logs::partition_lane_name;
 
 use super::later_change;
 use super::restore_choice::{Chosen, choose};
-use super::way_back::{self, Passes};
+use super::way_back;
 use crate::change::gathering;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
+use crate::change::verdict::Named;
 use crate::change::{Options, Prepared, passed};
 use crate::log::{self, Kind, LaneChange, Log, Operation, State, events};
 use crate::pipeline::{KafkaGroups, Pipeline};
@@ -39,8 +40,8 @@ pub(super) fn plan(
     let change = match choose(session, &snapshot, names)? {
         Chosen::Groups(groups) => {
             let KafkaGroups { session, names } = *groups;
-            let (change, passes) = plan_for_groups(&session, &snapshot, &names, options)?;
-            return into_prepared(&session, name, options, change, passes);
+            let (change, named) = plan_for_groups(&session, &snapshot, &names, options)?;
+            return into_prepared(&session, name, options, change, named);
         }
         Chosen::Readers(mut readers) => {
             for saved in &mut readers {
@@ -56,7 +57,7 @@ pub(super) fn plan(
             ReaderChange::plan(&pipeline, options, wanted, Choice::InSnapshot)?
         }
     };
-    into_prepared(session, name, options, change, Passes::Unread)
+    into_prepared(session, name, options, change, None)
 }
 
 /// Plans the restore of one group in the session's cluster from the snapshot `name`.
@@ -67,8 +68,8 @@ pub(super) fn plan_group(
     options: &Options,
 ) -> Result<Prepared, Error> {
     let snapshot = session.store()?.load(name)?;
-    let (change, passes) = plan_for_groups(session, &snapshot, &[group], options)?;
-    into_prepared(session, name, options, change, passes)
+    let (change, named) = plan_for_groups(session, &snapshot, &[group], options)?;
+    into_prepared(session, name, options, change, named)
 }
 
 /// Wraps the steps of a restore. If an operation has saved the snapshot `name`, the restore is logged as its
@@ -78,25 +79,24 @@ fn into_prepared(
     name: &str,
     options: &Options,
     steps: impl Steps + 'static,
-    passes: Passes,
+    named: Option<Named>,
 ) -> Result<Prepared, Error> {
     let mut prepared = Prepared::new(session, options, Kind::Restore, steps);
-    prepared.skips_nothing = passes == Passes::NothingUnread;
-    prepared.is_return = passes != Passes::Unread;
+    prepared.named = named;
     if log::has(&session.store()?, name) {
         prepared.undoes = Some(name.to_owned());
     }
     Ok(prepared)
 }
 
-/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. Also returns what the
-/// plan passes if it goes forward.
+/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. If the restore is the undo
+/// of an operation, this also returns what it names.
 pub(super) fn plan_for_groups(
     session: &Session,
     snapshot: &Snapshot,
     names: &[String],
     options: &Options,
-) -> Result<(GroupChange, Passes), Error> {
+) -> Result<(GroupChange, Option<Named>), Error> {
     options.check_for_groups()?;
     let saved_names: BTreeSet<&str> = snapshot.rows.iter().map(|row| row.group.as_str()).collect();
     let mut cluster = gathering::connect(
@@ -189,13 +189,14 @@ pub(super) fn plan_for_groups(
 
     let touched: Vec<TopicPartition> = plans.iter().flat_map(OffsetPlan::all_partitions).collect();
     TopicFilter::check_used(&options.topics, &touched.iter().collect()).map_err(Error::Usage)?;
-    let mut passes = Passes::Unread;
+    let mut named = None;
+    let mut history = None;
     if let Some(log) = &log
         && let Some(operation) = operation_of(Some(log), &header.name)
     {
         take_back(session, &mut cluster, &gathered, &mut plans, operation)?;
-        let history = way_back::history_for(session, &mut cluster, &plans)?;
-        passes = way_back::passes(session, history.as_ref(), &plans, operation);
+        history = way_back::history_for(session, &mut cluster, &plans)?;
+        named = Some(Named::by_undo(operation.is_undo()));
         let own_targets = passed::further_targets(session, operation);
         for plan in plans.iter().filter(|plan| !plan.is_noop()) {
             let logged =
@@ -207,7 +208,9 @@ pub(super) fn plan_for_groups(
             }
         }
     }
-    Ok((GroupChange::new(session, cluster, gathered, plans)?, passes))
+    let mut change = GroupChange::new(session, cluster, gathered, plans)?;
+    change.history = history;
+    Ok((change, named))
 }
 
 /// Adds the start of each partition that the topics have got while the group was deleted, because nobody
@@ -277,12 +280,6 @@ fn take_back(
         if matches!(operation.kind, Kind::Delete | Kind::DeleteOffsets) {
             // A deletion has given no offset, so any new one is the group's own.
             plan.forgets.clear();
-            way_back::warn_of_ended_replay(
-                session,
-                gathered.group(&plan.group),
-                plan,
-                operation.kind == Kind::Delete,
-            );
         }
     }
     Ok(())

@@ -10,6 +10,7 @@ use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, record_counts, topics};
 use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
+use milepost_kafka_admin::plan::passage::{Fates, Passage};
 use milepost_kafka_admin::plan::reset::Facts;
 use milepost_kafka_admin::{LogFacts, counted, gather, shown_name};
 use milepost_model::Offset;
@@ -23,6 +24,7 @@ use crate::change::passed::PassedRecords;
 use crate::change::prepared::Prepared;
 use crate::change::request::Options;
 use crate::change::skip_series::plan_skip;
+use crate::change::verdict::{Named, verdict};
 use crate::documents;
 use crate::error::Error;
 use crate::log::Kind;
@@ -262,7 +264,11 @@ fn collect_good(
         passed.resend_partition = Some(partition.partition);
         "the result has a command that sends them to a topic; run it only once"
     };
-    session.warn(Remark::manual(Code::NamedSkip, message, remedy));
+    // The arguments name only the bad record.
+    let good = Fates { missed: passed.good_count() as u64, ..Fates::default() };
+    if let Some(code) = verdict(&Passage::over(good), Named::Nothing) {
+        session.warn(Remark::manual(code, message, remedy));
+    }
     Ok(())
 }
 

@@ -8,7 +8,7 @@
 //!    are not checked. `undo_doubt.rs` says when it asks instead.
 //! 2. *Return* to the offset before that step, wherever its range is still unread, its replay still runs, or
 //!    the offset is missing.
-//! 3. *Warn* of a move forward over offsets that are skipped, may be, or are not checked.
+//! 3. *Warn* of a move forward, by the verdict that judges every move.
 //!
 //! An undo is an event too, so a second undo takes back the first, and always warns of that. Without a person
 //! who reads the plan (`--yes`), an undo that would skip records again is refused, unless one's own last
@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Certainty, Event, EventId, EventKind, Step};
+use milepost_kafka_admin::plan::passage::{ForwardMove, forward_moves};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::reading::Reading;
@@ -36,12 +37,13 @@ use milepost_systems::kafka::logs::partition_of;
 use super::later_change;
 use super::reset::spare_repartition_topics;
 use super::undo_doubt::{GroupPast, check_dropped_removals, refuse_after_unfinished_change};
-use super::way_back::{self, CHECK, change_undone_by, warn_of_second_undo};
+use super::way_back::{self, change_undone_by, warn_of_second_undo};
 use crate::addresses::{check_one, is_kafka};
 use crate::change::gathering;
 use crate::change::gathering::Reads;
 use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
+use crate::change::verdict::{Named, verdict};
 use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
 use crate::log::{Kind, Operation, State};
@@ -103,11 +105,7 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     }
 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
-    if let Some(unread) = prepared.unread() {
-        let message = format!("the undo SKIPS {} in {}", unread.amount, unread.place);
-        let code = if skips_again { Code::SkipsRecords } else { Code::EndsReplay };
-        session.warn(Remark::manual(code, message, CHECK));
-    }
+    prepared.named = Some(Named::by_undo(skips_again));
     prepared.undoes = Some(event.operation.map_or(event.id, |operation| operation.id));
     prepared.finishes = unfinished_attempts;
     Ok(prepared)
@@ -197,8 +195,8 @@ fn plan_for_group(
     report_later_change(&past, &chosen, &plan);
 
     let undone = past.undone_by(&chosen);
-    let effects = undo::effects(&past.timelines, &chosen, &plan, undone.is_some() || causes.is_undo(event));
-    report_effects(session, &effects);
+    let named = Named::by_undo(undone.is_some() || causes.is_undo(event));
+    report_effects(session, &undo::effects(&past.timelines, &chosen, &plan));
     if settled_count > 0 {
         session.note(&format!(
             "{}: nothing to undo in {}, because that is done already, or the group has read those records again",
@@ -211,21 +209,18 @@ fn plan_for_group(
         let repeated = undone.map(words::headline).or_else(|| cause.and_then(change_undone_by));
         warn_of_second_undo(session, &shown_name(name), cause, repeated, id);
     }
-    let may_end_replay = matches!(event.kind, EventKind::Deletion | EventKind::Removal);
-    if may_end_replay {
-        way_back::warn_of_ended_replay(session, &group, &plan, event.is_group_gone);
-    }
     if options.is_unattended && (id.is_some() || !causes.is_own_change(event)) {
-        refuse_repeated_skip(event, &effects, id.is_some())?;
+        refuse_repeated_skip(&past, &chosen, &plan, named, id.is_some())?;
     }
 
     let mut change = GroupChange::new(session, cluster, gathered, vec![plan])?;
     change.reads =
         Reads::Known(Reading::of_members(&group).unwrap_or_else(|| Reading::of_stopped(history, &group)));
+    change.history = Some(found.history);
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
     prepared.open_skip = open_skip;
     prepared.shortfall = shortfall;
-    prepared.skips_nothing = effects.skips.is_empty() && !may_end_replay;
+    prepared.named = Some(named);
     prepared.undoes = Some(undoes);
     Ok(prepared)
 }
@@ -356,15 +351,9 @@ fn report_effects(session: &Session, effects: &Effects) {
         session.detail(sentence);
     }
 
-    let skip_code = if effects.skipped_again > 0 { Code::SkipsRecords } else { Code::EndsReplay };
-    let warnings = [
-        (Code::Expiring, &effects.gone, "the plan does not count these, so get them from their source"),
-        (skip_code, &effects.skips, CHECK),
-    ];
-    for (code, messages, remedy) in warnings {
-        for message in messages {
-            session.warn(Remark::manual(code, message, remedy));
-        }
+    for message in &effects.gone {
+        let remedy = "the plan does not count these, so get them from their source";
+        session.warn(Remark::manual(Code::Expiring, message, remedy));
     }
 }
 
@@ -421,13 +410,34 @@ fn report_open_skip(past: &GroupPast<'_>, last: &Step<'_>, plan: &OffsetPlan) ->
 ///
 /// A script that runs twice would otherwise undo its own undo. And the undo of a later skip could repeat an
 /// earlier one.
-fn refuse_repeated_skip(event: &Event, effects: &Effects, is_named: bool) -> Result<(), Error> {
-    if effects.skipped_again == 0 {
+fn refuse_repeated_skip(
+    past: &GroupPast<'_>,
+    chosen: &Step<'_>,
+    plan: &OffsetPlan,
+    named: Named,
+    is_named: bool,
+) -> Result<(), Error> {
+    let event = chosen.event;
+    let mut skipped_count = 0;
+    let mut affects_other_events = false;
+    for forward in forward_moves(plan, past.group) {
+        let timeline = &past.timelines[&forward.planned.partition];
+        let passage = forward.passage(Some(timeline));
+        if verdict(&passage, named) != Some(Code::SkipsRecords) {
+            continue;
+        }
+        skipped_count += passage.passed.unread();
+
+        let end = undo::brought_back_from(timeline, chosen, forward.planned);
+        let offsets = forward.offsets.start..end.clamp(forward.offsets.start, forward.offsets.end);
+        let earlier_part = ForwardMove { offsets, ..forward }.passage(Some(timeline));
+        affects_other_events |= verdict(&earlier_part, named) == Some(Code::SkipsRecords);
+    }
+    if skipped_count == 0 {
         return Ok(());
     }
     // A user who names an event accepts losing the records that it brought back, but not those of other
     // events.
-    let affects_other_events = effects.brought_back_by_others > 0;
     if is_named && !affects_other_events {
         return Ok(());
     }
@@ -440,7 +450,7 @@ fn refuse_repeated_skip(event: &Event, effects: &Effects, is_named: bool) -> Res
     let message = format!(
         "{}: nothing was changed, because the undo would skip {} again",
         shown_name(&event.group),
-        counted(effects.skipped_again, "record")
+        counted(skipped_count, "record")
     );
     Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)))
 }
@@ -512,12 +522,9 @@ pub(super) fn plan_undelete(
     let destination = Destination::Given(restored.collect(), EpochSource::AsGiven);
     let mut plan = reset::plan(&facts, &destination, Metadata::Kept);
     plan.unchanged = unchanged;
-    let mut removals = found.history.removed_offsets().into_iter().map(|removed| removed.event);
-    if let Some(deletion) = removals.find(|event| event.kind != EventKind::Expiry) {
-        way_back::warn_of_ended_replay(session, &group, &plan, deletion.is_group_gone);
-    }
 
-    let change = GroupChange::new(session, cluster, gathered, vec![plan])?;
+    let mut change = GroupChange::new(session, cluster, gathered, vec![plan])?;
+    change.history = Some(found.history);
     let mut prepared = Prepared::new(session, options, Kind::Undelete, change);
     prepared.shortfall = shortfall;
     Ok(prepared)

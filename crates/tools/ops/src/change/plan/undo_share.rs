@@ -15,6 +15,7 @@ use milepost_model::Timestamp;
 
 use super::way_back::{change_undone_by, warn_of_second_undo};
 use super::{restore, way_back};
+use crate::change::verdict::Named;
 use crate::change::{Options, Prepared};
 use crate::log::{Kind, Log, Operation, State, events};
 use crate::{Code, Error, Remark, Session};
@@ -75,20 +76,17 @@ pub(super) fn plan(
     ));
 
     let (change, _) = restore::plan_for_groups(session, &snapshot, std::slice::from_ref(name), options)?;
-    if change.plans.iter().any(|plan| skips_again(plan, last, before_last.as_ref())) {
-        if options.is_unattended {
-            let message = format!("{shown}: nothing was changed, because the undo may skip records again");
-            let remedy = format!("to do it anyway, leave out --yes, or restore the snapshot {}", last.id);
-            return Err(Error::Refused(Remark::manual(Code::SkipsAgain, message, remedy)));
-        }
-        let message =
-            format!("{shown}: this may skip records that the {} has brought back", last.kind.name());
-        session.warn(Remark::manual(Code::SkipsRecords, message, way_back::CHECK));
+    let ends_rescue = change.plans.iter().any(|plan| ends_rescue(plan, last, before_last.as_ref()));
+    if ends_rescue && options.is_unattended {
+        let message = format!("{shown}: nothing was changed, because the undo may skip records again");
+        let remedy = format!("to do it anyway, leave out --yes, or restore the snapshot {}", last.id);
+        return Err(Error::Refused(Remark::manual(Code::SkipsAgain, message, remedy)));
     }
 
     warn_of_second_undo(session, &shown, Some(last), change_undone_by(last), id);
 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
+    prepared.named = Some(Named::by_undo(ends_rescue));
     prepared.undoes = Some(last.id.clone());
     prepared.finishes = unfinished_attempts;
     Ok(Some(prepared))
@@ -112,7 +110,7 @@ fn with_snapshot<'a>(
 
 /// Whether the plan passes over records that the last operation has brought back. `before_last` is the change
 /// before that operation.
-fn skips_again(plan: &OffsetPlan, last: &Operation, before_last: Option<&way_back::Moves>) -> bool {
+fn ends_rescue(plan: &OffsetPlan, last: &Operation, before_last: Option<&way_back::Moves>) -> bool {
     let mut forward = plan.moves.iter().filter(|planned| matches!(plan.shift(planned), Shift::Skips(1..)));
 
     // An undo or a restore is meant to bring records back, so any move forward counts. So does the deletion

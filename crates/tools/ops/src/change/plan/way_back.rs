@@ -4,20 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::Committed;
 use milepost_client::{Cluster, TopicPartition};
-use milepost_history::{EventId, Fate, History};
+use milepost_history::{EventId, History};
 use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Shift, Span};
-use milepost_kafka_admin::recorded::undo::{self, Risks};
-use milepost_kafka_admin::{GroupFacts, counted, few, shown_name};
+use milepost_kafka_admin::{GroupFacts, few, shown_name};
 use milepost_model::Offset;
 
 use crate::log::events;
 use crate::log::{Kind, Operation};
 use crate::recorded::{self, OffsetsLog, Wanted, reading};
 use crate::{Code, Error, Remark, Session};
-
-/// The remedy for a warning that an undo skips records.
-pub(super) const CHECK: &str = "check that nobody needs them";
 
 /// The offsets of a group before and after an operation.
 pub(super) type Moves = BTreeMap<TopicPartition, [Option<Offset>; 2]>;
@@ -134,40 +130,6 @@ pub(super) fn warn_of_second_undo(
     session.warn(Remark::manual(code, message, remedy));
 }
 
-/// Warns if the undo of a deletion ends a replay, because people delete offsets in order to fill a sink
-/// again. Once a consumer is back, a partition without an offset has all its records still to come.
-pub(super) fn warn_of_ended_replay(session: &Session, group: &GroupFacts, plan: &OffsetPlan, was_gone: bool) {
-    let topics: BTreeSet<_> = plan.moves.iter().map(|planned| &planned.partition.topic).collect();
-    let mut partitions = group.partitions.iter().filter(|facts| topics.contains(&facts.partition.topic));
-    let is_back = partitions
-        .any(|facts| facts.member.is_some() || (was_gone && facts.position.next().is_some()))
-        || plan.moves.iter().any(|planned| planned.old.is_some());
-
-    let (_, mut passed) = plan.records();
-    for planned in plan.moves.iter().filter(|planned| planned.is_late_first()) {
-        passed += planned.log.map_or(0, |log| planned.new.offset.0 - log.start.offset.0);
-    }
-    if is_back && passed > 0 {
-        let message = format!(
-            "{}: if the group reads its topics again, the undo ends a replay that has up to {} left",
-            shown_name(&plan.group),
-            counted(passed, "record")
-        );
-        session.warn(Remark::manual(Code::EndsReplay, message, CHECK));
-    }
-}
-
-/// What the restore of an operation's snapshot passes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Passes {
-    /// It goes forward only where the operation has gone back, and only over what was read.
-    NothingUnread,
-    /// No history shows what has become of some records.
-    Unchecked,
-    /// The groups have skipped some of the records, or have never come to them.
-    Unread,
-}
-
 /// Loads the history of the groups that these plans change. A restore must work without one.
 pub(super) fn history_for(
     session: &Session,
@@ -195,53 +157,4 @@ pub(super) fn history_for(
 
 fn is_forward(planned: &Move) -> bool {
     matches!(planned.shift(), Shift::Skips(1..))
-}
-
-/// Judges the moves forward of the plans that take back `operation`.
-pub(super) fn passes(
-    session: &Session,
-    history: Option<&History>,
-    plans: &[OffsetPlan],
-    operation: &Operation,
-) -> Passes {
-    let plans: Vec<_> = plans.iter().filter(|plan| plan.moves.iter().any(is_forward)).collect();
-    if plans.is_empty() {
-        return Passes::NothingUnread;
-    }
-    // An undo has gone back for records that somebody has missed.
-    if operation.is_undo() {
-        return Passes::Unread;
-    }
-    let Some(history) = history else { return Passes::Unchecked };
-
-    let mut worst = Passes::NothingUnread;
-    let mut skips = Vec::new();
-    for plan in plans {
-        let moves = moves_of(operation, &plan.group);
-        let mut timelines = history.timelines(&plan.group);
-        let mut unknown_count = 0;
-        for Move { partition, old, new, .. } in plan.moves.iter().filter(|planned| is_forward(planned)) {
-            let (Some(old), Some(timeline), None) = (old, timelines.get_mut(partition), &plan.share) else {
-                worst = worst.max(Passes::Unchecked);
-                continue;
-            };
-            timeline.read_to(old.offset);
-            let passed = old.offset..new.offset;
-            if !timeline.ranges().select(&passed, Fate::is_missed).is_empty() {
-                worst = Passes::Unread;
-            }
-
-            let is_within_rewind = matches!(moves.get(partition), Some([_, Some(to)]) if *to <= old.offset);
-            if !is_within_rewind {
-                worst = worst.max(Passes::Unchecked);
-                continue;
-            }
-            let risks = Risks::new(timeline.ranges(), partition, &passed);
-            skips.extend(risks.warning);
-            unknown_count += risks.too_early_count;
-        }
-        session.note_few(undo::unknown_in_words(&plan.group, unknown_count).as_slice());
-    }
-    session.note_few(&skips);
-    if skips.is_empty() { worst } else { worst.max(Passes::Unchecked) }
 }

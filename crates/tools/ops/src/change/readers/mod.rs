@@ -25,12 +25,12 @@ use milepost_positions::{
 };
 use milepost_systems::Workers;
 
-use crate::change::read_before;
-use crate::change::steps::{Capture, Document, Notice, Report, Steps};
+use crate::change::steps::{Capture, Document, Intent, Notice, Report, Steps};
+use crate::change::verdict::{Judged, judge_lanes};
 use crate::change::{Options, keepers};
 use crate::documents::plan::ClusterName;
 use crate::documents::positions::changes::Moves;
-use crate::log::{LaneChange, Log, State, Subject};
+use crate::log::{LaneChange, State, Subject};
 use crate::pipeline::Pipeline;
 use crate::{Code, Error, Remark, Remedy};
 use reader_move::Move;
@@ -220,12 +220,16 @@ impl Steps for ReaderChange {
             .collect()
     }
 
-    fn returns_readers(&self) -> bool {
-        let log = Log::read_or_note(&self.pipeline.session, None, |_| true);
-        self.subjects().iter().all(|subject| {
-            let mut forward = subject.lanes.iter().filter(|planned| planned.skips_to.is_some());
-            forward.all(|planned| read_before::was_reached_by_reader(&log, &subject.name, planned))
-        })
+    fn review(&mut self, intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
+        let Some(named) = intent.named else { return Ok(Vec::new()) };
+        let steps = self.moves.iter().flat_map(|planned| {
+            planned
+                .plan
+                .steps
+                .iter()
+                .map(|step| (planned.reader.address.to_string(), step, logged_lane(step)))
+        });
+        Ok(judge_lanes(&self.pipeline.session, steps, named))
     }
 
     fn clusters(&self) -> Vec<ClusterName> {

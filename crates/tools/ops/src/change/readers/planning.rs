@@ -16,7 +16,7 @@ use milepost_systems::Workers;
 use super::reader_move::{Move, only_reader};
 use super::{READERS_AT_ONCE, ReaderChange, warnings};
 use crate::addresses::check_one;
-use crate::change::unread::only_back_note;
+use crate::change::words::only_back_note;
 use crate::change::{Options, keepers};
 use crate::log::{State, Subject};
 use crate::pipeline::{Pipeline, run_until_stopped};

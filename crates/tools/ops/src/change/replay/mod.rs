@@ -27,6 +27,7 @@ use super::further_moves::unwatched;
 use super::groups::GroupChange;
 use super::request::{Live, Options};
 use super::steps::{Capture, Document, Intent, Notice, Report, Steps};
+use super::verdict::Judged;
 use crate::documents::Optional;
 use crate::documents::offset_change::{Change, OffsetChange};
 use crate::documents::plan::ClusterName;
@@ -236,7 +237,7 @@ impl Steps for Replay {
         [self.rewind.shortfalls(), self.skipped.missing.clone()].concat()
     }
 
-    fn review(&mut self, intent: &Intent<'_>) -> Result<(), Error> {
+    fn review(&mut self, intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
         self.rewind.review(intent)
     }
 
