@@ -504,7 +504,7 @@ def test_a_replay_reads_only_the_skipped_records(group):
     skip_twice(group)
     assert sorted(map(int, group.cli.run("consume", "--skipped", group.name).lines())) == sorted(group.check.skipped())
     assert set(map(int, group.cli.run("consume", group.name, "--from", "3", "--until", "-74").lines())) == group.numbers(range(3, 6))
-    replayed = group.run("replay", "--watch", "1s", "--yes")
+    replayed = group.run("replay", "--watch", "1s", "--yes", "--accept=repeats-records")
     assert replayed.code == 0 and "same key" in replayed.err and "is back at its position" in replayed.err, replayed
     # A move interrupts the other partition too, between a record and its commit.
     group.judge(replays=UpTo(4))
@@ -516,7 +516,7 @@ def test_a_replay_reads_only_the_skipped_records(group):
 def test_a_replay_that_is_disturbed_does_not_move_forward(group, is_interrupted):
     skip_twice(group)
     group.stop()
-    replay = group.cli.start("group", "replay", group.name, "--yes")
+    replay = group.cli.start("group", "replay", group.name, "--yes", "--accept=repeats-records")
     wait_for_note(replay, "start its consumers")
     if not is_interrupted:
         group.ask(wire.commit, {(group.name, 0): (20, "")})

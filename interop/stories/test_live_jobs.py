@@ -25,6 +25,7 @@ from harness.trips import Distance
 pytestmark = pytest.mark.own_binary
 
 CLIENTS = ["java", "librdkafka"]
+ACCEPT_REPEATS = "--accept=repeats-records"
 BAD = [3, 4, 5, 9, 14, 15, 22, 27, 31, 32, 40, 44, 48]
 # The limit of a wait that must run out. The story or a request must come within it, so it cannot be short.
 EXPIRING = "20s"
@@ -144,10 +145,15 @@ def test_a_window_repeats_at_most_one_commit_interval_beyond_it(new_group, run_c
     # The consumer makes its first commit beyond the window at 50, and would never make a second one.
     group.blocked = {59}
 
-    replayed = group.run("replay", "--from", "@-40m", "--until", "@-20m", "--watch", "1s", "--yes")
+    window = ["--from", "@-40m", "--until", "@-20m", "--watch", "1s", "--yes"]
+    refused = group.run("replay", *window)
+    assert refused.code == 1 and "replays 18 records and up to 157 more" in refused.out, refused
+    assert "--accept repeats-records" in refused.err and group.offsets() == [200], refused
+
+    replayed = group.run("replay", *window, ACCEPT_REPEATS)
     print(replayed)
     assert said("replays", replayed.ok()) == 18
-    assert "one commit interval may repeat" in replayed.err and "is back at its position" in replayed.err
+    assert "is back at its position; its commits have also passed 7 other records" in replayed.err
     assert group.offsets() == [200]
     group.judge(replays=UpTo(59 - 25))
     assert set(range(25, 50)) <= set(group.check.replayed()) <= set(range(25, 59))
@@ -161,7 +167,7 @@ def test_a_window_in_several_partitions_leaves_no_finding(new_group, user):
     group.reach(60)
     group.blocked = set(group.numbers([20]))
 
-    replayed = group.run("replay", "--from", "-50", "--until", "20", "--watch", "1s", "--yes", "--format", "json")
+    replayed = group.run("replay", "--from", "-50", "--until", "20", "--watch", "1s", "--yes", ACCEPT_REPEATS, "--format", "json")
     assert (replayed.json()["groups"][0]["replayed"], row(replayed)["until_offset"]) == (20, 20)
     # A move interrupts the other partition too, between a record and its commit.
     group.judge(replays=UpTo(22))
@@ -234,7 +240,7 @@ def test_a_window_may_end_among_markers(new_group):
     group.reach(25)
     # Without a further record, the consumer's last commit is 10.
     group.blocked = {15}
-    group.run("replay", "--from", "5", "--until", "14", "--watch", "1s", "--yes").ok()
+    group.run("replay", "--from", "5", "--until", "14", "--watch", "1s", "--yes", ACCEPT_REPEATS).ok()
     group.judge(replays=frozenset(range(5, 10)))
 
 
@@ -243,7 +249,7 @@ def test_a_return_over_an_accidental_skip_needs_consent(new_group):
     group.write(40)
     stopped_at(group, 25)
     group.ask(wire.commit, {(group.name, 0): (35, "")})
-    refused = group.run("replay", "--from", "10", "--until", "20", "--yes")
+    refused = group.run("replay", "--from", "10", "--until", "20", "--yes", ACCEPT_REPEATS)
     assert refused.code == 1 and "passes 10 offsets" in refused.err and "--accept skips-records" in refused.err, refused
     assert group.offsets() == [35]
 

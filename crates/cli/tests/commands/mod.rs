@@ -69,5 +69,6 @@ mod trace;
 mod ui;
 mod unanswered;
 mod unanswered_writes;
+mod verdict;
 mod whole_events;
 mod wrong_setups;

@@ -143,7 +143,12 @@ fn a_skip_finds_its_partition_and_can_send_the_good_records_again() {
     assert!(asked.stderr.contains("and SKIP the bad record and 3 other unread records?"), "{asked:?}");
     assert_eq!(run(&server, "group skip g --offset 5 --yes").code, 2);
 
-    let skipped = run(&server, "group skip g --topic t:0 --offset 5 --yes --format json").json();
+    let refused = run(&server, "group skip g --topic t:0 --offset 5 --yes");
+    assert!(refused.code == 1 && refused.stderr.contains("--accept skips-records"), "{refused:?}");
+    assert_eq!(offsets(&server, "g")[0], 2);
+
+    let line = "group skip g --topic t:0 --offset 5 --yes --accept skips-records --format json";
+    let skipped = run(&server, line).json();
     let resend = skipped["resend"].as_str().unwrap().replace("milepost produce TOPIC", "produce retry");
     let (command, file) = resend.split_once(" < ").unwrap();
     let command: Vec<&str> = command.split(' ').collect();
@@ -195,7 +200,7 @@ fn a_late_first_offset_warns_by_name_and_by_address() {
     commit(&server, "half", &[(1, 8, Some(0), "")]);
     for name in ["half".to_owned(), format!("kafka://{}/half", server.bootstrap)] {
         let plan = run(&server, &format!("group reset {name} 5 --topic t --dry-run --format json")).json();
-        assert_eq!(codes(&plan, "warnings")[0], "first-offset only-back");
+        assert_eq!(codes(&plan, "warnings")[0], "named-skip only-back");
         run(&server, &format!("group reset {name} latest --topic t --dry-run --strict")).ok();
     }
 }

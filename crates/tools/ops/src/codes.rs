@@ -117,6 +117,7 @@ codes! {
     UncheckedRewind, "unchecked-rewind", Consent, "Only something that milepost could not read shows whether the records come again.";
     OtherSource, "other-source", Consent, "The move changes a reader whose positions are of another stream than the address names.";
     FromBeyondEnd, "from-beyond-end", Consent, "An offset beyond the end moves to after records that the group may not have read, and the arguments do not name that place.";
+    RepeatsRecords, "repeats-records", Consent, "A replay can repeat more other records than it is meant for.";
     SkipsRecords, "skips-records", Consent, "The move passes unread records, and its arguments do not name that loss.";
 }
 

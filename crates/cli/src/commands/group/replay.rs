@@ -12,7 +12,8 @@ use crate::failure::Failure;
 const EXAMPLE: &str = "Example: milepost group replay billing --from @-2h --until @-1h --dry-run";
 const HELP: &str = "\
 `group replay` rewinds a running group to the window from --from up to --until, or else to the records \
-that it skipped. It waits until the group has committed them, and then moves it forward to where it was.
+that it skipped. It waits until the group has committed them, and then moves it forward to where it was. \
+A fast consumer can repeat everything up to there before its next commit, so the plan says how many records that is.
 
 If you interrupt `group replay`, or somebody else resets the group, the command does not move the group \
 forward. The group then processes some records twice, but the replay loses none.

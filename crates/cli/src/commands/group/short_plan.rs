@@ -118,7 +118,11 @@ pub(super) fn hidden_rows(count: usize) -> String {
 pub(super) fn totals(plan: &OffsetChange, warnings: &[Remark]) -> String {
     let records = |count: i64, is_bound| format!("{}{}", up_to(count, is_bound), counted(count, "record"));
     let replayed = plan.groups.iter().map(|group| group.replayed).fold(0, i64::saturating_add);
-    let replays = records(replayed, plan.groups.iter().any(|group| group.is_share_group));
+    let mut replays = records(replayed, plan.groups.iter().any(|group| group.is_share_group));
+    let beyond: i64 = plan.groups.iter().filter_map(|group| group.replayed_beyond_max.0).sum();
+    if beyond > 0 {
+        replays += &format!(" and up to {beyond} more");
+    }
     let skipped = plan.groups.iter().map(|group| group.skipped).fold(0, i64::saturating_add);
     let skipped_records = records(skipped, plan.groups.iter().any(Group::is_skipped_a_bound));
     let may_skip_more = plan.groups.iter().any(|group| group.may_skip_more(warnings));

@@ -19,7 +19,7 @@ You can skip a record while a Kafka group is running. Its consumers then pause f
 their work since the last commit.
 
 `group skip` first saves the skipped records to a file in the snapshot folder. Only you can read the file. \
-If the group is at offset 10 and you pass `--offset 13`, the good records 10 to 12 are skipped too. \
+If the group is at offset 10 and you pass `--offset 13`, the good records 10 to 12 are skipped too, which needs consent. \
 milepost then prints a command to produce them again.
 
 With several offsets of a Kafka partition, `group skip` skips each one only when the group has reached it, \

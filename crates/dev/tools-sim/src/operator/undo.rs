@@ -217,7 +217,7 @@ impl Case {
         self.machine = Machine::Team;
         let findings = alerts::from_doctor(&self.doctor().await, &self.app.group, self.now_ms());
         let confirmation_ms = std::mem::take(&mut self.confirmation_ms);
-        let result = self.recipe("group replay GROUP", Risk::Harmless).await;
+        let result = self.recipe("group replay GROUP --accept repeats-records", Risk::Harmless).await;
         self.confirmation_ms = confirmation_ms;
 
         // Each row returns to the first record of a finding, and promises all of them.

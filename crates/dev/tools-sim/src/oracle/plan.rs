@@ -113,6 +113,7 @@ impl Plan<'_> {
                 "no-offset" | "records-arrived" => {
                     place.usable(new).is_none() && names(warning, &place.ledger.topic, place.partition)
                 }
+                "repeats-records" => old.zip(new).is_some_and(|(old, new)| new < old),
                 "may-be-overwritten" => {
                     place.ledger.has_commit_without_member_since(self.begin_ms - 10 * MINUTE)
                 }

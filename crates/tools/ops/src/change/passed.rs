@@ -1,17 +1,16 @@
 //! The records that a skip passes. The plan reads them, and the change saves them before it writes anything.
 
-use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use milepost_doctor::size;
 use milepost_kafka_admin::counted;
 use milepost_model::{Offset, PartitionIndex};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::steps::Report;
 use crate::error::Error;
-use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation, events};
+use crate::log::{CORRUPT_BATCH_EXTENSION, Operation, RECORDS_EXTENSION, events};
 use crate::quote;
 use crate::session::Session;
 
@@ -61,8 +60,6 @@ impl Republication {
     }
 }
 
-/// The file with the passed records, one line of JSON for each.
-pub(super) const RECORDS_EXTENSION: &str = "records";
 /// The file with the content of a [`Republication`], or with the good records that a Kafka group has passed.
 pub(super) const RESEND_EXTENSION: &str = "resend";
 
@@ -212,26 +209,6 @@ pub(super) fn save_series<'a>(
         .write(&path, replaces, |out| records.try_for_each(|record| writeln!(out, "{}", record.json)))
         .map_err(|error| Error::Failed(format!("cannot save the records: {}: {error}", path.display())))?;
     Ok(path)
-}
-
-/// Returns the targets of the moves that have followed the first one of a skip with several offsets. Without
-/// its file of records there are none, so an undo takes those moves for later changes, and asks.
-pub(super) fn further_targets(session: &Session, first: &Operation) -> BTreeSet<Offset> {
-    #[derive(Deserialize)]
-    struct Saved {
-        offset: i64,
-    }
-
-    let read = || {
-        let lane = first.subjects.first()?.lanes.first()?;
-        let (_, [_, first_target]) = events::offsets(lane)?;
-        let path = session.store().ok()?.path(&first.id).ok()?.with_extension(RECORDS_EXTENSION);
-        let file = std::io::BufReader::new(std::fs::File::open(path).ok()?);
-        let saved = serde_json::Deserializer::from_reader(file).into_iter::<Saved>().map_while(Result::ok);
-        let targets = saved.map(|record| Offset(record.offset).plus(1));
-        Some(targets.filter(|target| Some(*target) > first_target).collect())
-    };
-    if first.kind == Kind::Skip { read().unwrap_or_default() } else { BTreeSet::new() }
 }
 
 /// Writes a new file with this extension beside the snapshot of an operation, and returns its path. It never

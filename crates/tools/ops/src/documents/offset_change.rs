@@ -59,6 +59,9 @@ pub struct Group {
     pub is_share_group: bool,
     /// Number of records that the group reads again.
     pub replayed: i64,
+    /// Only for `group replay --until`: how many records after the window can repeat too.
+    #[serde(skip_serializing_if = "Optional::is_absent")]
+    pub replayed_beyond_max: Optional<i64>,
     /// Number of records that the group does not read.
     pub skipped: i64,
     /// Time of the last commit of a consumer without membership that still seems to run, in milliseconds
@@ -345,6 +348,7 @@ impl Group {
             creates: plan.presence == Presence::Absent,
             is_share_group: plan.share.is_some(),
             replayed,
+            replayed_beyond_max: Optional(None),
             skipped,
             outside_commit_ms: match plan.outside {
                 Outside::Committing(time) => Some(time.0),

@@ -9,6 +9,7 @@ mod legacy;
 mod operation;
 mod outline;
 pub(crate) mod recorded;
+pub(crate) mod skip_series;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -30,6 +31,8 @@ const EXTENSION: &str = "operation";
 const TARGETS_SUFFIX: &str = ".targets";
 /// The extension of some stored operations of the kind `init-offsets`.
 const GROWTH_EXTENSION: &str = "growth";
+/// The extension of the file with the records that a skip has passed, one line of JSON for each.
+pub(crate) const RECORDS_EXTENSION: &str = "records";
 /// The extension of the file in which a skip saves a corrupt batch.
 pub(crate) const CORRUPT_BATCH_EXTENSION: &str = "batch";
 /// The version of the files. Version 1 lacks the deadlines and the known results of lanes.

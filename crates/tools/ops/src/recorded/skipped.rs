@@ -17,15 +17,15 @@ use milepost_model::{Offset, Timestamp};
 use super::past;
 use crate::error::Error;
 use crate::log::events::{self, Causes};
-use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation};
+use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation, skip_series};
 use crate::session::Session;
 use crate::{Code, Remark, Remedy};
 
 /// Skips expire some days after they happen. If they are judged at the beginning of time, none has expired.
 const ANY_AGE: Timestamp = Timestamp(0);
 
-/// Selects skips of a group. Without an event, it selects those that nobody has confirmed, or else the last
-/// confirmed one.
+/// Selects skips of a group. Without an event, it selects those that nobody has confirmed, or else those of the
+/// last confirmed command.
 pub struct Query<'a> {
     /// The id of the group.
     pub group: &'a str,
@@ -84,7 +84,13 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let mut candidates = all.clone();
     candidates.retain(may_be_chosen);
     unconfirmed.retain(may_be_chosen);
-    let chosen = query.choose(candidates, unconfirmed);
+    let mut chosen = query.choose(candidates, unconfirmed);
+    // A skip of several records is one command, with an event for each record.
+    if let ([last], None) = (&chosen[..], query.event) {
+        let steps = skip_series::earlier_steps(session, &causes, &timelines[last.partition], last.event);
+        let is_earlier = |skip: &&Skip<'_>| steps.iter().any(|step| std::ptr::eq(step.event, skip.event));
+        chosen.splice(..0, all.iter().filter(is_earlier).cloned());
+    }
 
     note_other_events(session, &all, &chosen);
     past::note_gap_after(session, history, query.group, chosen.iter().map(|skip| skip.time).min());

@@ -24,8 +24,8 @@ use crate::change::groups::GroupChange;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::verdict::Named;
-use crate::change::{Options, Prepared, passed};
-use crate::log::{self, Kind, LaneChange, Log, Operation, State, events};
+use crate::change::{Options, Prepared};
+use crate::log::{self, Kind, LaneChange, Log, Operation, State, events, skip_series};
 use crate::pipeline::{KafkaGroups, Pipeline};
 use crate::{Error, Remark, Session, snapshots};
 
@@ -197,7 +197,7 @@ pub(super) fn plan_for_groups(
         take_back(session, &mut cluster, &gathered, &mut plans, operation)?;
         history = way_back::history_for(session, &mut cluster, &plans)?;
         named = Some(Named::by_undo(operation.is_undo()));
-        let own_targets = passed::further_targets(session, operation);
+        let own_targets = skip_series::further_targets(session, operation);
         for plan in plans.iter().filter(|plan| !plan.is_noop()) {
             let logged =
                 later_change::in_log(log, header.cluster_id.as_deref(), plan, operation, &own_targets);

@@ -12,7 +12,7 @@ use milepost_positions::{Address, Problem, Progress};
 use milepost_properties::input;
 use serde::Deserialize;
 
-use crate::change::passed::{BYTES_MAX, PassedRecords, RECORDS_EXTENSION, RESEND_EXTENSION, Republication};
+use crate::change::passed::{BYTES_MAX, PassedRecords, RESEND_EXTENSION, Republication};
 use crate::change::readers::ReaderChange;
 use crate::change::{Options, Prepared};
 use crate::documents::positions::records::Record;
@@ -83,7 +83,7 @@ pub(super) fn plan(pipeline: &Pipeline, offset: Option<&str>, options: &Options)
 /// publish the saved copy.
 pub(super) fn check_undo(pipeline: &Pipeline, address: &Address, skip_id: &str) -> Result<(), Error> {
     let snapshot = pipeline.session.store()?.path(skip_id)?;
-    let records = snapshot.with_extension(RECORDS_EXTENSION);
+    let records = snapshot.with_extension(crate::log::RECORDS_EXTENSION);
     let Some(mut message) = read_first_message(&records)? else {
         let warning = format!(
             "{address}: {} is gone, so milepost cannot check whether the skipped message still exists",

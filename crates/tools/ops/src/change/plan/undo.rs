@@ -46,7 +46,7 @@ use crate::change::readers::{Choice, ReaderChange};
 use crate::change::verdict::{Named, verdict};
 use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
-use crate::log::{Kind, Operation, State};
+use crate::log::{Kind, Operation, State, skip_series};
 use crate::pipeline::{Pipeline, check_groups};
 use crate::recorded::{Found, past, polls, readers};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
@@ -276,7 +276,14 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
             "if it is the reset, name it with --event",
         ));
     }
-    Ok(chosen)
+    if id.is_some() {
+        return Ok(chosen);
+    }
+
+    // A skip of several records is one command, so its undo goes back to before its first move.
+    let timeline = &timelines[&chosen.moved.partition];
+    let earlier_steps = skip_series::earlier_steps(session, causes, timeline, chosen.event);
+    Ok(earlier_steps.first().copied().unwrap_or(chosen))
 }
 
 /// Loads the history of a group. Without an `id`, it refuses a history that is behind, and so may lack the
@@ -326,9 +333,11 @@ fn partitions_in_doubt(operation: &Operation, group: &str) -> BTreeSet<TopicPart
 /// Warns if the undo takes back a later change too. For a loss that is still open, that is only a note,
 /// because the undo is its only repair, and brings back the records of later skips with it.
 fn report_later_change(past: &GroupPast<'_>, chosen: &Step<'_>, plan: &OffsetPlan) {
-    let GroupPast { session, found, timelines, .. } = past;
+    let GroupPast { session, found, causes, timelines, .. } = past;
+    let cause = causes.operation_behind(chosen.event);
+    let own_targets = cause.map(|cause| skip_series::further_targets(session, cause)).unwrap_or_default();
     let is_undone = |_: &TopicPartition, step: &Step<'_>| is_same_change(step, chosen);
-    let Some(warning) = later_change::in_history(timelines, plan, &BTreeSet::new(), is_undone) else {
+    let Some(warning) = later_change::in_history(timelines, plan, &own_targets, is_undone) else {
         return;
     };
 

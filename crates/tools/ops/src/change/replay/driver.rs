@@ -22,12 +22,13 @@ use crate::change::further_moves::{FurtherMoves, Turn};
 use crate::change::groups::GroupChange;
 use crate::change::live::{POLL_INTERVAL, committed};
 use crate::change::request::Options;
+use crate::change::steps::Document;
 use crate::error::Error;
 use crate::log::Operation;
-use crate::quote;
 use crate::recorded::past;
 use crate::recorded::skipped::Skipped;
 use crate::session::Session;
+use crate::{Code, quote};
 
 /// After this time without a commit, a replay reports a standstill. It reports again each time that the wait
 /// has doubled.
@@ -48,6 +49,8 @@ pub(super) struct ReplayDriver<'a> {
     /// The group's last commit before its original position, in each partition. Such a commit proves that the
     /// group follows the rewind.
     proofs: BTreeMap<TopicPartition, Offset>,
+    /// How many offsets the group's commits have passed beyond those that the replay is meant for.
+    repeated_count: i64,
     /// The time of the last commit or move.
     progressed_at: Instant,
     /// The time without progress after which the replay next reports a standstill.
@@ -97,6 +100,7 @@ impl<'a> ReplayDriver<'a> {
             earlier_events: &skipped.events,
             own_commits,
             proofs: BTreeMap::new(),
+            repeated_count: 0,
             progressed_at,
             report_after: STANDSTILL,
             lacks_member,
@@ -154,7 +158,12 @@ impl<'a> ReplayDriver<'a> {
         }
         // For a running group, the result has the caveat already.
         let needs_caveat = unproven_count > 0 && self.rewind.verdicts.is_none();
-        Ok(closing_note(&group, self.selected, remaining, needs_caveat))
+        let mut note = closing_note(&group, self.selected, remaining, needs_caveat);
+        if self.repeated_count > 0 {
+            note +=
+                &format!("; its commits have also passed {}", counted(self.repeated_count, "other record"));
+        }
+        Ok(note)
     }
 
     /// Names the skipped ranges that the group has passed without a commit that proves the replay. Returns
@@ -244,6 +253,7 @@ impl<'a> ReplayDriver<'a> {
             if offset < route.original.offset {
                 self.proofs.insert(partition.clone(), offset);
             }
+            self.repeated_count += route.repeated_until(offset);
             route.current = offset;
             self.progressed_at = self.session.clock.instant();
             self.report_after = STANDSTILL;
@@ -327,21 +337,42 @@ impl<'a> ReplayDriver<'a> {
     /// the log.
     fn jump(&mut self, targets: BTreeMap<TopicPartition, Committed>) -> Result<(), Error> {
         let mut plan = plan_move(self.cluster, &self.rewind.group, targets)?;
+        let mut routes = self.routes.clone();
         for planned in &mut plan.moves {
-            let route = self.routes.get_mut(&planned.partition).expect("each target is from a route");
+            let route = routes.get_mut(&planned.partition).expect("each target is from a route");
             // The plan starts from the last poll. The live move then refuses an offset that has gone back
             // since, and leaves one alone that has passed the target.
             planned.old = Some(Committed { offset: route.current, ..planned.new.clone() });
             // The group may have passed the target by itself, and the live move then leaves it there.
             route.current = route.current.max(planned.new.offset);
-            self.own_commits.insert((planned.partition.clone(), planned.new.offset));
         }
+        let commits: Vec<_> =
+            plan.moves.iter().map(|planned| (planned.partition.clone(), planned.new.offset)).collect();
 
-        let turn = if self.routes.values().all(Route::is_done) { Turn::Last } else { Turn::Earlier };
-        let outcome = self.further_moves.apply(self.cluster, plan, turn)?;
+        let turn = if routes.values().all(Route::is_done) { Turn::Last } else { Turn::Earlier };
+        let outcome = match self.further_moves.apply(self.cluster, plan, turn) {
+            // The members that return after the last move have committed since the poll. The next poll sees how
+            // far they have come, and whether somebody else has moved the group.
+            Err(Error::Refused(refusal)) if refusal.code == Code::Outdated => return Ok(()),
+            result => result?,
+        };
+        self.count_commits_before(&outcome.document.change);
+        self.routes = routes;
+        self.own_commits.extend(commits);
         self.members.clear();
         self.progressed_at = self.session.clock.instant();
         self.session.fail(outcome.report.errors)
+    }
+
+    /// Adds what the group has committed between the last poll and the pause of this move.
+    fn count_commits_before(&mut self, moved: &Document) {
+        let Document::Offsets(change) = moved else { return };
+        for row in change.groups.iter().flat_map(|group| &group.partitions) {
+            let route = self.routes.iter().find(|(partition, _)| row.is_for(partition));
+            if let (Some((_, route)), Some(committed)) = (route, row.offsets.old_offset) {
+                self.repeated_count += route.repeated_until(Offset(committed));
+            }
+        }
     }
 }
 

@@ -137,6 +137,7 @@ impl Replay {
         let plan = plan_move(&mut cluster, group, starts.collect())?;
         let group = shown_name(group);
         let mut count = 0;
+        let mut distance = 0;
         for planned in &plan.moves {
             let Some(original) = selected.original(planned).filter(|old| old.offset > planned.new.offset)
             else {
@@ -148,16 +149,13 @@ impl Replay {
                 };
                 return Err(Error::Failed(format!("{group} {}: {why}", planned.partition)));
             };
+            distance += original.offset.0 - planned.new.offset.0;
             for range in &skipped.ranges[&planned.partition] {
                 count += (range.end.min(original.offset).0 - range.start.0).max(0);
             }
         }
 
-        session.note(&format!(
-            "{group}: the group goes back for {}, and returns after its first commit beyond them; \
-             one commit interval may repeat, and what the consumers read until they notice the return",
-            counted(count, selected.noun())
-        ));
+        report_bound(session, &group, count, distance - count);
         let remedy = match selected {
             Selected::Skipped => {
                 "if the consumer keeps the last value of each key, use `milepost group undo` instead"
@@ -175,7 +173,7 @@ impl Replay {
         Ok(Self { rewind, options: options.clone(), skipped, selected, end: None })
     }
 
-    /// Makes a document count only the records of the window, and not all up to the group's position.
+    /// Makes a document count the records of the window apart from the others up to the group's position.
     fn show_window(&self, change: &mut OffsetChange) {
         let Some(group) = change.groups.first_mut() else { return };
         for row in &mut group.partitions {
@@ -191,9 +189,27 @@ impl Replay {
                 let beyond_count = (*records - (window.end.0 - window.start.0)).max(0);
                 *records -= beyond_count;
                 group.replayed -= beyond_count;
+                *group.replayed_beyond_max.0.get_or_insert(0) += beyond_count;
             }
         }
     }
+}
+
+/// Says how many records a replay is meant for, and how many others can repeat. A consumer can read all the way
+/// back to its position within one commit interval, before milepost sees any of that.
+fn report_bound(session: &Session, group: &str, wanted_count: i64, other_count: i64) {
+    let wanted = counted(wanted_count, "record");
+    if other_count == 0 {
+        return session.note(&format!("{group}: the group goes back for {wanted}"));
+    }
+    let message = format!(
+        "{group}: the group goes back for {wanted}, and up to {other_count} more repeat, because it returns only after its next commit"
+    );
+    if other_count <= wanted_count {
+        return session.note(&message);
+    }
+    let remedy = "if repeats do harm, copy the records to a retry topic with `milepost consume`";
+    session.warn(Remark::manual(Code::RepeatsRecords, message, remedy));
 }
 
 /// Plans the move of a group to these offsets, with the leader epochs that the log has there.

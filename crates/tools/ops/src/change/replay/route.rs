@@ -6,6 +6,7 @@ use milepost_client::groups::Committed;
 use milepost_model::Offset;
 
 /// The way from the first skipped offset of a partition back to the group's position before the replay.
+#[derive(Clone)]
 pub(super) struct Route {
     /// The skipped offsets, in order.
     pub(super) ranges: Vec<Range<Offset>>,
@@ -25,6 +26,14 @@ impl Route {
             usize::try_from(range.end.0 - start.0).unwrap_or(0)
         };
         self.ranges.iter().map(ahead).sum()
+    }
+
+    /// Counts the offsets that the group had read before, and passes again with a commit of this offset.
+    pub(super) fn repeated_until(&self, committed: Offset) -> i64 {
+        let passed = self.current..committed.min(self.original.offset);
+        let overlap =
+            |range: &Range<Offset>| (range.end.min(passed.end).0 - range.start.max(passed.start).0).max(0);
+        (passed.end.0 - passed.start.0).max(0) - self.ranges.iter().map(overlap).sum::<i64>()
     }
 
     /// Returns the skipped range that the group is in, or else the next one.
