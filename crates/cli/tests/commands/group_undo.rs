@@ -182,7 +182,7 @@ fn undo_a_reset(server: &Server) {
         &again,
         1,
         &[
-            "WARNING: t:0: the undo skips up to 7 records",
+            "would skip 9 records again, first in t:0 (offsets 3 to 9)",
             "repeats the reset",
             "nothing was changed",
             "add --event",
@@ -221,7 +221,7 @@ fn the_fixes_of_two_skips_in_any_order_lose_no_record() {
     };
     assert_says(&undo(2), 0, &["that is done already"]);
     assert_eq!(committed(&server, "g"), at(1));
-    assert_says(&undo(3), 1, &["WARNING: t:0: the undo skips up to 6 records", "--accept skips-records"]);
+    assert_says(&undo(3), 1, &["WARNING: the undo SKIPS up to 6 unread records", "--accept skips-records"]);
     assert_eq!(committed(&server, "g"), at(1));
 }
 

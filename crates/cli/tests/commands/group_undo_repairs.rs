@@ -53,11 +53,15 @@ fn a_deletion_on_purpose_gets_no_undo_as_a_fix_and_its_undo_counts_the_whole_rep
         let mut member = GroupMember::new(&mut cluster, GroupOptions::new("g"), &["t".to_owned()]).unwrap();
         while !matches!(member.poll(&mut cluster, Duration::from_secs(1)).unwrap(), GroupEvent::Assigned(_)) {
         }
-        check(1, &["a replay that has up to 11 records left"]);
+        check(1, &["SKIPS up to 11 unread records", "ends a replay"]);
         member.leave(&mut cluster).unwrap();
         consume(&server, &[(0, 2)]);
-        check(1, &["a replay that has up to 9 records left"]);
-        assert_says(&run(&server, "group undelete g --yes --strict"), 1, &["up to 3 records left"]);
+        check(1, &["SKIPS up to 9 unread records", "ends a replay"]);
+        assert_says(
+            &run(&server, "group undelete g --yes --strict"),
+            1,
+            &["SKIPS up to 3 unread records", "ends a replay"],
+        );
     }
 }
 
@@ -165,7 +169,11 @@ fn the_way_back_from_beyond_the_end_hides_no_skip() {
     let server = server();
     consume(&server, &[(0, 4)]);
     reset(&server, &[(0, 5_000)]);
-    assert_says(&run(&server, "group reset g 7 --topic t:0 --yes --strict"), 1, &["may not have read"]);
+    assert_says(
+        &run(&server, "group reset g 7 --topic t:0 --yes --strict"),
+        1,
+        &["SKIPS up to 7", "does not show what the group has read"],
+    );
     consume(&server, &[(0, 10)]);
     run(&server, "group undo g --yes --strict").ok();
     assert_eq!(committed(&server, "g"), at(4));
@@ -240,7 +248,7 @@ fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_needs_consent() {
             assert_says(
                 &run_printed(&server, &undo, &["--yes", "--strict"]),
                 1,
-                &["never have read (offset 3)"],
+                &["never have read t:0 (offset 3)"],
             );
         }
         assert_says(&run(&server, "group undo g --yes"), 1, &["--accept skips-records"]);
@@ -252,7 +260,7 @@ fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_needs_consent() {
 #[test]
 fn our_server_sees_where_a_new_group_begins() {
     for (from, code, parts) in
-        [("earliest", 0, &[][..]), ("latest", 1, &["never have read (offsets 0 to 9)"])]
+        [("earliest", 0, &[][..]), ("latest", 1, &["never have read t:0 (offsets 0 to 9)"])]
     {
         let server = server();
         let config = server.folder.path().join("app.properties");
@@ -314,7 +322,11 @@ fn a_script_cannot_undo_another_tools_rewind_over_a_skip_by_accident() {
         change(&server, "group reset g +1 --topic t:0");
         consume(&server, &[(0, 8)]);
         reset(&server, &[(0, 0)]);
-        assert_says(&run(&server, "group undo g --yes"), 1, &["never have read (offset 3)", "--event"]);
+        assert_says(
+            &run(&server, "group undo g --yes"),
+            1,
+            &["1 record again, first in t:0 (offset 3)", "--event"],
+        );
         assert_eq!(offsets(&server), [0]);
     }
 }
@@ -337,8 +349,16 @@ fn the_undo_of_another_tools_deletion_warns_before_it_ends_a_replay() {
         delete(&server);
         run(&server, "group undo g --dry-run --strict").ok();
         consume(&server, &[(0, 2)]);
-        assert_says(&run(&server, "group undo g --yes --strict"), 1, &["up to 9 records left"]);
-        assert_says(&run(&server, "group undelete g --yes --strict"), 1, &["up to 3 records left"]);
+        assert_says(
+            &run(&server, "group undo g --yes --strict"),
+            1,
+            &["SKIPS up to 9 unread records", "ends a replay"],
+        );
+        assert_says(
+            &run(&server, "group undelete g --yes --strict"),
+            1,
+            &["SKIPS up to 3 unread records", "ends a replay"],
+        );
     }
 }
 

@@ -56,6 +56,7 @@ fn each_start_has_one_verdict_for_a_reset_an_import_and_a_copy() {
         ("new", None, 0),
     ] {
         for line in [saved_moves(&server, group), moves_to_source(group)].concat() {
+            let line = if group == "new" { line.replace("group reset", "group create") } else { line };
             assert_eq!(judged(&server, &line), (code.map(str::to_owned), skipped), "{line}");
             if let Some(code) = code {
                 let refused = run(&server, &format!("{line} --yes"));

@@ -21,7 +21,7 @@ impl<'a> PartitionRow<'a> {
         Column::new("OLD", |row| Cell::or_dash(row.partition.offsets.old_offset)),
         Column::new("NEW", |row| Cell::or_dash(row.partition.offsets.new_offset)),
         Column::new("CHANGE", |row| {
-            change(row.partition, row.group.is_share_group || row.partition.offsets.old_offset.is_none())
+            change(row.partition, row.group.is_share_group || row.partition.skips_from_log_start())
         }),
         Column::new("FROM", |row| time(row.partition.way.and_then(|way| way.from_time_ms))),
         Column::new("TO", |row| time(row.partition.way.and_then(|way| way.to_time_ms))),

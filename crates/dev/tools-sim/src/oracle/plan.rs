@@ -241,7 +241,10 @@ impl Plan<'_> {
             };
             let is_named =
                 |offset: &i64| ranges.iter().any(|range| range.contains(offset)) || is_among_others(offset);
-            let has_offsets = ranges.is_empty() || offsets.iter().all(is_named);
+            // A warning about several partitions has the offsets of only one.
+            let are_its_offsets =
+                message.contains(&format!("{place} (offset")) || !message.contains(" more partition");
+            let has_offsets = ranges.is_empty() || !are_its_offsets || offsets.iter().all(is_named);
             // The number in a warning is the total of all its partitions.
             let named = self.places.iter().filter(|other| is_about(warning, other, rows));
             let total: usize = named.map(|other| self.endangered(other, rows).len()).sum();

@@ -9,7 +9,6 @@ pub mod delete;
 pub mod delete_offsets;
 pub mod live;
 mod offsets;
-pub mod passage;
 pub mod removal;
 pub mod reset;
 pub mod restore;

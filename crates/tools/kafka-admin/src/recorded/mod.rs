@@ -7,6 +7,7 @@
 
 pub mod choice;
 pub mod long_stops;
+pub mod passage;
 pub mod past;
 pub mod progress;
 pub mod removed;

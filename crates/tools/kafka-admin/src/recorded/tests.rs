@@ -8,12 +8,12 @@ use milepost_history::{
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use super::choice;
+use super::passage::{Fates, forward_moves};
 use super::past::{self, Density};
 use super::scope::Scope;
 use super::undo::{self, Effects};
 use super::{committed, progress, removed, skips, words};
 use crate::facts::{self, GroupFacts, PartitionFacts};
-use crate::plan::passage::{Fates, forward_moves};
 use crate::plan::reset::{self, Destination, Metadata};
 use crate::plan::{OffsetPlan, Presence};
 
@@ -575,14 +575,15 @@ fn own(second: i64, before: i64, after: i64) -> Event {
 }
 
 #[test]
-fn a_rewind_over_short_runs_or_a_restart_leaves_them_unchecked() {
+fn a_rewind_over_short_runs_or_a_restart_proves_no_reading() {
     let runs = vec![polled(1, 10, 10, 50), polled(10, 20, 50, 100)];
     let mut restart = Event { kind: EventKind::Stop, members: Members::Active, ..polled(1, 10, 10, 100) };
     restart.moves[0].began = Some(Offset(100));
     let undone_before = [runs.clone(), vec![own(30, 100, 20), own(40, 20, 100)]].concat();
     for mut events in [runs, vec![restart], undone_before] {
         events.push(own(50, 100, 20));
-        assert_eq!(passed_by_undo(&history(events), 20), [0, 0, 80, 0]);
+        let [_, _, unchecked, missed] = passed_by_undo(&history(events), 20);
+        assert_eq!(unchecked + missed, 80);
     }
 }
 

@@ -295,12 +295,7 @@ impl Group {
     /// Whether the group may skip fewer records than the plan counts. A share group may have acknowledged
     /// some, and in a partition without a usable offset a consumer may have read some.
     pub fn is_skipped_a_bound(&self) -> bool {
-        let lacks_offset = |partition: &Partition| {
-            let OldAndNew { old_offset, new_offset, .. } = partition.offsets;
-            let is_from_start = old_offset.zip(new_offset).is_none_or(|(old, new)| new < old);
-            partition.change == Change::Skips && is_from_start
-        };
-        self.is_share_group || self.partitions.iter().any(lacks_offset)
+        self.is_share_group || self.partitions.iter().any(Partition::skips_from_log_start)
     }
 
     /// Whether consumers can miss records that `skipped` does not count. `warnings` are those of the plan.
@@ -365,6 +360,12 @@ impl Group {
 }
 
 impl Partition {
+    /// Whether the row counts from the start of the log, because the group has no usable offset.
+    pub fn skips_from_log_start(&self) -> bool {
+        let OldAndNew { old_offset, new_offset, .. } = self.offsets;
+        self.change == Change::Skips && old_offset.zip(new_offset).is_none_or(|(old, new)| new < old)
+    }
+
     pub(crate) fn is_for(&self, partition: &TopicPartition) -> bool {
         self.topic == *partition.topic && self.partition == partition.partition.0
     }

@@ -10,8 +10,8 @@ use milepost_client::groups::Committed;
 use milepost_client::{ClientError, Cluster, Isolation, TopicPartition, record_counts, topics};
 use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
-use milepost_kafka_admin::plan::passage::{Fates, Passage};
 use milepost_kafka_admin::plan::reset::Facts;
+use milepost_kafka_admin::recorded::passage::{Fates, Passage};
 use milepost_kafka_admin::{LogFacts, counted, gather, shown_name};
 use milepost_model::Offset;
 

@@ -22,11 +22,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Certainty, Event, EventId, EventKind, Step};
-use milepost_kafka_admin::plan::passage::{ForwardMove, forward_moves};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
 use milepost_kafka_admin::plan::{EpochSource, OffsetPlan, Unchanged};
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::recorded::choice;
+use milepost_kafka_admin::recorded::passage::{ForwardMove, forward_moves};
 use milepost_kafka_admin::recorded::scope::{Scope, is_same_change};
 use milepost_kafka_admin::recorded::undo::{self, Effects};
 use milepost_kafka_admin::recorded::{removed, words};
@@ -428,6 +428,7 @@ fn refuse_repeated_skip(
 ) -> Result<(), Error> {
     let event = chosen.event;
     let mut skipped_count = 0;
+    let mut first_place = None;
     let mut affects_other_events = false;
     for forward in forward_moves(plan, past.group) {
         let timeline = &past.timelines[&forward.planned.partition];
@@ -435,16 +436,17 @@ fn refuse_repeated_skip(
         if verdict(&passage, named) != Some(Code::SkipsRecords) {
             continue;
         }
-        skipped_count += passage.passed.unread();
+        skipped_count += if named == Named::Undo { passage.passed.missed } else { passage.passed.unread() };
+        let offsets = forward.doubtful_offsets(timeline).unwrap_or_default();
+        first_place.get_or_insert_with(|| format!("{}{offsets}", forward.planned.partition));
 
         let end = undo::brought_back_from(timeline, chosen, forward.planned);
         let offsets = forward.offsets.start..end.clamp(forward.offsets.start, forward.offsets.end);
         let earlier_part = ForwardMove { offsets, ..forward }.passage(Some(timeline));
         affects_other_events |= verdict(&earlier_part, named) == Some(Code::SkipsRecords);
     }
-    if skipped_count == 0 {
-        return Ok(());
-    }
+    let Some(first_place) = first_place else { return Ok(()) };
+
     // A user who names an event accepts losing the records that it brought back, but not those of other
     // events.
     if is_named && !affects_other_events {
@@ -457,7 +459,7 @@ fn refuse_repeated_skip(
         Remedy::Event(event.id().to_string())
     };
     let message = format!(
-        "{}: nothing was changed, because the undo would skip {} again",
+        "{}: nothing was changed, because the undo would skip {} again, first in {first_place}",
         shown_name(&event.group),
         counted(skipped_count, "record")
     );

@@ -6,8 +6,8 @@ use std::thread;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
 use milepost_history::History;
-use milepost_kafka_admin::plan::passage::{ForwardMove, Start, forward_moves};
 use milepost_kafka_admin::plan::{OffsetPlan, Span};
+use milepost_kafka_admin::recorded::passage::{ForwardMove, Start, forward_moves};
 use milepost_kafka_admin::{GroupFacts, shown_name};
 use milepost_model::Offset;
 use milepost_positions::{Measure, Unit};
@@ -128,6 +128,7 @@ impl Evidence {
                 timeline.read_to(old.offset);
             }
             let passage = forward.passage(timelines.get(partition));
+            let doubtful = timelines.get(partition).and_then(|timeline| forward.doubtful_offsets(timeline));
             let named = if begun.contains(partition) { Named::End } else { named_for(forward, named) };
 
             let is_exact = forward.start == Start::Valid && plan.share.is_none();
@@ -136,6 +137,7 @@ impl Evidence {
                 place: format!("{} {partition}", shown_name(&plan.group)),
                 noun: "more partition",
                 amount: Some(measure(passage.passed.unread(), Unit::Offsets)),
+                doubtful: doubtful.map(|offsets| format!("{partition}{offsets}")),
                 code: verdict(&passage, named),
                 passage,
                 named,

@@ -1,7 +1,7 @@
 //! Judges the moves of readers in other systems. No history shows what they have read, but the log of
 //! operations shows where they stood.
 
-use milepost_kafka_admin::plan::passage::{Fates, Passage};
+use milepost_kafka_admin::recorded::passage::{Fates, Passage};
 use milepost_positions::{Effect, Measure, Step, Unit};
 
 use super::{Judged, Named, verdict};
@@ -37,6 +37,7 @@ pub(in crate::change) fn judge_lanes<'a>(
             place: format!("{reader} {}", logged.lane),
             noun: "more lane",
             amount,
+            doubtful: None,
             code: verdict(&passage, named),
             passage,
             named,

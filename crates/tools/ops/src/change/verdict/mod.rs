@@ -13,7 +13,7 @@ mod named;
 mod tests;
 mod unread;
 
-use milepost_kafka_admin::plan::passage::{Passage, Start};
+use milepost_kafka_admin::recorded::passage::{Passage, Start};
 
 use crate::Code;
 

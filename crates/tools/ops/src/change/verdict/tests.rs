@@ -1,6 +1,6 @@
 //! Compares `verdict` with the table in words for every combination of facts, and writes the book's table.
 
-use milepost_kafka_admin::plan::passage::{Fates, Passage, Start};
+use milepost_kafka_admin::recorded::passage::{Fates, Passage, Start};
 
 use super::{Named, verdict};
 use crate::{Code, Effect};

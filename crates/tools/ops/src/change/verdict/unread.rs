@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use milepost_kafka_admin::counted;
-use milepost_kafka_admin::plan::passage::{Passage, Start};
+use milepost_kafka_admin::recorded::passage::{Passage, Start};
 use milepost_positions::{Measure, Quality, Unit};
 
 use super::Named;
@@ -19,6 +19,8 @@ pub(in crate::change) struct Judged {
     pub(super) noun: &'static str,
     /// How much it passes that is not known to be read, if the system tells that.
     pub(in crate::change) amount: Option<Measure>,
+    /// The partition and the offsets that a history shows as missed or not checked.
+    pub(super) doubtful: Option<String>,
     pub(super) passage: Passage,
     pub(super) named: Named,
     pub(super) code: Option<Code>,
@@ -80,6 +82,11 @@ impl Totals<'_> {
         notes
     }
 
+    /// The reader has read the records before such a rewind, also if no history shows that.
+    fn may_take_back_rewind(&self) -> bool {
+        matches!(self.kind, Kind::Undo | Kind::Restore)
+    }
+
     fn select(&self, is_wanted: impl Fn(&Judged) -> bool) -> Vec<&Judged> {
         self.moves.iter().filter(|judged| is_wanted(judged)).collect()
     }
@@ -89,15 +96,23 @@ impl Totals<'_> {
         let Unread { amount, place } = self.sum(&moves)?;
         let subject = if self.kind == Kind::Undo { "undo" } else { "move" };
         let has_start = |start| moves.iter().any(|judged| judged.passage.start == start);
-        let why = if has_start(Start::BeyondEnd) {
+        let why = if code == Code::EndsReplay {
+            ", and so ends a replay"
+        } else if has_start(Start::BeyondEnd) {
             ", because an offset beyond the end of the log does not show what the group has read"
-        } else if has_start(Start::Missing) || has_start(Start::NewGroup) {
+        } else if has_start(Start::Missing) {
             ", because a partition without an offset counts from the start of its log"
         } else {
             ""
         };
 
-        let message = format!("the {subject} SKIPS {amount} in {place}{why}");
+        let mut message = format!("the {subject} SKIPS {amount} in {place}{why}");
+        // The group has read most of what an undo passes, so the other offsets are worth naming.
+        if self.may_take_back_rewind()
+            && let Some(doubtful) = moves.iter().find_map(|judged| judged.doubtful.as_ref())
+        {
+            message += &format!("; the group may never have read {doubtful}");
+        }
         let remedy = if self.kind == Kind::Reset {
             Remedy::OnlyBack
         } else {
@@ -117,8 +132,7 @@ impl Totals<'_> {
             return Some(Unread { amount, place });
         };
 
-        // An undo or a restore may take back a rewind, before which the reader has read the records.
-        let is_bound = unread.quality == Quality::AtMost || matches!(self.kind, Kind::Undo | Kind::Restore);
+        let is_bound = unread.quality == Quality::AtMost || self.may_take_back_rewind();
         let up_to = if is_bound { "up to " } else { "" };
         let unread_records = format!("{up_to}{}", counted(unread.amount, "unread record"));
         let read: u64 = moves.iter().map(|judged| judged.passage.passed.read).sum();

@@ -6,8 +6,9 @@ use std::ops::Range;
 use milepost_history::{Certainty, EventKind, Fate, Step, Timeline};
 use milepost_model::Offset;
 
-use super::offsets::{Move, OffsetPlan, Presence, Shift};
+use super::words;
 use crate::facts::{GroupFacts, Position};
+use crate::plan::{Move, OffsetPlan, Presence, Shift};
 
 /// Where a group stands in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,6 +148,14 @@ impl<'a> ForwardMove<'a> {
             is_return: timeline.steps.iter().any(|step| self.returns_from(step)),
             is_refilling: timeline.steps.iter().any(|step| self.refills_since(step)),
         }
+    }
+
+    /// Names the passed offsets that the timeline shows as missed or not checked, as in " (offsets 3 to 7)".
+    #[must_use]
+    pub fn doubtful_offsets(&self, timeline: &Timeline<'_>) -> Option<String> {
+        let ahead = self.left_behind_until(timeline)..self.offsets.end;
+        let doubtful = timeline.ranges().select(&ahead, |fate| fate != Fate::Read && !fate.is_too_early());
+        if doubtful.is_empty() { None } else { Some(words::offsets(&doubtful)) }
     }
 
     /// A group that has lost its offset had left the earlier offsets behind, with all its old skips. But people
