@@ -17,6 +17,10 @@ from harness.record_check import RecordCheck, said
 from harness.server import Server
 
 BEGIN_MS = int(time.time() * 1000) - 3_600_000
+# A group that has offsets elsewhere needs this for a first offset after the start of a mirror.
+ACCEPT_SKIPS = "--accept=skips-records"
+ACCEPT_UNCERTAIN = "--accept=uncertain-copy"
+ACCEPT_BOTH = "--accept=uncertain-copy,skips-records"
 
 
 def write(server: Server, topic: str, numbers: Iterable[int], producer: Producer | None = None) -> list[int]:
@@ -95,11 +99,11 @@ def by_time(cli: Cli, name: str, *command: str, stdin: str = "") -> Ran:
 def test_a_move_by_time_skips_no_record(cli, server, name, way, last_read):
     check = mirrored(cli, server, name, last_read)
     if way == "copy":
-        by_time(cli, name, "copy", name, name).ok()
+        by_time(cli, name, "copy", name, name, ACCEPT_SKIPS).ok()
     else:
         export = cli.run("group", "export", name)
         text = json.dumps(export.json_lines(), indent=2) if way == "array" else export.ok()
-        by_time(cli, name, "import", "-", stdin=text).ok()
+        by_time(cli, name, "import", "-", ACCEPT_SKIPS, stdin=text).ok()
     judge(check, server, name, f"{name}-mirror")
 
 
@@ -115,7 +119,7 @@ def test_an_offset_from_another_log_is_not_verified(cli, server, name, way, tmp_
         "reset": (name, f"file:{export}", "--topic", mirror),
     }[way]
     assert cli.run("group", way, *words, "--dry-run", "--format", "json").json()["groups"][0]["may_skip"]
-    ran = cli.run("group", way, *words, "--yes", "--accept", "uncertain-copy")
+    ran = cli.run("group", way, *words, "--yes", ACCEPT_BOTH)
     assert "verified" not in ran.ok() and "from another topic or cluster" in ran.err, ran
     judge(check, server, name, mirror, skips=40)
 
@@ -148,7 +152,7 @@ def test_an_aborted_record_does_not_date_a_position(cli, server, name):
     check.processed(read(server, name, name, 4))
     cli.run("group", "reset", name, "latest", "--topic", name, "--yes").ok()
     check.wrote(write(server, mirror, range(10)))
-    by_time(cli, name, "copy", name, name).ok()
+    by_time(cli, name, "copy", name, name, ACCEPT_SKIPS).ok()
     judge(check, server, name, mirror)
 
 
@@ -166,7 +170,8 @@ def test_an_aborted_next_record_with_a_later_time_skips_nothing(cli, server, nam
     producer.abort_transaction(PATIENCE_SECONDS)
     write(server, name, range(5, 10))
     check.wrote(write(server, mirror, range(10)))
-    by_time(cli, name, *(["copy", name, name] if way == "copy" else ["import", "-"]), stdin=cli.run("group", "export", name).ok()).ok()
+    command = ["copy", name, name] if way == "copy" else ["import", "-"]
+    by_time(cli, name, *command, ACCEPT_SKIPS, stdin=cli.run("group", "export", name).ok()).ok()
     judge(check, server, name, mirror)
 
 
@@ -178,8 +183,11 @@ def test_a_match_by_time_with_another_record_is_not_verified(cli, server, name, 
     write(server, name, [1, 8, 5, *later])
     check.processed(read(server, name, name, 1))
     check.wrote(write(server, mirror, [1, 5, *later]))
-    assert by_time(cli, name, "copy", name, f"{name}-json", "--format", "json").json()["groups"][0]["may_skip"]
-    ran = by_time(cli, name, "copy", name, name)
+    refused = by_time(cli, name, "copy", name, f"{name}-json")
+    assert refused.code == 1 and "--accept uncertain-copy" in refused.err, refused
+    assert committed(server, f"{name}-json", mirror) is None
+    assert by_time(cli, name, "copy", name, f"{name}-json", ACCEPT_UNCERTAIN, "--format", "json").json()["groups"][0]["may_skip"]
+    ran = by_time(cli, name, "copy", name, name, ACCEPT_BOTH)
     assert "the group may skip records" in ran.err and "verified" not in ran.ok(), ran
     judge(check, server, name, mirror, skips=1)
 
@@ -190,7 +198,7 @@ def test_a_mirror_that_begins_after_the_position_is_not_verified(cli, server, na
     write(server, name, [1, 2, 3])
     assert list(read(server, name, name, 1)) == [1]
     write(server, f"{name}-mirror", [3])
-    ran = by_time(cli, name, "copy", name, name)
+    ran = by_time(cli, name, "copy", name, name, ACCEPT_UNCERTAIN)
     assert "the group may skip records" in ran.err and "verified" not in ran.ok(), ran
     assert list(read(server, name, f"{name}-mirror", 3)) == [3]
 

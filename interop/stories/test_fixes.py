@@ -316,6 +316,9 @@ def bad_record_in_batch(request):
     assert f"milepost group skip {service.name} --topic {service.name}:0 --offset 6" in shown.err, shown
 
     skip = ["group", "skip", service.name, "--topic", f"{service.name}:0", "--offset", "6", "--yes", "--format", "json"]
+    refused = service.cli.run(*skip)
+    assert refused.code == 1 and "--accept skips-records" in refused.err and service.offsets() == [1, None], refused
+    skip.append("--accept=skips-records")
     resend = service.cli.run(*skip).json()["resend"]
     line = resend.replace("milepost", shlex.quote(str(service.cli.binary)), 1).replace("TOPIC", service.name)
     subprocess.run(["bash", "-c", line], env=service.cli.environment, check=True)

@@ -264,7 +264,8 @@ def test_one_skip_ends_a_crash_loop(group):
         try:
             group.pool.submit(lambda: [group.check.processed([int(line)]) for line in restarted.stdout])
             wait_until(lambda: group.ask(wire.describe_group)[0] == "PreparingRebalance")
-            skipped = group.run("skip", "--topic", f"{group.name}:0", "--offset", "13", "--yes", "--watch", "1s", "--format", "json")
+            words = ["--topic", f"{group.name}:0", "--offset", "13", "--yes", "--accept=skips-records"]
+            skipped = group.run("skip", *words, "--watch", "1s", "--format", "json")
             assert "value 13" in skipped.err and "also passes 3 records" in skipped.err, skipped
             group.judge(skips=frozenset([13]))
         finally:

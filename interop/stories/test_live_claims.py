@@ -497,7 +497,7 @@ def test_the_command_of_a_skip_resends_exactly_the_good_committed_records(app):
     assert app.offsets() == [50] and app.delivered() == list(range(50))
 
     began = time.monotonic()
-    skipped = Command(app, "skip", "--topic", f"{app.name}:0", "--offset", "77", "--format", "json").end()
+    skipped = Command(app, "skip", "--topic", f"{app.name}:0", "--offset", "77", "--accept=skips-records", "--format", "json").end()
     if app.kind == "connect":
         assert not partition(skipped).get("held"), skipped
         app.ask_worker("POST", "restart")

@@ -111,7 +111,7 @@ def resend(kafka, policy):
     assert producer.flush(30) == 0
     service.ask(wire.commit, {(service.name, 0): (0, ""), (service.name, 1): (0, "")})
 
-    skipped = change(service, "group skip NAME --topic NAME:1 --offset 10")
+    skipped = change(service, "group skip NAME --topic NAME:1 --offset 10 --accept skips-records")
     if "resend" in skipped:
         *command, _, file = shlex.split(skipped["resend"].replace("TOPIC", service.name))
         service.cli.run(*command[1:], stdin=pathlib.Path(file).read_text()).ok()

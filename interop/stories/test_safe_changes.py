@@ -271,7 +271,9 @@ def test_the_undo_of_a_copy_leaves_no_partition_without_an_offset(service, way, 
     service.write(10)
     stop_after(service, [4])
     stop_at(service.server, f"{service.name}-old", service.name, [first_offset, 5])
-    undo = undo_line(service, "group copy NAME-old NAME")
+    accepting(run(service, "group copy NAME-old NAME --yes"), "skips-records")
+    assert service.offsets() == [4, None]
+    undo = undo_line(service, "group copy NAME-old NAME --accept skips-records")
     run(service, undo if way == "undo-line" else "group undo NAME --yes").ok()
     service.check.judge(service.run)
 

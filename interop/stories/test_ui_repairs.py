@@ -96,7 +96,7 @@ def test_a_java_consumer_that_commits_in_batches_gets_past_its_bad_record(
         page.goto(serve(cli, "--allow-changes") + "/reader?name=billing")
         expect(page.locator("#records")).to_contain_text("offset 107 does not decode like its neighbours")
         page.locator("#records tr", has_text="oops").get_by_role("link", name="Skip").click()
-        expect(page.locator("main")).to_contain_text("also passes 7 records")
+        page.get_by_role("checkbox", name="also passes 7 records").check()
         page.get_by_role("button", name="Apply this plan").dblclick()
         expect(page.locator("h1")).to_contain_text("applied")
         assert page.locator("h1").inner_text().strip() == "The plan was applied", page.locator("main").inner_text()

@@ -46,7 +46,7 @@ fn offsets_of_a_recreated_topic_are_skipped() {
         assert_eq!(server.run(&["group", "list", "--no-headers"]).stdout, "");
     }
     // An offset that is found by its timestamp is still valid.
-    server.run(&["group", "import", &exported, "--by-time", "--yes"]).ok();
+    server.run(&["group", "import", &exported, "--by-time", "--yes", "--accept", "uncertain-copy"]).ok();
     assert_eq!(committed(&server, "g")[0].1, 0);
 }
 

@@ -1,5 +1,7 @@
 //! The same move gets the same verdict from every command.
 
+use milepost_client::{Cluster, Options, TopicPartition, topics};
+use milepost_model::{Offset, PartitionIndex};
 use serde_json::Value;
 
 use crate::commands::group_describe::{commit, partitions, server};
@@ -66,7 +68,7 @@ fn each_start_has_one_verdict_for_a_reset_an_import_and_a_copy() {
                 );
             } else {
                 let plan = run(&server, &format!("{line} --dry-run"));
-                assert!(plan.stderr.contains("starts after up to 6 records in new t:0"), "{plan:?}");
+                assert!(plan.stderr.contains("starts after up to 6 records"), "{plan:?}");
             }
         }
     }
@@ -113,6 +115,25 @@ fn a_skip_of_several_records_is_one_event() {
     run(&server, "group undo g --yes").ok();
     assert_eq!(partitions(&server, "g")[0]["offset"], Value::from(3));
     assert_eq!(run(&server, "consume t --group g --count 3").lines(), ["3", "4", "5"]);
+}
+
+#[test]
+fn the_undo_of_several_skips_brings_back_those_that_the_log_still_has() {
+    let server = server();
+    put_at(&server, "g", 3);
+    run(&server, "group skip g --topic t:0 --offset 3,4 --yes").ok();
+    let mut cluster = Cluster::connect(vec![server.bootstrap.parse().unwrap()], Options::default()).unwrap();
+    topics::delete_records(&mut cluster, &TopicPartition::new("t", PartitionIndex(0)), Offset(4)).unwrap();
+    run(&server, "group undo g --yes").ok();
+    assert_eq!(run(&server, "consume t --group g --count 1").lines(), ["4"]);
+}
+
+#[test]
+fn a_protected_group_without_offsets_stands_at_the_start_of_its_log() {
+    let server = server();
+    put_at(&server, "source", TARGET);
+    run(&server, "group protect g --topic t --yes").ok();
+    assert_eq!(judged(&server, "group copy source g --topic t:0"), (Some("skips-records".to_owned()), 6));
 }
 
 #[test]

@@ -319,6 +319,10 @@ pub struct OffsetPlan {
     pub is_conditional: bool,
     /// The partitions without a usable offset in which the move skips the records from the start of the log.
     pub from_log_start: BTreeSet<TopicPartition>,
+    /// The partitions without a usable offset in which the user has chosen where the group begins.
+    pub chosen_starts: BTreeSet<TopicPartition>,
+    /// Whether the server starts the group at the oldest record wherever it has no offset.
+    pub is_protected: bool,
     /// Whether the new offsets keep the records that `milepost-consumer` has finished beyond them.
     pub keeps_finished: bool,
     /// For a move of a running group: what its commits have shown since, in the partitions that were watched.
@@ -367,6 +371,8 @@ impl OffsetPlan {
             is_in_place: false,
             is_conditional: false,
             from_log_start: BTreeSet::new(),
+            chosen_starts: BTreeSet::new(),
+            is_protected: false,
             keeps_finished: false,
             verdicts: None,
         }

@@ -78,7 +78,7 @@ pub struct ForwardMove<'a> {
     pub planned: &'a Move,
     /// Where the group stands.
     pub start: Start,
-    /// The passed offsets that the log still has.
+    /// The passed offsets that the log still has. For a share group, only their number is right.
     pub offsets: Range<Offset>,
     /// Whether the group has members.
     pub is_running: bool,
@@ -89,9 +89,9 @@ pub fn forward_moves<'a>(
     plan: &'a OffsetPlan,
     group: &GroupFacts,
 ) -> impl Iterator<Item = ForwardMove<'a>> + use<'a> {
+    let has_offsets = group.partitions.iter().any(|facts| facts.position != Position::Never);
     // A skip names a record and no start, so it passes the records before that even in a group without offsets.
-    let has_place =
-        plan.is_forward_only || group.partitions.iter().any(|facts| facts.position != Position::Never);
+    let has_place = has_offsets || plan.is_protected || plan.is_forward_only;
     plan.moves.iter().filter_map(move |planned| ForwardMove::new(plan, planned, has_place))
 }
 

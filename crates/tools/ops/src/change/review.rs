@@ -180,8 +180,9 @@ impl GroupChange {
         let gaps = self.cover(intent, &groups, &readings, &topics_by_plan, &holds)?;
         let mut moves = Vec::new();
         if let Some(named) = intent.named {
-            for ((plan, group), gaps) in self.plans.iter_mut().zip(&groups).zip(&gaps) {
-                moves.extend(evidence.judge(plan, group, named, gaps.partitions()));
+            for (plan, group) in self.plans.iter_mut().zip(&groups) {
+                plan.is_protected = holds.contains_key(&plan.group);
+                moves.extend(evidence.judge(plan, group, named));
             }
         }
         for plan in &self.plans {
@@ -298,6 +299,7 @@ impl GroupChange {
             let moves_before = plan.moves.clone();
             let gaps = Cover { group, reading: &readings[index], topics, begin, names_loss }.apply(plan);
             gaps.report(&self.session, &plan.group, begin);
+            plan.chosen_starts.extend(gaps.partitions().iter().cloned());
             gaps_by_plan.push(gaps);
             if plan.moves != moves_before {
                 extended.push(plan);

@@ -28,6 +28,11 @@ pub(in crate::change) struct SavedEnds {
     failure: Option<Error>,
 }
 
+/// Whether a snapshot has the ends that a pause has saved.
+pub(in crate::change) fn is_ends_name(snapshot: &str) -> bool {
+    snapshot.trim_end_matches(|character: char| character.is_ascii_digit()).ends_with(".ends")
+}
+
 impl SavedEnds {
     pub(in crate::change) fn new(
         session: &Session,

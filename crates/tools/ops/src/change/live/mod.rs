@@ -63,7 +63,7 @@ use super::request::Live;
 use crate::log::Operation;
 use crate::{Code, Error, PlantedBug, Remark, Session};
 
-pub(super) use ends::SavedEnds;
+pub(super) use ends::{SavedEnds, is_ends_name};
 pub(super) use pause::{Pause, missing_members};
 pub(super) use running::RunningGroup;
 use watch::Watches;

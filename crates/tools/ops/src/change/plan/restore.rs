@@ -21,6 +21,7 @@ use super::restore_choice::{Chosen, choose};
 use super::way_back;
 use crate::change::gathering;
 use crate::change::groups::GroupChange;
+use crate::change::live::is_ends_name;
 use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::verdict::Named;
@@ -182,6 +183,12 @@ pub(super) fn plan_for_groups(
             gather::as_share(&mut cluster, now, &mut plan)?;
         } else if let Some(lanes) = restored.get(group) {
             keep_progress(session, &mut plan, lanes, &snapshot.header.name);
+        }
+        // Until the pause that has saved these ends, the consumers had read there without a commit.
+        if is_ends_name(&header.name) {
+            let uncommitted =
+                plan.moves.iter().filter(|planned| planned.is_late_first() || planned.is_late_return());
+            plan.chosen_starts = uncommitted.map(|planned| planned.partition.clone()).collect();
         }
         plan.kept_until = deadlines.get(group).copied();
         plans.push(plan);

@@ -199,7 +199,7 @@ fn plan_for_group(
     report_effects(session, &undo::effects(&past.timelines, &chosen, &plan));
     if settled_count > 0 {
         session.note(&format!(
-            "{}: nothing to undo in {}, because that is done already, or the group has read those records again",
+            "{}: nothing to undo in {}, because that is done already, the group has read those records again, or they are deleted",
             shown_name(name),
             counted(settled_count, "partition")
         ));
@@ -280,10 +280,13 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
         return Ok(chosen);
     }
 
-    // A skip of several records is one command, so its undo goes back to before its first move.
-    let timeline = &timelines[&chosen.moved.partition];
-    let earlier_steps = skip_series::earlier_steps(session, causes, timeline, chosen.event);
-    Ok(earlier_steps.first().copied().unwrap_or(chosen))
+    // A skip of several records is one command, so its undo goes back to the first of them that the log has.
+    let partition = &chosen.moved.partition;
+    let facts = group.partitions.iter().find(|facts| facts.partition == *partition);
+    let log_start = facts.and_then(|facts| facts.log.as_ref().ok()).map(|log| log.start.offset);
+    let is_deleted = |step: &Step<'_>| step.to.zip(log_start).is_some_and(|(to, start)| to <= start);
+    let earlier_steps = skip_series::earlier_steps(session, causes, &timelines[partition], chosen.event);
+    Ok(earlier_steps.into_iter().find(|step| !is_deleted(step)).unwrap_or(chosen))
 }
 
 /// Loads the history of a group. Without an `id`, it refuses a history that is behind, and so may lack the

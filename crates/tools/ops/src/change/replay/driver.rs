@@ -13,8 +13,8 @@ use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::watch::Verdict;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{counted, shown_name};
-use milepost_model::Offset;
 use milepost_model::words::format_duration;
+use milepost_model::{Offset, PartitionIndex};
 
 use super::route::Route;
 use super::{Selected, plan_move};
@@ -356,22 +356,22 @@ impl<'a> ReplayDriver<'a> {
             Err(Error::Refused(refusal)) if refusal.code == Code::Outdated => return Ok(()),
             result => result?,
         };
-        self.count_commits_before(&outcome.document.change);
-        self.routes = routes;
+        let before = std::mem::replace(&mut self.routes, routes);
+        self.count_commits_before(&outcome.document.change, &before);
         self.own_commits.extend(commits);
         self.members.clear();
         self.progressed_at = self.session.clock.instant();
         self.session.fail(outcome.report.errors)
     }
 
-    /// Adds what the group has committed between the last poll and the pause of this move.
-    fn count_commits_before(&mut self, moved: &Document) {
+    /// Adds what the group has committed between the last poll, which `before` has, and the pause of this move.
+    fn count_commits_before(&mut self, moved: &Document, before: &BTreeMap<TopicPartition, Route>) {
         let Document::Offsets(change) = moved else { return };
         for row in change.groups.iter().flat_map(|group| &group.partitions) {
-            let route = self.routes.iter().find(|(partition, _)| row.is_for(partition));
-            if let (Some((_, route)), Some(committed)) = (route, row.offsets.old_offset) {
-                self.repeated_count += route.repeated_until(Offset(committed));
-            }
+            let partition = TopicPartition::new(row.topic.as_str(), PartitionIndex(row.partition));
+            let Some((old, route)) = row.offsets.old_offset.zip(before.get(&partition)) else { continue };
+            // The next poll counts from the target on.
+            self.repeated_count += route.repeated_until(Offset(old).min(self.routes[&partition].current));
         }
     }
 }

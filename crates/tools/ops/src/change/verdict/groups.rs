@@ -42,6 +42,10 @@ impl Evidence {
         let mut ranges = Vec::new();
         for (plan, group) in plans.iter().zip(groups) {
             for forward in forward_moves(plan, group).filter(|forward| forward.start != Start::NewGroup) {
+                // A share group has no history, and nobody knows which of the passed offsets are open.
+                if plan.share.is_some() {
+                    continue;
+                }
                 names.insert(plan.group.clone());
                 ranges.push((forward.planned.partition.clone(), forward.offsets));
             }
@@ -105,20 +109,19 @@ impl Evidence {
         self.without_records.contains(&(partition.clone(), offsets.start, offsets.end))
     }
 
-    /// Judges the moves of one plan, and makes the plan count what they pass from the start of a log. `begun`
-    /// has the partitions whose offset `--begin-at` has chosen.
+    /// Judges the moves of one plan, and makes the plan count what they pass from the start of a log.
     pub(in crate::change) fn judge(
         &self,
         plan: &mut OffsetPlan,
         group: &GroupFacts,
         named: Named,
-        begun: &[TopicPartition],
     ) -> Vec<Judged> {
         let mut moves: Vec<ForwardMove<'_>> = forward_moves(plan, group).collect();
-        moves.retain(|forward| !self.lacks_records(&forward.planned.partition, &forward.offsets));
+        if plan.share.is_none() {
+            moves.retain(|forward| !self.lacks_records(&forward.planned.partition, &forward.offsets));
+        }
         let history = self.history.as_ref().filter(|_| !moves.is_empty() && plan.share.is_none());
         let mut timelines = history.map(|history| history.timelines(&plan.group)).unwrap_or_default();
-        let begun: BTreeSet<&TopicPartition> = begun.iter().collect();
 
         let mut all_judged = Vec::new();
         let mut from_log_start = BTreeSet::new();
@@ -129,7 +132,8 @@ impl Evidence {
             }
             let passage = forward.passage(timelines.get(partition));
             let doubtful = timelines.get(partition).and_then(|timeline| forward.doubtful_offsets(timeline));
-            let named = if begun.contains(partition) { Named::End } else { named_for(forward, named) };
+            let named =
+                if plan.chosen_starts.contains(partition) { Named::End } else { named_for(forward, named) };
 
             let is_exact = forward.start == Start::Valid && plan.share.is_none();
             let measure = if is_exact { Measure::exact } else { Measure::at_most };

@@ -67,17 +67,20 @@ impl Totals<'_> {
         let starts = self.select(|judged| {
             judged.passage.start == Start::NewGroup && judged.named != Named::Undo && !judged.is_skip()
         });
-        if let Some(place) = place(&starts) {
+        if !starts.is_empty() {
             let records =
                 counted(starts.iter().map(|judged| judged.passage.passed.total()).sum::<u64>(), "record");
-            notes.push(format!("the plan starts after up to {records} in {place}"));
+            notes.push(format!("the plan starts after up to {records}"));
         }
 
-        let returns = self.select(|judged| judged.passage.start == Start::Valid && !judged.is_skip());
-        let assumed: u64 = returns.iter().map(|judged| judged.passage.passed.assumed).sum();
-        if assumed > 0 {
-            let records = counted(assumed, "record");
-            notes.push(format!("the undo passes {records} that the history does not show as read"));
+        let assumed = self.select(|judged| {
+            judged.passage.start == Start::Valid && judged.passage.passed.assumed > 0 && !judged.is_skip()
+        });
+        if let Some(place) = place(&assumed) {
+            let records =
+                counted(assumed.iter().map(|judged| judged.passage.passed.assumed).sum::<u64>(), "record");
+            notes
+                .push(format!("the undo passes {records} in {place} that the history does not show as read"));
         }
         notes
     }
