@@ -188,6 +188,8 @@ pub(super) async fn first_offset_by_time(case: &mut Case) {
     case.topic().write_burst(3);
     case.wait(90 * SECOND).await;
     case.recipe(&format!("group reset GROUP @-1m --topic TOPIC:{partition}"), Risk::MayWarn).await;
+    // After the refusal, the partition still needs an offset.
+    case.recipe("group reset GROUP earliest --topic TOPIC --if-at invalid", Risk::MayWarn).await;
 }
 
 /// The old offsets mean nothing in the new topic, which may be shorter or longer. Nothing may restore them.
