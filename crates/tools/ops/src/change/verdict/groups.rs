@@ -138,7 +138,8 @@ impl Evidence {
             let is_exact = forward.start == Start::Valid && plan.share.is_none();
             let measure = if is_exact { Measure::exact } else { Measure::at_most };
             let judged = Judged {
-                place: format!("{} {partition}", shown_name(&plan.group)),
+                reader: shown_name(&plan.group).into_owned(),
+                lane: partition.to_string(),
                 noun: "more partition",
                 amount: Some(measure(passage.passed.unread(), Unit::Offsets)),
                 doubtful: doubtful.map(|offsets| format!("{partition}{offsets}")),

@@ -34,7 +34,8 @@ pub(in crate::change) fn judge_lanes<'a>(
         let passed = Fates { unchecked: 1, ..Fates::default() };
         let passage = Passage { is_return, ..Passage::over(passed) };
         all_judged.push(Judged {
-            place: format!("{reader} {}", logged.lane),
+            reader,
+            lane: logged.lane,
             noun: "more lane",
             amount,
             doubtful: None,

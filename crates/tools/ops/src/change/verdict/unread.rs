@@ -13,9 +13,11 @@ use crate::{Code, Remark, Remedy};
 
 /// One move forward, with its verdict.
 pub(in crate::change) struct Judged {
-    /// The reader and its partition or lane, such as "billing orders:3".
-    pub(super) place: String,
-    /// What further places are called.
+    /// The group or address.
+    pub(super) reader: String,
+    /// The partition or lane.
+    pub(super) lane: String,
+    /// What further lanes are called.
     pub(super) noun: &'static str,
     /// How much it passes that is not known to be read, if the system tells that.
     pub(in crate::change) amount: Option<Measure>,
@@ -76,11 +78,11 @@ impl Totals<'_> {
         let assumed = self.select(|judged| {
             judged.passage.start == Start::Valid && judged.passage.passed.assumed > 0 && !judged.is_skip()
         });
-        if let Some(place) = place(&assumed) {
+        for moves in assumed.chunk_by(|judged, next| judged.reader == next.reader) {
             let records =
-                counted(assumed.iter().map(|judged| judged.passage.passed.assumed).sum::<u64>(), "record");
-            notes
-                .push(format!("the undo passes {records} in {place} that the history does not show as read"));
+                counted(moves.iter().map(|judged| judged.passage.passed.assumed).sum::<u64>(), "record");
+            let reader = &moves[0].reader;
+            notes.push(format!("{reader}: the undo passes {records} that the history does not show as read"));
         }
         notes
     }
@@ -154,7 +156,7 @@ fn place(moves: &[&Judged]) -> Option<String> {
     let size =
         |judged: &&&Judged| judged.amount.map_or(0, |amount| amount.amount) + judged.passage.passed.read;
     let largest = moves.iter().max_by_key(size)?;
-    Some(with_others(largest.place.clone(), moves.len() - 1, largest.noun))
+    Some(with_others(format!("{} {}", largest.reader, largest.lane), moves.len() - 1, largest.noun))
 }
 
 /// Adds up the records that these moves skip. Returns `None` if that is not possible: systems count in
