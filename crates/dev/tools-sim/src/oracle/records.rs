@@ -114,7 +114,7 @@ impl<'a> Fate<'a> {
                 && fallback.time_ms >= owed_since_ms
         });
         if let Some(change) = fallback.and_then(|fallback| self.expiring_move(fallback)) {
-            return (Symptom::MissedAfterExpiringNote, &change.subject);
+            return (Symptom::FallbackAfterExpiringNote, &change.subject);
         }
         match fallback {
             Some(fallback) if !self.changes.iter().any(is_undone_cause) => {
@@ -174,6 +174,15 @@ impl<'a> Fate<'a> {
 
     fn repeat(&self) -> Option<(Symptom, &'a str)> {
         let first_surplus = self.surplus().first()?;
+        let fallback = self.ledger.fallbacks.iter().rfind(|fallback| {
+            fallback.partition == self.record.partition
+                && fallback.offset <= self.record.offset
+                && self.record.was_processed_before(fallback.time_ms)
+                && fallback.time_ms <= first_surplus.time_ms
+        });
+        if let Some(change) = fallback.and_then(|fallback| self.expiring_move(fallback)) {
+            return Some((Symptom::FallbackAfterExpiringNote, &change.subject));
+        }
         Some(self.blame_last_change(Symptom::Repeated, first_surplus.time_ms))
     }
 

@@ -17,7 +17,7 @@ pub(crate) enum Symptom {
     FalseClaim,
 
     /// Retention or an expiry has taken the new offset of a move, whose plan had only a note of that.
-    MissedAfterExpiringNote,
+    FallbackAfterExpiringNote,
 
     /// A warning has come, although nobody had to act.
     FalseAlarm,
@@ -59,7 +59,7 @@ pub(crate) enum Symptom {
 /// The percentage of stories that may have each symptom. A symptom without a line here is harm.
 pub(crate) const CEILINGS: &[(Symptom, f64)] = &[
     // This one is harm by the records, but the book describes it as what the commands do today.
-    (Symptom::MissedAfterExpiringNote, 1.0),
+    (Symptom::FallbackAfterExpiringNote, 1.0),
     (Symptom::FalseAlarm, 2.0),
     (Symptom::PoorEstimate, 2.0),
     (Symptom::LateAlert, 1.0),

@@ -136,7 +136,9 @@ impl<'a> ForwardMove<'a> {
             timeline.ranges().select(offsets, has_fate).iter().map(length).sum()
         };
         let ahead = self.left_behind_until(timeline)..self.offsets.end;
-        let read = count(&self.offsets, |fate| fate == Fate::Read);
+        // A group also loses its offset when its topic is recreated, and has then read other records.
+        let read =
+            if self.start == Start::Valid { count(&self.offsets, |fate| fate == Fate::Read) } else { 0 };
         let missed = count(&ahead, Fate::is_missed);
         let unchecked =
             count(&ahead, |fate| matches!(fate, Fate::Passed(Certainty::Unverified) | Fate::BeforeBeginning));
