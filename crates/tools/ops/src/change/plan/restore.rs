@@ -184,11 +184,8 @@ pub(super) fn plan_for_groups(
         } else if let Some(lanes) = restored.get(group) {
             keep_progress(session, &mut plan, lanes, &snapshot.header.name);
         }
-        // Until the pause that has saved these ends, the consumers had read there without a commit.
         if is_ends_name(&header.name) {
-            let uncommitted =
-                plan.moves.iter().filter(|planned| planned.is_late_first() || planned.is_late_return());
-            plan.chosen_starts = uncommitted.map(|planned| planned.partition.clone()).collect();
+            choose_saved_ends(&mut plan);
         }
         plan.kept_until = deadlines.get(group).copied();
         plans.push(plan);
@@ -204,20 +201,17 @@ pub(super) fn plan_for_groups(
         take_back(session, &mut cluster, &gathered, &mut plans, operation)?;
         history = way_back::history_for(session, &mut cluster, &plans)?;
         named = Some(Named::by_undo(operation.is_undo()));
-        let own_targets = skip_series::further_targets(session, operation);
-        for plan in plans.iter().filter(|plan| !plan.is_noop()) {
-            let logged =
-                later_change::in_log(log, header.cluster_id.as_deref(), plan, operation, &own_targets);
-            if let Some(warning) =
-                logged.or_else(|| recorded_after(history.as_ref()?, plan, operation, &own_targets))
-            {
-                session.warn(warning);
-            }
-        }
+        warn_of_later_changes(session, (log, history.as_ref()), &plans, operation, header);
     }
     let mut change = GroupChange::new(session, cluster, gathered, plans)?;
     change.history = history;
     Ok((change, named))
+}
+
+/// Until the pause that has saved these ends, the consumers had read there without a commit.
+fn choose_saved_ends(plan: &mut OffsetPlan) {
+    let uncommitted = plan.moves.iter().filter(|planned| planned.is_late_first() || planned.is_late_return());
+    plan.chosen_starts = uncommitted.map(|planned| planned.partition.clone()).collect();
 }
 
 /// Adds the start of each partition that the topics have got while the group was deleted, because nobody
@@ -237,6 +231,23 @@ fn start_added_partitions(
                 let start = Committed { offset: Offset::ZERO, leader_epoch: None, metadata: String::new() };
                 saved.entry(partition).or_insert(Some(start));
             }
+        }
+    }
+}
+
+/// Warns of the changes after an operation that the restore of its snapshot takes back too.
+fn warn_of_later_changes(
+    session: &Session,
+    (log, history): (&Log, Option<&History>),
+    plans: &[OffsetPlan],
+    operation: &Operation,
+    header: &Header,
+) {
+    let own_targets = skip_series::further_targets(session, operation);
+    for plan in plans.iter().filter(|plan| !plan.is_noop()) {
+        let logged = later_change::in_log(log, header.cluster_id.as_deref(), plan, operation, &own_targets);
+        if let Some(warning) = logged.or_else(|| recorded_after(history?, plan, operation, &own_targets)) {
+            session.warn(warning);
         }
     }
 }
