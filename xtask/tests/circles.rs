@@ -100,7 +100,8 @@ fn add_paths(code: TokenStream, imports: &mut Vec<(Names, String)>, paths: &mut 
             TokenTree::Ident(word) if word == "pub" => {
                 next += usize::from(matches!(tokens.get(next), Some(TokenTree::Group(_))));
             }
-            TokenTree::Ident(word) if word == "use" => {
+            // `use<'a>` in a return type imports nothing.
+            TokenTree::Ident(word) if word == "use" && !is(next, "<") => {
                 let end = (next..tokens.len()).find(|index| is(*index, ";")).unwrap_or(tokens.len());
                 add_imports(&tokens[next..end], &[], imports);
                 next = end;

@@ -90,7 +90,8 @@ pub fn forward_moves<'a>(
     group: &GroupFacts,
 ) -> impl Iterator<Item = ForwardMove<'a>> + use<'a> {
     let has_offsets = group.partitions.iter().any(|facts| facts.position != Position::Never);
-    // A skip names a record and no start, so it passes the records before that even in a group without offsets.
+    // A skip names a record and no start, so it passes the records before that even in a group without
+    // offsets.
     let has_place = has_offsets || plan.is_protected || plan.is_forward_only;
     plan.moves.iter().filter_map(move |planned| ForwardMove::new(plan, planned, has_place))
 }
@@ -160,8 +161,8 @@ impl<'a> ForwardMove<'a> {
         if doubtful.is_empty() { None } else { Some(words::offsets(&doubtful)) }
     }
 
-    /// A group that has lost its offset had left the earlier offsets behind, with all its old skips. But people
-    /// delete a single offset with our commands in order to get those records.
+    /// A group that has lost its offset had left the earlier offsets behind, with all its old skips. But
+    /// people delete a single offset with our commands in order to get those records.
     fn left_behind_until(&self, timeline: &Timeline<'_>) -> Offset {
         let is_own_deletion =
             |step: &Step<'_>| step.is_ours() && step.moved.after.is_none() && !step.event.is_group_gone;

@@ -109,8 +109,8 @@ fn starts_in_words(timelines: &Timelines<'_>, chosen: &Step<'_>, plan: &OffsetPl
     ))
 }
 
-/// Returns the offset from which the event of the `chosen` step has brought records back in the partition of a
-/// move. Another event has brought back the lower ones.
+/// Returns the offset from which the event of the `chosen` step has brought records back in the partition of
+/// a move. Another event has brought back the lower ones.
 #[must_use]
 pub fn brought_back_from(timeline: &Timeline<'_>, chosen: &Step<'_>, planned: &Move) -> Offset {
     let undone = timeline.steps.iter().rfind(|step| is_same_change(step, chosen));

@@ -1,5 +1,5 @@
-//! Finds the moves of one `group skip` with several offsets. Each is an operation of its own, and only the file of
-//! records beside the first one shows that they belong together.
+//! Finds the moves of one `group skip` with several offsets. Each is an operation of its own, and only the
+//! file of records beside the first one shows that they belong together.
 
 use std::collections::BTreeSet;
 

@@ -24,8 +24,8 @@ use crate::{Code, Remark, Remedy};
 /// Skips expire some days after they happen. If they are judged at the beginning of time, none has expired.
 const ANY_AGE: Timestamp = Timestamp(0);
 
-/// Selects skips of a group. Without an event, it selects those that nobody has confirmed, or else those of the
-/// last confirmed command.
+/// Selects skips of a group. Without an event, it selects those that nobody has confirmed, or else those of
+/// the last confirmed command.
 pub struct Query<'a> {
     /// The id of the group.
     pub group: &'a str,

@@ -90,8 +90,8 @@ fn into_prepared(
     Ok(prepared)
 }
 
-/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. If the restore is the undo
-/// of an operation, this also returns what it names.
+/// Plans the restore of the named Kafka groups of a snapshot, or of all its groups. If the restore is the
+/// undo of an operation, this also returns what it names.
 pub(super) fn plan_for_groups(
     session: &Session,
     snapshot: &Snapshot,

@@ -351,8 +351,8 @@ impl<'a> ReplayDriver<'a> {
 
         let turn = if routes.values().all(Route::is_done) { Turn::Last } else { Turn::Earlier };
         let outcome = match self.further_moves.apply(self.cluster, plan, turn) {
-            // The members that return after the last move have committed since the poll. The next poll sees how
-            // far they have come, and whether somebody else has moved the group.
+            // The members that return after the last move have committed since the poll. The next poll sees
+            // how far they have come, and whether somebody else has moved the group.
             Err(Error::Refused(refusal)) if refusal.code == Code::Outdated => return Ok(()),
             result => result?,
         };
@@ -364,7 +364,8 @@ impl<'a> ReplayDriver<'a> {
         self.session.fail(outcome.report.errors)
     }
 
-    /// Adds what the group has committed between the last poll, which `before` has, and the pause of this move.
+    /// Adds what the group has committed between the last poll, which `before` has, and the pause of this
+    /// move.
     fn count_commits_before(&mut self, moved: &Document, before: &BTreeMap<TopicPartition, Route>) {
         let Document::Offsets(change) = moved else { return };
         for row in change.groups.iter().flat_map(|group| &group.partitions) {

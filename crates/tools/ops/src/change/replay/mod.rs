@@ -195,8 +195,8 @@ impl Replay {
     }
 }
 
-/// Says how many records a replay is meant for, and how many others can repeat. A consumer can read all the way
-/// back to its position within one commit interval, before milepost sees any of that.
+/// Says how many records a replay is meant for, and how many others can repeat. A consumer can read all the
+/// way back to its position within one commit interval, before milepost sees any of that.
 fn report_bound(session: &Session, group: &str, wanted_count: i64, other_count: i64) {
     let wanted = counted(wanted_count, "record");
     if other_count == 0 {

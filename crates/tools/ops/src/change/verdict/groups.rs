@@ -24,7 +24,8 @@ const MARKERS_MAX: i64 = 1_000;
 pub(in crate::change) struct Evidence {
     /// `None` until a planner or the review has loaded it.
     pub(in crate::change) history: Option<History>,
-    /// The partition, first offset and end of each range that has only markers, or aborted or compacted records.
+    /// The partition, first offset and end of each range that has only markers, or aborted or compacted
+    /// records.
     without_records: BTreeSet<(TopicPartition, Offset, Offset)>,
 }
 

@@ -8,7 +8,8 @@ use super::{Judged, Named, verdict};
 use crate::Session;
 use crate::log::{LaneChange, Log, State};
 
-/// Judges each step that skips records. A step comes with the address of its reader, and its entry for the log.
+/// Judges each step that skips records. A step comes with the address of its reader, and its entry for the
+/// log.
 pub(in crate::change) fn judge_lanes<'a>(
     session: &Session,
     steps: impl Iterator<Item = (String, &'a Step, LaneChange)>,
