@@ -274,10 +274,10 @@ fn is_about(warning: &Value, place: &Place<'_>, rows: &[Move]) -> bool {
     let has_offset = place.usable(row.new).is_some();
     let is_named = names(warning, &place.ledger.topic, place.partition);
     let names_others = text(&warning["message"]).contains(" more partition");
-    let fits = match text(&warning["code"]) {
-        "no-offset" => !has_offset && is_named,
-        _ if is_skip(warning) => has_offset && (is_named || names_others),
-        _ => false,
+    let fits = if is_skip(warning) {
+        has_offset && (is_named || names_others)
+    } else {
+        warning["code"] == "no-offset" && !has_offset && is_named
     };
     fits && is_about_loss(warning)
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::thread;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
-use milepost_history::History;
+use milepost_history::{History, Timelines};
 use milepost_kafka_admin::plan::{OffsetPlan, Span};
 use milepost_kafka_admin::recorded::passage::{ForwardMove, Start, forward_moves};
 use milepost_kafka_admin::{GroupFacts, shown_name};
@@ -121,8 +121,13 @@ impl Evidence {
         if plan.share.is_none() {
             moves.retain(|forward| !self.lacks_records(&forward.planned.partition, &forward.offsets));
         }
-        let history = self.history.as_ref().filter(|_| !moves.is_empty() && plan.share.is_none());
-        let mut timelines = history.map(|history| history.timelines(&plan.group)).unwrap_or_default();
+        let mut timelines = Timelines::new();
+        if let Some(history) = &self.history
+            && plan.share.is_none()
+            && !moves.is_empty()
+        {
+            timelines = history.timelines(&plan.group);
+        }
 
         let mut all_judged = Vec::new();
         let mut from_log_start = BTreeSet::new();

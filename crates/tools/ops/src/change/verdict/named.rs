@@ -10,7 +10,7 @@ use crate::{PlantedBug, Session};
 /// What the arguments name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::change) enum Named {
-    /// The end of the log or of a bad record. Whoever names it knows that the group passes all before it.
+    /// The user names the end of the log, or a bad record, and expects the group to move past it.
     End,
     /// An offset, a distance or the present, and so the loss of what lies before that.
     Loss,
